@@ -43,8 +43,8 @@ func (c *checker) holes(ctx context.Context) (holes []Hole, err error) {
 		if err != nil {
 			return nil, err
 		}
-		explained := geo.Union(form.Extent.Epochs.Skipped(), form.Gaps, geo.Deleted(deletions))
-		if offsets := geo.Minus(geo.Union(s.LostFront, s.Gaps), explained); len(offsets) > 0 {
+		reasons := geo.Reasons{Epochs: form.Extent.Epochs, Deleted: geo.Deleted(deletions), Accepted: form.Gaps}
+		if offsets := geo.Classify(geo.Union(s.LostFront, s.Gaps), 1, reasons); len(offsets) > 0 {
 			holes = append(holes, Hole{id, offsets})
 		}
 	}

@@ -76,7 +76,10 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.localSecret = []byte(rand.Text())
 	}
-	b.blocks = blocks.New(blocks.Config{Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain, Log: cfg.Log})
+	b.blocks = blocks.New(blocks.Config{
+		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain,
+		TailLost: cfg.TailLost, HoldConsumers: cfg.HoldConsumers, Log: cfg.Log, Server: b.server,
+	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.engine = embedded.New(b.embedded())
@@ -101,11 +104,15 @@ func (b *Broker) embedded() embedded.Config {
 		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
 	}
 	c.Teams = b.teams.Accounts
+	c.Recovered = b.blocks.Recovered
+	c.Unloadable = b.blocks.Unloadable
 	c.Before = func(opts *server.Options) error {
 		if err := b.stale.Remove(); err != nil {
 			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
 		}
-		b.blocks.Prepare(b.engine.FailedToDecompress())
+		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
+			return err
+		}
 		if b.logins != nil {
 			b.logins.Before(opts)
 		}

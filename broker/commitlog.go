@@ -41,6 +41,16 @@ func (l *CommitLog) Role() Role { return l.role }
 // Extent returns the log's current extent according to the stream's leader. It includes the offsets of an oldest block file
 // that was lost, until they are restored or trimmed.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
+	written := l.broker.blocks.Written(l.id)
+	extent, err := l.storedExtent(ctx)
+	if err == nil && extent.Last < written { // the server has truncated a corrupt file
+		l.broker.blocks.RestoreEnd(l.id)
+		return l.storedExtent(ctx)
+	}
+	return extent, err
+}
+
+func (l *CommitLog) storedExtent(ctx context.Context) (geo.Extent, error) {
 	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
 		return l.extentOf(info), nil
 	}
@@ -132,7 +142,7 @@ func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress 
 		}
 		step := trimBytes/(have.Bytes/max(have.Entries, 1)+1) + 1
 		reached = min(first, max(reached, have.First)+geo.Offset(step))
-		l.broker.blocks.TrimFront(l.id, reached)
+		l.broker.blocks.Trim(l.id, reached)
 		request := server.JSApiStreamPurgeRequest{Sequence: uint64(reached)}
 		if err := l.broker.api.Call(ctx, "STREAM.PURGE."+l.id.Stream(), request, nil); err != nil {
 			return fmt.Errorf("trim %s to %d: %w", l.id, first, err)

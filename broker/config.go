@@ -65,6 +65,11 @@ type Config struct {
 	PublishLatency func(geo.CommitLog) func(time.Duration)
 	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string
+	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
+	// durably record that the log needs recovery. An error prevents the start.
+	TailLost func(geo.CommitLog) error
+	// HoldConsumers makes the consumers of a damaged log wait for its repair. See BlockFiles.HoldConsumers.
+	HoldConsumers bool
 	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because

@@ -168,7 +168,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 		return nil, err
 	}
 	b.relax(id)
-	b.blocks.Compress(id)
+	b.blocks.Adopt(id)
 	if err := b.engine.SyncDirectories(id.Stream()); err != nil {
 		return nil, fmt.Errorf("look up %s: %w", id, err)
 	}

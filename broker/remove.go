@@ -119,7 +119,8 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	if err := datadir.AwaitGone(ctx, datadir.Stream(b.cfg.Data, stream), datadir.Removed(b.cfg.Data, stream)); err != nil {
 		return err
 	}
-	if b.blocks.Forget(stream); b.cfg.clustered() {
+	b.blocks.Forget(stream)
+	if b.cfg.clustered() {
 		return nil
 	}
 	return datadir.ForgetRemoval(b.cfg.Data, stream)

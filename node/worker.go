@@ -9,6 +9,7 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/geo"
 	"geomq/internal/controllog"
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/logs"
@@ -97,7 +98,8 @@ func (w *worker) serve(ctx context.Context) {
 		return
 	}
 	for ctx.Err() == nil {
-		if w.whileLeading(ctx); w.origin.Reopens() && !w.origin.Open(ctx) {
+		w.whileLeading(ctx)
+		if w.origin.Reopens() && !w.origin.Open(ctx) {
 			return
 		}
 	}
@@ -143,7 +145,14 @@ func (w *worker) whileLeading(ctx context.Context) {
 		defer close(done)
 		w.work(workCtx)
 	}()
-	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Tick(ctx, time.Second) {
+	go func() {
+		select {
+		case <-w.origin.ReopenRequested():
+			stop()
+		case <-workCtx.Done():
+		}
+	}()
+	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Tick(workCtx, time.Second) {
 	}
 	if w.node.cfg.Broker.Clustered() {
 		stop()
@@ -193,4 +202,12 @@ func (w *worker) interrupt(why error) {
 		w.origin.Close()
 		w.Update(func(s *logs.State) { s.Err = why })
 	}
+}
+
+// Reopen implements replication.Workers.
+func (s *workerSet) Reopen(id geo.CommitLog, reason string) error {
+	if w := s.of(id); w != nil {
+		return w.origin.Reopen(reason)
+	}
+	return nil
 }

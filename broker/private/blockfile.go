@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/minio/highwayhash"
@@ -20,7 +21,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
 )
 
 // A stream's messages are in the files msgs/N.blk. Each is a sequence of records, with little-endian integers:
@@ -31,6 +31,7 @@ import (
 const (
 	recordStart  = 22
 	checksumSize = 8
+	minRecord    = recordStart + checksumSize
 
 	hasHeader = 1 << 31 // in the length
 	skipped   = 1 << 63 // in the sequence: it has no message
@@ -95,32 +96,97 @@ func (c codec) encode(records []record) (out []byte) {
 	return out
 }
 
-// blockFile is the readable content of a block file.
+// blockFile is the readable content of a block file. Positions refer to the decompressed content.
 type blockFile struct {
 	records []record // those with a valid checksum
-	corrupt bool     // a record has an invalid checksum, or decompression failed
-	torn    int      // bytes at the end that do not form a record
+	gaps    []span   // the unreadable bytes before or between the records
+	end     int      // the position after the last record
+
+	// The bytes after the last record are either torn or corrupt. An interrupted write leaves the beginning of a record.
+	torn        bool
+	corruptTail bool
 }
 
-func (f *blockFile) intact() bool { return !f.corrupt && f.torn == 0 }
+// span is a range of bytes.
+type span struct{ start, end int }
 
-// decode returns the records of a file, which alias data unless it is compressed.
-func (c codec) decode(data []byte) (f blockFile) {
-	var sum [checksumSize]byte
-	for data, f.corrupt = decompress(data); len(data) >= recordStart+checksumSize; {
-		length := int(le.Uint32(data) &^ hasHeader)
-		if length < recordStart+checksumSize || length > len(data) {
-			break
-		}
-		if r, ok := splitRecord(data[:length]); ok && bytes.Equal(c.sum(sum[:0], data, &r), r.checksum) {
-			f.records = append(f.records, r)
-		} else {
-			f.corrupt = true
-		}
-		data = data[length:]
+func (f *blockFile) corrupt() bool { return len(f.gaps) > 0 || f.corruptTail }
+func (f *blockFile) intact() bool  { return !f.corrupt() && !f.torn }
+
+// last returns the highest sequence of any record, or 0.
+func (f *blockFile) last() (seq uint64) {
+	for i := range f.records {
+		seq = max(seq, f.records[i].sequence())
 	}
-	f.torn = len(data)
+	return seq
+}
+
+// decode returns the records of a file, which alias data unless it is compressed. The server stops at the first invalid record,
+// but decode searches for the next valid one.
+func (c codec) decode(data []byte) (f blockFile) {
+	data, f.corruptTail = decompress(data)
+	var last uint64 // the highest sequence of a message
+	for at := 0; at+minRecord <= len(data); {
+		if at > f.end && !isPlausible(data[at:], last) {
+			at++
+			continue
+		}
+		r, length := c.recordAt(data[at:])
+		if length == 0 {
+			at++
+			continue
+		}
+		if at > f.end {
+			f.gaps = append(f.gaps, span{f.end, at})
+		}
+		if r.isMessage() {
+			last = max(last, r.seq)
+		}
+		f.records = append(f.records, r)
+		at += length
+		f.end = at
+	}
+	switch rest := data[f.end:]; {
+	case len(rest) == 0:
+	case len(rest) < minRecord, lengthOf(rest) > len(rest) && isPlausible(rest, last):
+		f.torn = true
+	default:
+		f.corruptTail = true
+	}
 	return f
+}
+
+func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }
+
+// isPlausible reports whether data may begin with a record that follows the message last. It rejects nearly all other bytes, so that
+// few checksums are computed in a search.
+func isPlausible(data []byte, last uint64) bool {
+	const (
+		maxLength = 64 << 20 // the server's limit for max_payload
+		maxSkip   = 1 << 48
+	)
+	r := record{seq: le.Uint64(data[4:])}
+	if length := lengthOf(data); length < minRecord || length > maxLength {
+		return false
+	}
+	if r.isMessage() && r.seq <= last {
+		return false
+	}
+	return r.sequence() <= last+maxSkip
+}
+
+// recordAt returns the record with which data begins, and its length. The length is 0 unless the record is valid.
+func (c codec) recordAt(data []byte) (record, int) {
+	length := lengthOf(data)
+	if length < minRecord || length > len(data) {
+		return record{}, 0
+	}
+	var sum [checksumSize]byte
+	r, ok := splitRecord(data[:length])
+	if !ok || !bytes.Equal(c.sum(sum[:0], data, &r), r.checksum) {
+		return record{}, 0
+	}
+	return r, length
 }
 
 func splitRecord(data []byte) (r record, ok bool) {
@@ -215,8 +281,49 @@ func (d Files) Stat(number uint32) (fs.FileInfo, error) { return os.Stat(blockPa
 
 // read decodes the file of a block in dir.
 func (d Files) read(dir string, number uint32) (blockFile, error) {
-	data, err := os.ReadFile(blockPath(dir, number))
+	data, err := readFile(blockPath(dir, number))
 	return codecOf(d.stream(), number).decode(data), err
+}
+
+// readFile is like os.ReadFile, but returns zeros for the sectors that the disk cannot read.
+func readFile(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if !errors.Is(err, syscall.EIO) {
+		return data, err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return readSectors(file, int(info.Size()))
+}
+
+// readSectors reads one sector at a time. If many fail, the disk as a whole is failing or was disconnected, and it returns the error.
+func readSectors(file io.ReaderAt, size int) ([]byte, error) {
+	const (
+		sectorSize    = 4 << 10
+		maxBadSectors = 16
+	)
+	data := make([]byte, size)
+	bad := 0
+	for at := 0; at < size; at += sectorSize {
+		sector := data[at:min(at+sectorSize, size)]
+		_, err := file.ReadAt(sector, int64(at))
+		if err == nil {
+			continue
+		}
+		bad++
+		if !errors.Is(err, syscall.EIO) || bad > maxBadSectors || bad*sectorSize >= size {
+			return nil, err
+		}
+		clear(sector)
+	}
+	return data, nil
 }
 
 // Compressed reports whether a block file is compressed.
@@ -233,55 +340,4 @@ func readStart(path string, n int) ([]byte, error) {
 	}
 	defer file.Close()
 	return io.ReadAll(io.LimitReader(file, int64(n)))
-}
-
-// Salvage replaces a corrupt compressed block file with its readable records, and reports whether it did.
-// With such a file the server does not load the stream, or retries reading it for minutes. The original stays in the
-// directory "damaged" until Store.DropSalvaged.
-func (d Files) Salvage(number uint32) (bool, error) {
-	if !d.Compressed(number) {
-		return false, nil
-	}
-	path := blockPath(d.msgs(), number)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return false, err
-	}
-	c := codecOf(d.stream(), number)
-	f := c.decode(data)
-	if f.intact() {
-		return false, nil
-	}
-	if err := os.MkdirAll(d.salvaged(), 0o700); err != nil {
-		return false, err
-	}
-	if err := sys.ReplaceFileDurably(blockPath(d.salvaged(), number), data); err != nil {
-		return false, err
-	}
-	return true, sys.ReplaceFileDurably(path, c.encode(f.records))
-}
-
-func (d Files) salvaged() string { return filepath.Join(string(d), "damaged") }
-
-// FirstReadable returns the first offset that the server would find in the block files, or 0 if there is none.
-func (d Files) FirstReadable() (geo.Offset, error) {
-	numbers, err := d.Blocks()
-	for _, number := range numbers {
-		for _, limit := range []int{4 << 10, 64 << 20} { // usually the first record is small
-			data, err := readStart(blockPath(d.msgs(), number), limit)
-			if err != nil {
-				return 0, err
-			}
-			f := codecOf(d.stream(), number).decode(data)
-			content, _ := decompress(data)
-			// The server truncates a file at its first invalid record.
-			if len(f.records) == 0 || !bytes.HasPrefix(content, codecOf(d.stream(), number).encode(f.records[:1])) {
-				continue
-			}
-			if at := slices.IndexFunc(f.records, func(r record) bool { return r.isMessage() }); at >= 0 {
-				return geo.Offset(f.records[at].seq), nil
-			}
-		}
-	}
-	return 0, err
 }

@@ -105,9 +105,6 @@ func (s *Store) Checkpoint(boot string) error {
 	return err
 }
 
-// WriteIndex makes the server write the stream's index.
-func (s *Store) WriteIndex() error { return writeIndex(s.at) }
-
 // link gives the current file of a block a second name in the checkpoint.
 func (d Files) link(number uint32, current fs.FileInfo) error {
 	path := blockPath(d.checkpoint(), number)

@@ -38,6 +38,9 @@
 //	updating an index after a kill      reindex.go      TestReindexMatchesFullRebuild
 //	checking and compressing blocks     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	padding corrupt files               salvage.go      TestSalvageKeepsIntactMessages, TestServerReportsCorruptFileBeforeTruncation
+//	a log's floor and end               tracker.go      TestTrackerFollowsRetention, TestTruncatedStreamReusesNoSequence
+//	holding consumers back              hold.go         TestHeldConsumerWaits
 //	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat

@@ -3,7 +3,9 @@ package private
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -169,7 +171,7 @@ func TestFilesMatchServer(t *testing.T) {
 	if err != nil || x.messages != 199 || !bytes.Equal(x.encode(stream), data) {
 		t.Errorf("the index is not reproduced (%v): update index.go", err)
 	}
-	if state, err := s.files.Index(); err != nil || !state.Current || !state.Complete || s.files.IndexedFirst() != 1 {
+	if state, err := s.files.Index(); err != nil || !state.Current || !state.Complete || state.Bounds != (Bounds{Floor: 1, FloorBlock: 1, End: 210}) {
 		t.Errorf("the index has the state %+v, %v", state, err)
 	}
 }
@@ -419,7 +421,7 @@ func TestSalvageCompressedFileWithWrongChecksum(t *testing.T) {
 	must(t, err)
 	flipBit(t, blockPath(s.files.msgs(), 2), 8*int(info.Size())-1)
 	must(t, s.files.DropIndex())
-	_, err = s.files.Salvage(2)
+	_, err = s.files.Salvage(2, 0)
 	must(t, err)
 	s = startFileServer(t, dir, -1)
 	defer stop(s.server)
@@ -467,8 +469,9 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		}
 		if state, _ := s.files.Index(); !state.Complete {
 			for _, number := range numbers {
-				_, err := s.files.Salvage(number)
-				must(rt, err)
+				if _, err := s.files.Salvage(number, 0); !errors.Is(err, fs.ErrNotExist) {
+					must(rt, err)
+				}
 			}
 		}
 		s = startFileServer(rt, dir, 0)
@@ -480,10 +483,14 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 				_, _ = s.LoadMsg(uint64(m.Offset), nil) // the server drops what it finds to be missing
 			}
 		}
+		excise := rapid.Bool().Draw(rt, "excise")
 		var corrupt geo.Ranges
 		for check, err := s.Check(1); err != server.ErrStoreEOF; check, err = s.Check(check.Last + 1) {
 			must(rt, err)
 			corrupt = geo.Union(corrupt, check.Corrupt)
+			if excise && (len(check.Corrupt) > 0 || check.Inconsistent) {
+				must(rt, s.Excise(check.Last))
+			}
 		}
 		// A changed length of the subject or header does not change the checksum. Only a seal reveals it.
 		needed := slices.DeleteFunc(slices.Clone(want.Messages), func(m entry.Entry) bool {

@@ -211,7 +211,7 @@ func (f *filler) rewrite(i int, added []record) error {
 	old := c.decode(data).records
 	var records []record
 	if err == nil {
-		records, err = merge(&was, old, added)
+		records, err = merge(&was, old, added, newest)
 	}
 	if err == nil {
 		f.orderTimes(records, added, earliest, latest)
@@ -231,7 +231,7 @@ func (f *filler) rewrite(i int, added []record) error {
 
 // merge returns the records of a block's new file: its readable messages and the added ones, its end, and its tombstones for
 // earlier blocks.
-func merge(was *indexBlock, old, added []record) ([]record, error) {
+func merge(was *indexBlock, old, added []record, newest bool) ([]record, error) {
 	records := slices.Clone(added)
 	for _, r := range old {
 		if _, replaced := findRecord(added, r.seq); r.isMessage() && was.holds(r.seq) && !replaced {
@@ -242,11 +242,16 @@ func merge(was *indexBlock, old, added []record) ([]record, error) {
 	if lost := unreadable(was, records); len(lost) > 0 {
 		return nil, fmt.Errorf("its block also has corrupt messages at offsets %s", geo.RangesOf(lost).Brief())
 	}
-	if was.messages() > 0 && was.last > records[len(records)-1].seq {
+	first, last := was.last+1, uint64(0)
+	if len(records) > 0 {
+		first, last = records[0].seq, records[len(records)-1].seq
+	}
+	// An empty block begins after its last sequence, which belongs to an earlier block.
+	if (was.first <= was.last || newest) && was.last > last {
 		records = append(records, record{seq: was.last | skipped, time: was.lastTime})
 	}
 	for _, r := range old {
-		if r.seq&tombstone != 0 && r.sequence() < records[0].seq {
+		if r.seq&tombstone != 0 && r.sequence() < first {
 			records = append(records, r)
 		}
 	}
@@ -331,10 +336,74 @@ func (f *filler) countSubjects(was *indexBlock, old, added []record) {
 			c.total++
 		}
 	}
-	if lost := *f.lost; lost != nil {
-		left := slices.DeleteFunc(slices.Clone(lost.Msgs), func(seq uint64) bool { _, found := findRecord(added, seq); return found })
-		if *f.lost = nil; len(left) > 0 {
-			*f.lost = &server.LostStreamData{Msgs: left, Bytes: lost.Bytes}
+	f.forgetLost(func(seq uint64) bool {
+		_, found := findRecord(added, seq)
+		return found
+	})
+}
+
+// Excise removes the corrupt messages from the first block that ends at or after from, and so turns them into a hole. The server
+// skips a corrupt message too, but retention fails on it, and one in a compressed file makes the whole file unreadable. The
+// original file is kept until DropSalvaged.
+func (s *Store) Excise(from geo.Offset) error {
+	f := filler{Store: s}
+	err := f.excise(uint64(from))
+	if f.notify != nil {
+		f.notify(-2, 0, 0, "") // as in Fill
+	}
+	return err
+}
+
+func (f *filler) excise(from uint64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	i := f.search(from)
+	if f.closed.Load() || i == len(*f.blocks) {
+		return server.ErrStoreClosed
+	}
+	if err := f.DropCheckpoint(); err != nil { // it lists the messages as present
+		return err
+	}
+	lost, err := f.exciseBlock(f.block(i), i == len(*f.blocks)-1)
+	if err != nil {
+		return err
+	}
+	sumBlocks(f.at, lost)
+	f.notify = *f.onUpdate
+	*f.unsaved++
+	return nil
+}
+
+// exciseBlock rewrites a block's file without its corrupt messages, and returns them.
+func (f *filler) exciseBlock(b *block, newest bool) (*server.LostStreamData, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	data, err := b.read(f.files)
+	if err != nil {
+		return nil, err
+	}
+	c := codecOf(f.files.stream(), b.number)
+	file := c.decode(data)
+	was := b.state()
+	var lost *server.LostStreamData
+	if corrupt := unreadable(&was, file.records); len(corrupt) > 0 {
+		lost = new(server.LostStreamData)
+		for _, offset := range corrupt {
+			was.deleted.Insert(uint64(offset))
+			lost.Msgs = append(lost.Msgs, uint64(offset))
 		}
 	}
+	records, err := merge(&was, file.records, nil, newest)
+	if err != nil {
+		return nil, err
+	}
+	if file.corrupt() {
+		if err := f.files.keep(b.number, data); err != nil {
+			return nil, err
+		}
+	}
+	if len(records) == 0 { // the server could not tell where the block belongs
+		records = []record{{seq: was.last | skipped, time: was.lastTime}}
+	}
+	return lost, f.replaceFile(b, c.encode(records), newest)
 }

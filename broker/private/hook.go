@@ -17,6 +17,7 @@ import (
 type storeHook struct {
 	next    server.StorageUpdateHandler   // nil for a Raft log
 	dirs    atomic.Pointer[dirHook]       // nil unless directories are synced
+	tracker atomic.Pointer[Tracker]       // nil unless the store is a log's
 	written atomic.Pointer[chan struct{}] // closed by the next write; nil without waiters
 }
 
@@ -53,7 +54,11 @@ func hookOf(store reflect.Value) (*storeHook, error) {
 }
 
 func (h *storeHook) updated(msgs, bytes int64, seq uint64, subject string) {
-	if msgs > 0 { // a write; the store has released its lock
+	// The store has released its lock.
+	if t := h.tracker.Load(); t != nil {
+		t.updated(msgs, seq, subject)
+	}
+	if msgs > 0 { // a write
 		if dirs := h.dirs.Load(); dirs != nil {
 			dirs.syncNewBlock()
 		}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server/avl"
 
@@ -40,6 +39,13 @@ type indexBlock struct {
 
 func (b *indexBlock) holds(seq uint64) bool {
 	return b.first <= seq && seq <= b.last && !b.deleted.Exists(seq)
+}
+
+// consistent reports whether all deleted sequences are within the block. When the server drops messages from either end of a file,
+// it keeps the deleted sequences among them, and then rejects the block's cache as incomplete.
+func (b *indexBlock) consistent() bool {
+	lowest, highest := b.deleted.MinMax()
+	return b.deleted.IsEmpty() || (b.first <= lowest && highest <= b.last)
 }
 
 func (b *indexBlock) messages() uint64 {
@@ -171,43 +177,12 @@ func (d Files) DropIndex() error {
 	return nil
 }
 
-// IndexedFirst returns the first offset according to the index, or 0 if it has none. It reads only the start of the file,
-// so the result is unverified.
-func (d Files) IndexedFirst() geo.Offset {
-	data, _ := readStart(d.indexPath(), 64)
-	if x, decoder := decodeState(data); !decoder.failed && x.messages > 0 {
-		return geo.Offset(x.first)
-	}
-	return 0
-}
-
-// RemovedFront returns the offsets that the index lists before the first readable one, if their files are gone or unreadable, and
-// the time of the newest. Without a valid index it uses the checkpoint's. A purge rewrites the index, but retention does not.
-func (d Files) RemovedFront() (front geo.Range, newest time.Time, err error) {
-	front.First = 1
-	first, err := d.FirstReadable()
-	if err != nil || first <= max(d.IndexedFirst(), 1) {
-		return front, newest, nil // the server reports unreadable files
-	}
-	x, err := d.readIndex()
-	if err != nil {
-		x, _, _, err = d.readCheckpoint()
-	}
-	if err != nil {
-		return front, newest, err
-	}
-	for _, b := range x.blocks {
-		if b.messages() > 0 && b.last < uint64(first) {
-			front, newest = geo.Range{First: geo.Offset(x.first), Last: first - 1}, time.Unix(0, b.lastTime)
-		}
-	}
-	return front, newest, nil
-}
-
 // IndexState compares an index with the block files.
 type IndexState struct {
 	// Current indicates that nothing was written after the index, and Complete that all its blocks exist.
 	Current, Complete bool
+	// Bounds are those of the stream when the index was written.
+	Bounds Bounds
 }
 
 func (d Files) readIndex() (*index, error) {
@@ -218,35 +193,28 @@ func (d Files) readIndex() (*index, error) {
 	return decodeIndex(d.stream(), data)
 }
 
-// IndexedStart returns the first offset of a block according to the index, or 0.
-func (d Files) IndexedStart(number uint32) geo.Offset {
-	if x, err := d.readIndex(); err == nil {
-		if at := slices.IndexFunc(x.blocks, func(b indexBlock) bool { return b.number == number }); at >= 0 {
-			return geo.Offset(x.blocks[at].first)
-		}
-	}
-	return 0
-}
-
 // Index verifies the index and compares it with the block files.
 func (d Files) Index() (IndexState, error) {
 	x, err := d.readIndex()
 	if err != nil {
 		return IndexState{}, err
 	}
+	state := IndexState{Bounds: Bounds{Floor: geo.Offset(x.first), End: geo.Offset(x.last)}}
+	if at := slices.IndexFunc(x.blocks, func(b indexBlock) bool { return b.last >= x.first }); at >= 0 {
+		state.Bounds.FloorBlock = x.blocks[at].number
+	}
 	numbers, err := d.Blocks()
 	if err != nil || len(numbers) == 0 {
-		return IndexState{}, err
+		return state, err
 	}
 	missing := func(b indexBlock) bool {
 		_, found := slices.BinarySearch(numbers, b.number)
 		return !found
 	}
 	newest := numbers[len(numbers)-1]
-	return IndexState{
-		Complete: !slices.ContainsFunc(x.blocks, missing),
-		Current:  newest == x.newest().number && bytes.Equal(d.lastChecksum(newest), x.checksum),
-	}, nil
+	state.Complete = !slices.ContainsFunc(x.blocks, missing)
+	state.Current = newest == x.newest().number && bytes.Equal(d.lastChecksum(newest), x.checksum)
+	return state, nil
 }
 
 // lastChecksum returns the last bytes of a block file, or zeros if it is empty or unreadable.

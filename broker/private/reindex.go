@@ -133,12 +133,9 @@ func (r *reindexer) update(number uint32, was *indexBlock, newest bool) (indexBl
 // read returns the records of a block, and notes its tombstones.
 func (r *reindexer) read(number uint32, newest bool) ([]record, error) {
 	f, err := r.files.read(r.files.msgs(), number)
-	if err == nil && newest && f.torn > 0 && !f.corrupt && !r.files.Compressed(number) { // the kill interrupted a write
-		var size uint64
-		for i := range f.records {
-			size += f.records[i].size()
-		}
-		f.torn, err = 0, os.Truncate(blockPath(r.files.msgs(), number), int64(size))
+	if err == nil && newest && f.torn && !f.corrupt() && !r.files.Compressed(number) { // the kill interrupted a write
+		f.torn = false
+		err = os.Truncate(blockPath(r.files.msgs(), number), int64(f.end))
 	}
 	if err != nil {
 		return nil, err

@@ -36,6 +36,9 @@ func (s Stream) Skip(r geo.Range) (done bool, err error) {
 		return false, err
 	}
 	end.SetUint(uint64(r.Last))
+	if hook, err := hookOf(reflect.ValueOf(store)); err == nil && hook.tracker.Load() != nil {
+		hook.tracker.Load().end.Store(uint64(r.Last)) // the store does not report a skip
+	}
 	return true, nil
 }
 

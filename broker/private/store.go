@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"reflect"
 	"slices"
 	"sort"
@@ -151,7 +150,7 @@ func (b *block) read(files Files) ([]byte, error) {
 	if _, err := flushBlock(b.at); err != nil {
 		return nil, err
 	}
-	data, err := os.ReadFile(blockPath(files.msgs(), b.number))
+	data, err := readFile(blockPath(files.msgs(), b.number))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -178,6 +177,8 @@ type BlockCheck struct {
 	Size int
 	// Corrupt are the messages that the store counts but cannot read from the file.
 	Corrupt geo.Ranges
+	// Inconsistent indicates that the server cannot load the block until Store.Excise is called.
+	Inconsistent bool
 }
 
 // Check verifies the checksums of the first block that ends at or after from. It returns server.ErrStoreEOF if there
@@ -196,6 +197,7 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {
 		check.Corrupt = geo.RangesOf(unreadable(&state, records))
+		check.Inconsistent = !state.consistent()
 	}
 	return check, err
 }
@@ -234,6 +236,25 @@ func (s *Store) LostFront() geo.Range {
 	return none
 }
 
+// ForgetLost makes LostFront ignore the offsets before first.
+func (s *Store) ForgetLost(first geo.Offset) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forgetLost(func(seq uint64) bool { return seq < uint64(first) })
+}
+
+// forgetLost removes messages from the server's list of lost ones. The caller must hold s.mu.
+func (s *Store) forgetLost(matches func(seq uint64) bool) {
+	lost := *s.lost
+	if lost == nil {
+		return
+	}
+	*s.lost = nil
+	if left := slices.DeleteFunc(slices.Clone(lost.Msgs), matches); len(left) > 0 {
+		*s.lost = &server.LostStreamData{Msgs: left, Bytes: lost.Bytes}
+	}
+}
+
 // BlockNumbers returns the numbers of the oldest and the newest block.
 func (s *Store) BlockNumbers() (oldest, newest uint32) {
 	pollRLock(s.mu)
@@ -257,6 +278,3 @@ func (s *Store) Compress() {
 	defer s.mu.Unlock()
 	s.cfg.Compression = server.S2Compression // blocks read it without s.mu, but only in goroutines that a setting has started
 }
-
-// DropSalvaged removes the files that Files.Salvage has kept.
-func (s *Store) DropSalvaged() error { return os.RemoveAll(s.files.salvaged()) }

@@ -69,6 +69,14 @@ func (d *DataDir) Followed(log geo.CommitLog) error {
 	return d.Marker.Settle(log.Stream())
 }
 
+// MarkTailLost records that the newest entries of a log are missing from its files. A log that is unclean already keeps its reason.
+func (d *DataDir) MarkTailLost(log geo.CommitLog) error {
+	if d.Marker.Unclean(log.Stream()) {
+		return nil
+	}
+	return d.Marker.MarkUnclean(log.Stream(), "its newest entries are missing from its files, or corrupt")
+}
+
 // UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
 // they may predate a purge.
 func (d *DataDir) UncleanReason() string {

@@ -20,28 +20,34 @@ func (s Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
 	if err != nil {
 		return nil, err
 	}
-	missing, err := s.Missing(ctx, extent.Range())
-	if err != nil || len(missing) == 0 {
+	absent, err := s.Missing(ctx, extent.Range())
+	if err != nil || len(absent) == 0 {
 		return nil, err
 	}
-	explained, err := s.Explained(ctx, extent.Epochs)
+	reasons, err := s.Reasons(ctx, extent.Epochs)
 	if err != nil {
 		return nil, err
 	}
-	return geo.Minus(missing, explained), nil
+	return geo.Classify(absent, extent.First, reasons), nil
+}
+
+// Reasons returns the recorded reasons for offsets without an entry.
+func (s Stored) Reasons(ctx context.Context, epochs geo.Epochs) (geo.Reasons, error) {
+	accepted, err := s.Gaps(ctx)
+	if err != nil {
+		return geo.Reasons{}, err
+	}
+	deletions, err := s.Store.Records.Deletions.All(ctx, s.ID())
+	if err != nil {
+		return geo.Reasons{}, err
+	}
+	return geo.Reasons{Epochs: epochs, Deleted: geo.Deleted(deletions), Accepted: accepted}, nil
 }
 
 // Explained returns the offsets that have a recorded reason for having no entry.
 func (s Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, error) {
-	gaps, err := s.Gaps(ctx)
-	if err != nil {
-		return nil, err
-	}
-	deleted, err := s.Store.Records.Deletions.All(ctx, s.ID())
-	if err != nil {
-		return nil, err
-	}
-	return geo.Union(epochs.Skipped(), gaps, geo.Deleted(deleted)), nil
+	reasons, err := s.Reasons(ctx, epochs)
+	return reasons.Explained(), err
 }
 
 // Unavailable is like Unexplained but omits patched blocks, which are served correctly.

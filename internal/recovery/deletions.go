@@ -194,3 +194,20 @@ func (origin *Origin) reportContradiction(region geo.Region, err error) {
 		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", origin.ID.Origin, region, origin.ID, err, region),
 	})
 }
+
+// explainHoles fetches the other regions' deletions if the log has holes. Their records may have been lost, and the
+// deleted entries would then count as missing.
+func (rec *recovery) explainHoles(ctx context.Context) error {
+	missing, err := rec.held.Unavailable(ctx)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	l := rec.origin
+	l.deleting.Lock()
+	defer l.deleting.Unlock()
+	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
+		return err
+	}
+	_, err = l.syncDeletions(ctx, rec.held, l.Config.Regions) // recoverDeletions asks the others again
+	return err
+}

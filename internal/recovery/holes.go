@@ -36,6 +36,9 @@ const (
 // entries in its middle.
 func (rec *recovery) firstSurvey(ctx context.Context) (logrecovery.Event, error) {
 	if rec.machine.UncleanReason() != logs.HandedOver {
+		if err := rec.explainHoles(ctx); err != nil {
+			return nil, err
+		}
 		return rec.survey(ctx, "")
 	}
 	own, err := rec.held.Extent(ctx)

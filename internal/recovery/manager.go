@@ -89,5 +89,5 @@ func New(deps Deps) *Manager { return &Manager{deps} }
 
 // Origin returns the recovery handle for a log.
 func (m *Manager) Origin(log *logs.Log, queue Queue) *Origin {
-	return &Origin{Log: log, manager: m, queue: queue}
+	return &Origin{Log: log, manager: m, queue: queue, reopen: make(chan struct{}, 1)}
 }

@@ -33,6 +33,7 @@ type Origin struct {
 	Tail           checkpoint.Tail // cached extent
 	AddedAtRuntime atomic.Bool     // the queue was added while the node was running and is not open yet
 	needsRecovery  atomic.Bool     // the open log must be recovered again
+	reopen         chan struct{}   // signals that Reopen has set needsRecovery
 	shared         atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
 	deleting       sync.Mutex      // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
@@ -76,6 +77,22 @@ func (origin *Origin) Open(ctx context.Context) bool {
 
 // Reopens reports, once, whether the open log must be recovered again.
 func (origin *Origin) Reopens() bool { return origin.needsRecovery.Swap(false) }
+
+// Reopen marks the open log as unclean, and requests that it is recovered again.
+func (origin *Origin) Reopen(reason string) error {
+	if err := origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), reason); err != nil {
+		return err
+	}
+	origin.needsRecovery.Store(true)
+	select {
+	case origin.reopen <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// ReopenRequested returns a channel that receives a value after Reopen.
+func (origin *Origin) ReopenRequested() <-chan struct{} { return origin.reopen }
 
 // Seal seals the open log until ctx is cancelled.
 func (origin *Origin) Seal(ctx context.Context) {

@@ -80,13 +80,16 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 func (rec *recovery) run(ctx context.Context) error {
 	if rec.machine.UncleanReason() != "" {
 		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
+		rec.showStep("waits for its broker to store the messages in flight")
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
 		}
 		if rec.origin.manager.Config.Broker.Clustered() {
+			rec.showStep("waits for the other brokers to send the entries that this one is missing")
 			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
 			// whatever is left.
 			_ = rec.origin.manager.Blocks.RepairBlocks(ctx, rec.origin.ID, nil)
+			rec.showStep("waits for the other brokers to replace their copies")
 		}
 		if err := rec.held.RenewCopies(ctx); err != nil {
 			return err
@@ -97,6 +100,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		var event logrecovery.Event
 		var err error
 		if rec.machine.NeedsScan() {
+			rec.showStep("is being searched for missing entries")
 			if event, err = rec.firstSurvey(ctx); err != nil {
 				return err
 			}
@@ -120,6 +124,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		case logrecovery.PutBack:
 			event, err = rec.putBack(ctx, step)
 		case logrecovery.Open:
+			rec.showStep("waits for the deletion records of other regions, and loads the message IDs of its deduplication window")
 			return rec.admit(ctx)
 		}
 		if err == nil {

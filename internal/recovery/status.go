@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"time"
 
@@ -38,6 +39,13 @@ func (rec *recovery) show(decision logrecovery.Decision) {
 			return
 		}
 		s.Recovery = &shown
+	})
+}
+
+// showStep publishes a step that precedes the first decision, and may take long.
+func (rec *recovery) showStep(text string) {
+	rec.origin.Update(func(s *logs.State) {
+		s.Recovery = &admin.Opening{State: "asking", Text: fmt.Sprintf("%s %s.", rec.origin.ID, text), Since: time.Now()}
 	})
 }
 

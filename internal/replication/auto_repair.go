@@ -146,9 +146,9 @@ func (a *autoRepair) done(ctx context.Context) bool {
 func (a *autoRepair) repairedInPlace(ctx context.Context, held logs.Stored, missing geo.Ranges) bool {
 	files, err := a.copy.manager.Broker.BlockFiles(a.copy.ID)
 	if err == nil && !a.copy.manager.Config.Broker.RebuildWholeLogs {
-		files.NoteFront(missing[0])
+		_ = files.NoteFront(missing[0]) // it is kept in memory, and the replica stays unclean
 	}
-	_, a.inPlace = a.copy.repairBlocks(ctx, a.copy.blockHolders(), nil)
+	a.inPlace = a.copy.repairBlocks(ctx, a.copy.blockHolders(), nil).err
 	missing, err = held.Unexplained(ctx)
 	return a.inPlace == nil && err == nil && len(missing) == 0 && !a.copy.manager.Config.Broker.RebuildWholeLogs
 }
@@ -187,8 +187,8 @@ func (a *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, e
 	if first >= own.First {
 		return nil, nil
 	}
-	explained, err := held.Explained(ctx, own.Epochs)
-	return explained.Without(geo.Range{First: first, Last: own.First - 1}), err
+	reasons, err := held.Reasons(ctx, own.Epochs)
+	return geo.Classify(geo.Ranges{{First: 1, Last: own.First - 1}}, first, reasons), err
 }
 
 // reportMissing reports the replica's missing offsets.

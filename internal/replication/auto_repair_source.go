@@ -36,9 +36,12 @@ func (a *autoRepair) fromAnyHolder(ctx context.Context, held logs.Stored, missin
 		if err == nil || errors.Is(err, errComplete) || ctx.Err() != nil {
 			return err
 		}
-		// An origin that serves its log is authoritative, so the link can continue.
-		is := errors.Is(err, errNoRepair)
-		giveUp = giveUp && is || is && region == a.copy.ID.Origin
+		switch {
+		case !errors.Is(err, errNoRepair):
+			giveUp = false // a retry may succeed
+		case region == a.copy.ID.Origin:
+			giveUp = true // an origin that serves its log is authoritative, so the link can continue
+		}
 		reasons = append(reasons, fmt.Sprintf("%s: %v", region, err))
 	}
 	err = errors.New(strings.Join(reasons, "; "))
@@ -74,11 +77,11 @@ func (a *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.Ho
 // lost.
 func (a *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ranges, region geo.Region, state mirror.HolderState) error {
 	c := a.copy
-	known, err := a.explainedBy(ctx, held, region, state)
+	reasons, err := a.reasonsOf(ctx, held, region, state)
 	if err != nil {
 		return err
 	}
-	left := geo.Minus(missing, known)
+	left := geo.Classify(missing, state.Extent.First, reasons)
 	if len(left) == 0 {
 		return errComplete
 	}
@@ -104,13 +107,8 @@ func (a *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 	return err
 }
 
-// explainedBy returns the offsets for which another holder has a recorded reason. A crash may have prevented recording
-// it locally.
-func (a *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region geo.Region, state mirror.HolderState) (geo.Ranges, error) {
-	known := state.Extent.Epochs.Skipped()
-	if first := state.Extent.First; first > 1 {
-		known = known.Add(geo.Range{First: 1, Last: first - 1}) // trimmed there
-	}
+// reasonsOf returns the reasons that another holder has recorded. A crash may have prevented recording them locally.
+func (a *autoRepair) reasonsOf(ctx context.Context, held logs.Stored, region geo.Region, state mirror.HolderState) (geo.Reasons, error) {
 	after, err := held.Store.Records.Deletions.Last(ctx, a.copy.ID)
 	var deletions []geo.Deletion
 	for err == nil && after < state.Deletions {
@@ -121,18 +119,18 @@ func (a *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region g
 		deletions = append(deletions, page...)
 		after = page[len(page)-1].Number
 	}
-	return geo.Union(known, geo.Deleted(deletions)), err
+	return geo.Reasons{Epochs: state.Extent.Epochs, Deleted: geo.Deleted(deletions)}, err
 }
 
 // checkSafe is called after the link was paused and both copies were compared. Entries that only this region has may
 // move to the ledger if the log's epochs exclude them, as a link would do. Any other such entry means either divergence
 // or data loss at the other holder, and only an operator can tell which.
 func (a *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Ranges, state mirror.HolderState) error {
-	explained, err := r.held.Explained(ctx, r.extent.Epochs)
+	reasons, err := r.held.Reasons(ctx, r.extent.Epochs)
 	if err != nil {
 		return err
 	}
-	if len(geo.Minus(missing, explained)) == 0 {
+	if len(geo.Classify(missing, 1, reasons)) == 0 {
 		return errComplete // a deletion was being recorded
 	}
 	if !state.Extent.Epochs.Extends(r.extent.Epochs) {

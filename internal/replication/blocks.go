@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,28 +21,29 @@ import (
 // errWholeLogs is the reason why blocks are not repaired if the configuration says so.
 var errWholeLogs = fmt.Errorf("%w, because broker.rebuild_whole_logs is set", broker.ErrNotInPlace)
 
-// damage is what is wrong with this broker's files of a log.
-type damage struct {
-	missing geo.Ranges // offsets without an entry and without a recorded reason
-	corrupt geo.Ranges // offsets whose entry cannot be read
-}
+// corruptionReason marks an origin as unclean, so that its recovery records the loss of corrupt entries.
+const corruptionReason = "a corrupt block file has destroyed entries that no other region has"
 
-func (d damage) offsets() geo.Ranges { return geo.Union(d.missing, d.corrupt) }
+// repairResult is the outcome of an attempt to restore a copy's entries in place.
+type repairResult struct {
+	restored geo.Ranges
+	left     geo.Ranges // the offsets that are still missing or corrupt
+	remedy   remedy
+	err      error // why they are left, or why that is unknown
+}
 
 // blockRepair is the state of the repair of one copy's block files.
 type blockRepair struct {
 	running sync.Mutex // held during a repair; locked before mu
 
-	mu       sync.Mutex // guards the fields below
-	left     damage     // after the last repair
-	problem  error      // why it is left
-	reported string
+	mu   sync.Mutex // guards last
+	last repairResult
 }
 
-func (b *blockRepair) state() (damage, error) {
+func (b *blockRepair) lastResult() repairResult {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.left, b.problem
+	return b.last
 }
 
 // RepairBlocks restores the missing entries of this broker's copy of a log, from the other brokers of its cluster and then from
@@ -51,74 +53,95 @@ func (mgr *Manager) RepairBlocks(ctx context.Context, id geo.CommitLog, holders 
 	if c == nil || id.Compacted() {
 		return nil
 	}
-	_, err := c.repairBlocks(ctx, holders, nil)
-	return err
+	return c.repairBlocks(ctx, holders, nil).err
 }
 
-// repairBlocks is like RepairBlocks, and also checks the block files that overlap suspect. It returns the restored offsets.
-func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect geo.Ranges) (restored geo.Ranges, err error) {
+// repairBlocks is like RepairBlocks, and also checks the block files that overlap suspect.
+func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect geo.Ranges) repairResult {
 	c.blocks.running.Lock()
 	defer c.blocks.running.Unlock()
 	files, err := c.manager.Broker.BlockFiles(c.ID)
 	if err != nil {
-		return nil, err
+		return repairResult{err: err}
 	}
-	known, _ := c.blocks.state()
-	found, err := c.inspect(ctx, files, geo.Union(suspect, known.corrupt))
+	last := c.blocks.lastResult()
+	damaged, err := c.inspect(ctx, files, geo.Union(suspect, last.left))
 	if err != nil {
-		return nil, err
+		return repairResult{err: err}
 	}
-	left, f := found, blockFetch{copy: c, files: files}
-	if len(found.offsets()) > 0 {
-		f.problems = []error{errWholeLogs}
-		if !c.manager.Config.Broker.RebuildWholeLogs {
-			f.run(ctx, found, holders)
+	var result repairResult
+	if len(damaged) > 0 {
+		if len(geo.Minus(damaged, last.left)) > 0 {
+			files.HoldConsumers(damaged[len(damaged)-1].Last)
 		}
-		if len(f.restored) > 0 {
-			c.manager.Groups.NoteDamage(ctx, c.Log, f.restored, true)
-		}
-		if rest := geo.Minus(found.offsets(), f.restored); len(rest) > 0 && errors.Is(f.problem(), broker.ErrNotInPlace) {
-			c.manager.Groups.NoteDamage(ctx, c.Log, rest, false) // the whole log will be fetched again
-		}
-		if left, err = c.afterFetch(ctx, &f, found); err != nil {
-			return f.restored, err
-		}
+		result = c.restore(ctx, files, damaged, holders)
 	}
-	if len(left.offsets()) > 0 {
-		err = fmt.Errorf("offsets %s of %s are missing or corrupt in %s, and could not be restored: %w", left.offsets().Brief(), c.ID, c.holderName(), f.problem())
+	if result.remedy != remedyRetry {
+		files.ReleaseConsumers()
+	}
+	if result.err == nil {
+		result.err = files.Repaired()
 	}
 	if ctx.Err() == nil {
-		c.recordBlocks(left, err)
+		c.recordBlocks(result)
 	}
-	return f.restored, err
+	return result
 }
 
-// afterFetch completes a repair, and returns the damage that is left.
-func (c *Copy) afterFetch(ctx context.Context, f *blockFetch, found damage) (damage, error) {
-	if len(f.restored) > 0 {
-		// A lost file may have held the tombstones of older entries, and an entry may have been deleted while it was fetched.
-		if err := c.eraseDeleted(ctx, f.files); err != nil {
-			return found, err
+// restore fetches damaged entries, and plans what to do about the rest.
+func (c *Copy) restore(ctx context.Context, files *broker.BlockFiles, damaged geo.Ranges, holders []geo.Region) repairResult {
+	f := blockFetch{copy: c, files: files, damaged: damaged}
+	if c.manager.Config.Broker.RebuildWholeLogs {
+		f.note(errWholeLogs)
+	} else {
+		f.run(ctx, holders)
+	}
+	result := repairResult{restored: f.restored, left: geo.Minus(damaged, f.restored), remedy: remedyRetry}
+	if result.err = c.afterFetch(ctx, &f); result.err != nil {
+		return result
+	}
+	for result.remedy = remedyTrim; result.remedy == remedyTrim; {
+		left, err := c.inspect(ctx, files, result.left)
+		if err != nil {
+			return repairResult{restored: f.restored, left: result.left, remedy: remedyRetry, err: err}
 		}
-		n := f.restored.Len()
-		text := fmt.Sprintf("%s of %s, missing or corrupt in %s, %s restored from %s: %s",
-			geo.Entries(n), c.ID, c.holderName(), geo.Are(n), geo.Names(f.sources), f.restored.Offsets())
-		c.Logger.Warn("damaged block files were repaired", "what", text)
-		c.recordRepaired(text, f.restored)
-		if scrubber := c.lastScrubber(); scrubber != nil {
-			scrubber.Recheck()
+		result.left = left
+		facts := f.facts(left)
+		if result.remedy = chooseRemedy(facts); result.remedy == remedyTrim {
+			c.Logger.Warn("the log's oldest entries are gone, and no other holder has them", "offsets", facts.front.String())
+			files.DropFront()
 		}
 	}
-	if front := f.files.Front(); front.Len() > 0 && f.nobodyHas(front) {
-		c.Logger.Warn("the log's oldest entries are gone, and no other holder has them", "offsets", front.String())
-		f.files.DropFront()
-	}
-	left, err := c.inspect(ctx, f.files, found.corrupt)
-	if err == nil && len(left.offsets()) == 0 {
-		err = f.files.Repaired()
+	if result.remedy == remedyNone {
 		c.Update(func(s *logs.State) { s.Incomplete = "" })
+		return result
 	}
-	return left, err
+	if result.remedy == remedyRebuild || result.remedy == remedyWriteOff {
+		c.manager.Groups.NoteDamage(ctx, c.Log, result.left, false)
+	}
+	result.err = fmt.Errorf("offsets %s of %s are missing or corrupt in %s, and could not be restored: %w", result.left.Brief(), c.ID, c.holderName(), f.problem())
+	return result
+}
+
+// afterFetch reports the restored entries, and removes the deleted ones among them.
+func (c *Copy) afterFetch(ctx context.Context, f *blockFetch) error {
+	if len(f.restored) == 0 {
+		return nil
+	}
+	c.manager.Groups.NoteDamage(ctx, c.Log, f.restored, true)
+	// A lost file may have held the tombstones of older entries, and an entry may have been deleted while it was fetched.
+	if err := c.eraseDeleted(ctx, f.files); err != nil {
+		return err
+	}
+	n := f.restored.Len()
+	text := fmt.Sprintf("%s of %s, missing or corrupt in %s, %s restored from %s: %s",
+		geo.Entries(n), c.ID, c.holderName(), geo.Are(n), geo.Names(f.sources), f.restored.Offsets())
+	c.Logger.Warn("damaged block files were repaired", "what", text)
+	c.recordRepaired(text, f.restored)
+	if scrubber := c.lastScrubber(); scrubber != nil {
+		scrubber.Recheck()
+	}
+	return nil
 }
 
 // maxEventRanges keeps an event below the size limit of a control record.
@@ -133,51 +156,72 @@ func (c *Copy) recordRepaired(text string, offsets geo.Ranges) {
 	c.Events.Record(control.Record{Kind: control.LogRepaired, Key: c.Key(control.LogRepaired), Log: c.ID.Stream(), Text: text, Payload: control.Payload(data)})
 }
 
-// inspect finds the missing entries, and the corrupt ones in the block files that overlap suspect or border on a hole.
-func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect geo.Ranges) (d damage, err error) {
-	if d.missing, err = c.unexplained(ctx, files); err != nil {
-		return d, err
+// inspect returns the missing offsets. It first checks the block files that overlap suspect or border on a hole, and turns their
+// corrupt entries into holes. Other holders can then fetch the rest of such a file, even if they are damaged too.
+func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect geo.Ranges) (geo.Ranges, error) {
+	damaged, err := c.unexplained(ctx, files)
+	if err != nil {
+		return nil, err
 	}
-	for _, hole := range d.missing {
+	for _, hole := range damaged {
 		suspect = geo.Union(suspect, geo.RangesOf([]geo.Offset{hole.First - 1, hole.Last + 1}))
 	}
 	var next geo.Offset
-	for _, r := range suspect.Intersect(files.Extent().Range()) {
+	for _, r := range geo.Minus(suspect, damaged).Intersect(files.Extent().Range()) {
 		for next = max(next, r.First); next <= r.Last && ctx.Err() == nil; {
 			check, ok, err := files.Check(next)
 			if !ok {
-				return d, err
+				return damaged, err
 			}
-			d.corrupt, next = append(d.corrupt, check.Corrupt...), check.Last+1
+			if len(check.Corrupt) > 0 || check.Inconsistent {
+				c.excise(files, next, check)
+			}
+			damaged = geo.Union(damaged, check.Corrupt)
+			next = check.Last + 1
 		}
 	}
-	d.corrupt = geo.Union(d.corrupt)
-	return d, ctx.Err()
+	return damaged, ctx.Err()
+}
+
+// excise removes the corrupt entries from the block file at an offset. If that fails, so does the repair, which reports them.
+func (c *Copy) excise(files *broker.BlockFiles, at geo.Offset, check broker.BlockCheck) {
+	if c.manager.Config.Broker.RebuildWholeLogs {
+		return
+	}
+	files.HoldConsumers(check.Last) // a consumer may be waiting at an unreadable file
+	if err := files.Excise(at); err != nil {
+		c.Logger.Warn("could not remove the corrupt entries from a block file", "offsets", check.Corrupt.Brief(), "error", err)
+	}
 }
 
 // unexplained returns the offsets that this broker's copy is missing without a recorded reason, and updates its lost front.
 func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.Ranges, error) {
-	front := files.NotedFront()
-	missing, err := files.Missing()
-	extent := files.Extent()
-	if missing = geo.Minus(missing, extent.Epochs.Skipped()); err != nil || len(missing) == 0 && front.Len() == 0 {
+	absent, err := files.Missing()
+	if err != nil {
 		return nil, err
+	}
+	front, extent := files.NotedFront(), files.Extent()
+	if front.Len() == 0 && len(geo.Classify(absent, extent.First, geo.Reasons{Epochs: extent.Epochs})) == 0 {
+		return nil, nil // reading the other reasons takes a request
 	}
 	held, err := c.Lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	explained, err := held.Explained(ctx, extent.Epochs)
-	if err != nil || front.Len() == 0 {
-		return geo.Minus(missing, explained), err
+	reasons, err := held.Reasons(ctx, extent.Epochs)
+	if err != nil {
+		return nil, err
 	}
-	// If deletions and not retention have removed the entries after the front, it has not expired.
-	if removed := (geo.Range{First: front.Last + 1, Last: extent.First - 1}); removed.Len() > 0 && len(explained.Without(removed)) == 0 {
-		front.Last = removed.Last
-		files.SetFront(front)
-		missing = missing.Add(front)
+	floor := geo.FloorAfterLoss(front, extent.First, reasons)
+	if floor < extent.First {
+		front.Last = extent.First - 1
+		absent = absent.Add(front)
+		if err := files.SetFront(front); err != nil {
+			return nil, err
+		}
 	}
-	if missing = geo.Minus(missing, explained); len(missing.Intersect(front)) == 0 {
+	missing := geo.Classify(absent, floor, reasons)
+	if front.Len() > 0 && len(missing.Intersect(front)) == 0 {
 		files.DropFront()
 	}
 	return missing, nil
@@ -196,24 +240,28 @@ func (c *Copy) eraseDeleted(ctx context.Context, files *broker.BlockFiles) error
 	return files.Erase(geo.Minus(geo.Deleted(deletions).Intersect(files.Extent().Range()), missing))
 }
 
-// recordBlocks publishes the result of a repair, and records an event for new damage.
-func (c *Copy) recordBlocks(left damage, problem error) {
+// recordBlocks publishes the result of a repair. If it has changed, it records an event, and has the origin record a loss.
+func (c *Copy) recordBlocks(result repairResult) {
 	b := &c.blocks
 	b.mu.Lock()
-	before := b.reported
-	b.left, b.problem, b.reported = left, problem, left.offsets().Brief()
-	changed := b.reported != before
+	before := b.last
+	b.last = result
 	b.mu.Unlock()
-	if changed && problem != nil {
-		c.Logger.Error("damaged block files could not be repaired, retrying", "error", problem)
-		c.Event(control.LogDamaged, problem.Error())
+	changed := !slices.Equal(before.left, result.left)
+	if changed && len(result.left) > 0 {
+		c.Logger.Error("damaged block files could not be repaired, retrying", "error", result.err)
+		c.Event(control.LogDamaged, result.err.Error())
+	}
+	if result.remedy == remedyWriteOff && (changed || before.remedy != remedyWriteOff) {
+		if err := c.manager.Workers.Reopen(c.ID, corruptionReason); err != nil {
+			c.Logger.Error("could not start the recovery that records the loss; restart the node", "error", err)
+		}
 	}
 }
 
 // showBlocks adds the damage that could not be repaired to log.
 func (c *Copy) showBlocks(log *admin.Log) {
-	left, _ := c.blocks.state()
-	log.Lacking, log.Damaged = geo.Union(log.Lacking, left.missing), geo.Union(log.Damaged, left.corrupt)
+	log.Lacking = geo.Union(log.Lacking, c.blocks.lastResult().left)
 }
 
 // holderName names this broker's copy in messages.
@@ -241,8 +289,7 @@ func (c *Copy) blockHolders() (holders []geo.Region) {
 type scrubRepairer struct{ *Copy }
 
 func (c scrubRepairer) Repair(ctx context.Context, r geo.Range) bool {
-	restored, _ := c.repairBlocks(ctx, c.blockHolders(), geo.Ranges{r}) // it reports what is left
-	return len(restored) > 0
+	return len(c.repairBlocks(ctx, c.blockHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left
 }
 
 func (c scrubRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
@@ -256,31 +303,16 @@ func (c scrubRepairer) Replace(ctx context.Context, entries []entry.Entry) bool 
 		c.Logger.Debug("could not replace corrupt entries; their patch is served instead", "error", err)
 		return false
 	}
-	offsets := make([]geo.Offset, len(entries))
-	for i := range entries {
-		offsets[i] = entries[i].Offset
-	}
-	restored, n := geo.RangesOf(offsets), len(entries)
+	restored, n := offsetsOf(entries), len(entries)
 	c.manager.Groups.NoteDamage(ctx, c.Log, restored, true) // their checksums may have been wrong too
 	c.recordRepaired(fmt.Sprintf("%s of %s did not match the seal in %s, and %s restored: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), restored.Offsets()), restored)
 	return true
 }
 
-// maxRepairHold is how long AwaitBlocks waits for holders.
-const maxRepairHold = 10 * time.Second
-
-// AwaitBlocks tries to restore missing entries before consumer groups start, which would skip them.
+// AwaitBlocks blocks while the copy's consumers wait for a repair. A consumer that is created meanwhile could skip entries before it
+// is held too.
 func (c *Copy) AwaitBlocks(ctx context.Context) {
 	files, err := c.manager.Broker.BlockFiles(c.ID)
-	if err != nil || c.ID.Compacted() || files.Absent() == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxRepairHold)
-	defer cancel()
-	for {
-		_, err := c.repairBlocks(ctx, c.blockHolders(), nil)
-		if err == nil || errors.Is(err, broker.ErrNotInPlace) || !sys.Sleep(ctx, minRepairBackoff) {
-			return
-		}
+	for err == nil && files.Holding() && sys.Sleep(ctx, 20*time.Millisecond) {
 	}
 }

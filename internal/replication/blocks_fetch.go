@@ -27,14 +27,14 @@ var errFetchStalled = fmt.Errorf("nothing arrived for %s", fetchStall)
 
 // blockFetch fetches the entries of one repair, and writes them.
 type blockFetch struct {
-	copy  *Copy
-	files *broker.BlockFiles
+	copy    *Copy
+	files   *broker.BlockFiles
+	damaged geo.Ranges
 
 	restored geo.Ranges
 	sources  []geo.Region
 	problems []error
-	// states has the reply of each holder, if all have replied.
-	states []mirror.HolderState
+	states   []mirror.HolderState // the reply of each holder
 }
 
 // source is another broker of the cluster, or a holder.
@@ -45,23 +45,28 @@ type source struct {
 	fill  func([]entry.Entry) error
 }
 
-// run restores as much as the sources have. Corrupt entries come first, because a block file cannot take other entries until it is
-// complete.
-func (f *blockFetch) run(ctx context.Context, d damage, holders []geo.Region) {
-	f.problems = nil
+// run restores as much as the sources have.
+func (f *blockFetch) run(ctx context.Context, holders []geo.Region) {
 	restore := func(sources []source) {
 		for _, s := range sources {
-			var err error
-			for _, want := range []geo.Ranges{d.corrupt, d.missing} {
-				err = errors.Join(err, f.restore(ctx, s, s.has(geo.Minus(want, f.restored)), d.corrupt))
-			}
-			if err != nil {
-				f.problems = append(f.problems, fmt.Errorf("%s: %w", s.name, err))
+			if err := f.restore(ctx, s, s.has(geo.Minus(f.damaged, f.restored))); err != nil {
+				f.note(fmt.Errorf("%s: %w", s.name, err))
 			}
 		}
 	}
-	if restore(f.peers()); len(geo.Minus(d.offsets(), f.restored)) > 0 {
+	restore(f.peers())
+	if len(geo.Minus(f.damaged, f.restored)) > 0 {
 		restore(f.holders(ctx, holders))
+	}
+}
+
+// facts returns the input of chooseRemedy, given the offsets that are still missing.
+func (f *blockFetch) facts(missing geo.Ranges) damageFacts {
+	c := f.copy
+	return damageFacts{
+		missing: missing, front: f.files.Front(), holders: f.states, corrupt: f.files.Salvaged(),
+		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), broker.ErrNotInPlace),
+		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Config.Broker.Elects(),
 	}
 }
 
@@ -77,52 +82,26 @@ func (f *blockFetch) problem() error {
 	return err
 }
 
-// nobodyHas reports whether all holders have confirmed that they have trimmed a range.
-func (f *blockFetch) nobodyHas(r geo.Range) bool {
-	return f.states != nil && len(f.problems) == 0 &&
-		!slices.ContainsFunc(f.states, func(s mirror.HolderState) bool { return s.Exists && s.Extent.First <= r.Last })
-}
-
 // restore fetches ranges from one source. Nearby ranges share a session.
-func (f *blockFetch) restore(ctx context.Context, s source, want, corrupt geo.Ranges) (err error) {
+func (f *blockFetch) restore(ctx context.Context, s source, want geo.Ranges) (err error) {
 	var batch []entry.Entry
 	size := 0
 	flush := func() error {
-		defer func() { batch, size = nil, 0 }()
-		if len(batch) == 0 {
-			return nil
-		}
-		if err := s.fill(batch); err != nil {
-			return err
-		}
-		offsets := make([]geo.Offset, len(batch))
-		for i := range batch {
-			offsets[i] = batch[i].Offset
-		}
-		if f.restored = geo.Union(f.restored, geo.RangesOf(offsets)); !slices.Contains(f.sources, s.name) {
-			f.sources = append(f.sources, s.name)
-		}
-		return nil
+		entries := batch
+		batch, size = nil, 0
+		return f.fill(s, entries)
 	}
-	var blockEnd geo.Offset // of the corrupt block file whose entries are being collected
 	take := func(entries []entry.Entry) error {
 		for i := range entries {
-			e := &entries[i]
-			if !want.Contains(e.Offset) {
-				continue
+			if e := &entries[i]; want.Contains(e.Offset) {
+				batch = append(batch, e.Clone())
+				size += e.Size()
 			}
-			if e.Offset > blockEnd && (blockEnd > 0 || size >= fillBytes) {
-				if blockEnd = 0; errors.Is(f.note(flush()), broker.ErrNotInPlace) {
-					return broker.ErrNotInPlace
-				}
-			}
-			if blockEnd == 0 && corrupt.Contains(e.Offset) {
-				check, _, _ := f.files.Check(e.Offset) // after an error, Fill refuses an incomplete block
-				blockEnd = check.Last
-			}
-			batch, size = append(batch, e.Clone()), size+e.Size()
 		}
-		return nil
+		if size < fillBytes {
+			return nil
+		}
+		return flush()
 	}
 	for len(want) > 0 && err == nil {
 		n := 1
@@ -135,12 +114,35 @@ func (f *blockFetch) restore(ctx context.Context, s source, want, corrupt geo.Ra
 	return errors.Join(err, flush())
 }
 
-// note records an error that does not end the fetch, and returns it.
-func (f *blockFetch) note(err error) error {
+// fill writes entries from a source. Consumers keep waiting as long as the repair makes progress.
+func (f *blockFetch) fill(s source, entries []entry.Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if err := s.fill(entries); err != nil {
+		return err
+	}
+	f.files.HoldConsumers(f.damaged[len(f.damaged)-1].Last)
+	f.restored = geo.Union(f.restored, offsetsOf(entries))
+	if !slices.Contains(f.sources, s.name) {
+		f.sources = append(f.sources, s.name)
+	}
+	return nil
+}
+
+func offsetsOf(entries []entry.Entry) geo.Ranges {
+	offsets := make([]geo.Offset, len(entries))
+	for i := range entries {
+		offsets[i] = entries[i].Offset
+	}
+	return geo.RangesOf(offsets)
+}
+
+// note records an error that does not end the fetch.
+func (f *blockFetch) note(err error) {
 	if err != nil && len(f.problems) < 8 {
 		f.problems = append(f.problems, err)
 	}
-	return err
 }
 
 func fetchUnlessStalled(ctx context.Context, s source, r geo.Range, each func([]entry.Entry) error) error {
@@ -188,7 +190,8 @@ func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources [
 	if err == nil {
 		deletions, err = c.Store.Records.Deletions.Last(ctx, c.ID)
 	}
-	if f.note(err) != nil || len(names) == 0 {
+	f.note(err)
+	if err != nil || len(names) == 0 {
 		return nil
 	}
 	states, errs := make([]mirror.HolderState, len(names)), make([]error, len(names))
@@ -203,9 +206,7 @@ func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources [
 		})
 	}
 	queries.Wait()
-	if errors.Join(errs...) == nil {
-		f.states = states
-	}
+	f.states = states
 	newest := slices.MaxFunc(states, func(a, b mirror.HolderState) int { return cmp.Compare(a.Deletions, b.Deletions) }).Deletions
 	for i, state := range states {
 		switch name := names[i]; {

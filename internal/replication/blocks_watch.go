@@ -61,7 +61,8 @@ type blockWatch struct {
 	copy *Copy
 	busy atomic.Bool
 
-	started   bool
+	polled    bool
+	started   bool   // a check has classified the holes
 	absent    uint64 // at the last poll
 	suspect   geo.Ranges
 	confirmed bool // the previous check found the holes too
@@ -79,11 +80,16 @@ func (w *blockWatch) due(files *broker.BlockFiles) bool {
 	}
 	absent := files.Absent()
 	grew := absent > w.absent
-	w.absent, w.suspect = absent, geo.Union(w.suspect, files.TakeSuspects())
-	if _, failed := w.copy.blocks.state(); failed != nil || !w.retry.IsZero() {
-		return !time.Now().Before(w.retry)
+	w.absent = absent
+	w.suspect = geo.Union(w.suspect, files.TakeSuspects())
+	if w.copy.blocks.lastResult().err != nil || !w.retry.IsZero() {
+		return !time.Now().Before(w.retry) || (grew && w.backoff > 0)
 	}
-	return grew || len(w.suspect) > 0 || !w.started && files.Replicated()
+	if !w.polled {
+		w.polled = true
+		grew = grew || files.Salvaged()
+	}
+	return grew || len(w.suspect) > 0 || files.Holding() || (!w.started && files.Replicated())
 }
 
 // check repairs the copy if necessary.
@@ -98,23 +104,36 @@ func (w *blockWatch) check(ctx context.Context, files *broker.BlockFiles) {
 		w.retry = time.Now().Add(blockPollInterval)
 		return
 	}
+	w.started = true
 	// A replica removes an entry just before it records the deletion.
-	if w.started = true; len(missing) > 0 && !first && !w.confirmed {
-		w.confirmed, w.retry = true, time.Now()
+	if len(missing) > 0 && !first && !w.confirmed && !files.Holding() {
+		w.confirmed = true
+		w.retry = time.Now()
 		return
 	}
-	_, failed := c.blocks.state()
-	damaged := len(missing) > 0 && failed == nil && !c.manager.Config.Broker.RebuildWholeLogs
-	if damaged || first && files.SnapshotHasHole() {
-		w.lastLeader = time.Now()
-		w.abstain(files, true)
+	isNew := c.blocks.lastResult().err == nil && !c.manager.Config.Broker.RebuildWholeLogs
+	if (len(missing) > 0 && isNew) || (first && files.SnapshotHasHole()) {
+		w.beginAbstaining(files)
 	}
-	if _, err = c.repairBlocks(ctx, c.blockHolders(), w.suspect); err != nil {
+	result := c.repairBlocks(ctx, c.blockHolders(), w.suspect)
+	// The repair has turned corrupt entries into a hole, at least briefly.
+	if len(missing) == 0 && isNew && (len(result.left) > 0 || (len(result.restored) > 0 && files.SnapshotHasHole())) {
+		w.beginAbstaining(files)
+	}
+	if result.err != nil {
 		w.backoff = min(max(2*w.backoff, minRepairBackoff), idleRepairBackoff)
 		w.retry = time.Now().Add(w.backoff)
 		return
 	}
-	w.suspect, w.confirmed, w.retry, w.backoff = nil, false, time.Time{}, 0
+	w.suspect = nil
+	w.confirmed = false
+	w.retry = time.Time{}
+	w.backoff = 0
+}
+
+func (w *blockWatch) beginAbstaining(files *broker.BlockFiles) {
+	w.lastLeader = time.Now()
+	w.abstain(files, true)
 }
 
 // abstain keeps this broker from leading a log whose hole it could pass on to followers, unless no other broker can lead it.

@@ -51,6 +51,8 @@ type Workers interface {
 	Copies() []*Copy
 	// CopyOf returns nil if the log is not running.
 	CopyOf(geo.CommitLog) *Copy
+	// Reopen closes an open origin and recovers it, as if it had been found unclean for a reason.
+	Reopen(id geo.CommitLog, reason string) error
 	LagLimiters() []*LagLimiter
 	LagLimiterOf(geo.CommitLog) *LagLimiter
 }

@@ -23,11 +23,12 @@ type Copy struct {
 	manager *Manager
 	stream  private.Stream
 	store   *private.Store
+	guard   *guard // nil for a compacted log
 }
 
 // Copy returns this broker's copy of a log. The error wraps ErrNotInPlace, or means that there is no copy.
 func (m *Manager) Copy(id geo.CommitLog) (*Copy, error) {
-	stream, err := private.StreamOf(m.api.Server(), datadir.AppAccount, id.Stream())
+	stream, err := private.StreamOf(m.cfg.Server(), datadir.AppAccount, id.Stream())
 	c := &Copy{id: id, manager: m, stream: stream}
 	if err == nil {
 		c.store, err = m.store(id.Stream())
@@ -35,6 +36,7 @@ func (m *Manager) Copy(id geo.CommitLog) (*Copy, error) {
 	if err != nil {
 		return nil, notInPlace(err)
 	}
+	c.guard = m.guardOf(id)
 	return c, nil
 }
 
@@ -47,15 +49,24 @@ func notInPlace(err error) error {
 
 // Absent returns the number of offsets without an entry, from the first to the last. It is cheap to call.
 func (c *Copy) Absent() uint64 {
-	var state server.StreamState
-	c.store.FastState(&state)
+	state := c.state()
 	return uint64(state.NumDeleted) + c.manager.LostFront(c.id, geo.Offset(state.FirstSeq)).Len()
+}
+
+// state returns the state of the store. If the store has dropped its newest entries, it first turns them into a hole.
+func (c *Copy) state() (state server.StreamState) {
+	written := c.manager.Written(c.id)
+	c.store.FastState(&state)
+	if geo.Offset(state.LastSeq) < written {
+		c.manager.RestoreEnd(c.id)
+		c.store.FastState(&state)
+	}
+	return state
 }
 
 // Extent returns the copy's extent, including a lost front.
 func (c *Copy) Extent() geo.Extent {
-	info := &server.StreamInfo{}
-	c.store.FastState(&info.State)
+	info := &server.StreamInfo{State: c.state()}
 	info.Config, _ = c.stream.Config() // Manager.Copy has found the stream's fields
 	return c.manager.WithFront(c.id, streams.Extent(info))
 }
@@ -78,39 +89,42 @@ func (c *Copy) Missing() (geo.Ranges, error) {
 }
 
 // NoteFront makes r the lost front, if it ends just before the first entry.
-func (c *Copy) NoteFront(r geo.Range) {
-	if r.Last+1 == c.Extent().First {
-		c.SetFront(geo.Range{First: r.First, Last: max(r.Last, c.Front().Last)})
+func (c *Copy) NoteFront(r geo.Range) error {
+	if r.Last+1 != c.Extent().First {
+		return nil
 	}
+	return c.SetFront(geo.Range{First: r.First, Last: max(r.Last, c.Front().Last)})
 }
 
 // PrepareDeletion must be called before entries are deleted. If none would be left before one of the holes, that hole would look
 // trimmed, so it becomes part of the lost front.
 func (c *Copy) PrepareDeletion(holes, deleted geo.Ranges) error {
-	if c.manager.maintain(c.id, true); len(holes) == 0 {
+	if len(holes) == 0 {
 		return nil
 	}
 	missing, err := c.Missing()
-	if absent := geo.Union(missing, deleted); len(absent) > 0 && absent[0].Contains(c.Extent().First) && len(holes.Intersect(absent[0])) > 0 {
-		c.SetFront(absent[0])
+	if err != nil {
+		return err
 	}
-	return err
+	absent := geo.Union(missing, deleted)
+	if len(absent) > 0 && absent[0].Contains(c.Extent().First) && len(holes.Intersect(absent[0])) > 0 {
+		return c.SetFront(absent[0])
+	}
+	return nil
 }
 
 // NotedFront returns the lost front as it was noted. Its entries may have been restored since, or later ones removed.
 func (c *Copy) NotedFront() geo.Range { return c.manager.notedFront(c.id) }
 
-// SetFront replaces the lost front.
-func (c *Copy) SetFront(r geo.Range) { c.manager.setFront(c.id.Stream(), r) }
+// SetFront replaces the lost front. After an error it is kept in memory, and the Manager retries writing it.
+func (c *Copy) SetFront(r geo.Range) error { return c.manager.setFront(c.id, r) }
 
 // DropFront gives up on the lost front, which then counts as trimmed.
-func (c *Copy) DropFront() { c.manager.TrimFront(c.id, ^geo.Offset(0)) }
+func (c *Copy) DropFront() { c.manager.trimFront(c.id, ^geo.Offset(0)) }
 
 // Front returns the lost front.
 func (c *Copy) Front() geo.Range {
-	var state server.StreamState
-	c.store.FastState(&state)
-	return c.manager.LostFront(c.id, geo.Offset(state.FirstSeq))
+	return c.manager.LostFront(c.id, geo.Offset(c.state().FirstSeq))
 }
 
 // Suspect notes an offset for TakeSuspects.
@@ -135,6 +149,12 @@ func (c *Copy) Check(from geo.Offset) (check Check, ok bool, err error) {
 		return check, false, nil
 	}
 	return check, err == nil, err
+}
+
+// Excise turns the corrupt entries of the first block file that ends at or after from into a hole.
+func (c *Copy) Excise(from geo.Offset) error {
+	defer c.manager.renewCheckpoint(c.id.Stream())
+	return c.store.Excise(from)
 }
 
 // Search returns the offsets whose subjects match topic, and those of corrupt entries that may match. It calls progress with the
@@ -186,8 +206,8 @@ func (c *Copy) escaped() (func(geo.Offset) bool, error) {
 	return ranges.Contains, err
 }
 
-// Fill stores entries in place of missing or corrupt ones. They must be in ascending order, and include all corrupt entries of
-// the block files that they belong to. The error may wrap ErrNotInPlace.
+// Fill stores entries in place of missing or corrupt ones. They must be in ascending order, and their block files must have no
+// other corrupt entries. The error may wrap ErrNotInPlace.
 func (c *Copy) Fill(entries []entry.Entry) error {
 	escaped, err := c.escaped()
 	if err != nil {
@@ -214,7 +234,12 @@ func (c *Copy) endsPlain() bool {
 
 func (c *Copy) fill(messages []entry.Entry, exact func(geo.Offset) bool) error {
 	defer c.manager.renewCheckpoint(c.id.Stream())
-	return notInPlace(c.store.Fill(messages, exact))
+	err := c.store.Fill(messages, exact)
+	// If retention removes the restored entries, they must not look lost again.
+	if front, first := c.NotedFront(), geo.Offset(c.state().FirstSeq); front.Len() > 0 && first <= front.Last {
+		_ = c.SetFront(geo.Range{First: front.First, Last: first - 1}) // the guard retries, and reports the error
+	}
+	return notInPlace(err)
 }
 
 // Erase removes entries from this copy only. Their deletion must be recorded.
@@ -226,6 +251,9 @@ func (c *Copy) Erase(offsets geo.Ranges) error {
 	}
 	return nil
 }
+
+// Salvaged reports whether a corrupt file is kept.
+func (c *Copy) Salvaged() bool { return c.store.Salvaged() }
 
 // Repaired removes the corrupt files that were kept until the repair.
 func (c *Copy) Repaired() error { return c.store.DropSalvaged() }

@@ -6,32 +6,41 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
-	"geomq/broker/internal/streams"
+	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// A log that has lost its oldest block looks trimmed, and its replicas would follow. The lost offsets are therefore noted in
-// a file, and count as part of the log until they are restored or the log is trimmed past them.
+// A log's lost front is the range of offsets from its floor to its first stored entry. The server does not count them as part of
+// the log, so replicas would trim their own copies. The range is therefore noted in a file, and counts as part of the log until it
+// is restored or the log is trimmed past it.
 const frontFile = "lost-front"
 
 var noFront = geo.Range{First: 1}
 
-func readFront(dir string) geo.Range {
+// front is a log's lost front in memory.
+type front struct {
+	geo.Range
+	saved bool // the file has the same range
+}
+
+// readFront returns the noted front. If the note is unreadable, any offset before the first entry may be lost.
+func (l storedLog) readFront() geo.Range {
 	var r geo.Range
-	text, err := os.ReadFile(filepath.Join(dir, frontFile))
-	if err == nil {
-		_, err = fmt.Sscanf(string(text), "%d %d", &r.First, &r.Last)
-	}
-	if err != nil {
+	text, err := os.ReadFile(filepath.Join(l.dir(), frontFile))
+	if errors.Is(err, fs.ErrNotExist) {
 		return noFront
 	}
-	return r
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), "%d %d\n", &r.First, &r.Last)
+	}
+	if err == nil && r.First > 0 && r.Len() > 0 {
+		return r
+	}
+	_, first := l.firstReadable()
+	return geo.Range{First: 1, Last: max(first, 1) - 1}
 }
 
 func writeFront(dir string, r geo.Range) error {
@@ -45,17 +54,36 @@ func writeFront(dir string, r geo.Range) error {
 	return nil
 }
 
-// noteLostFront notes the oldest offsets whose files are gone, unless they have expired. Whether a limit on size or count explains
-// that is known only once the server has loaded the log.
-func (l storedLog) noteLostFront() error {
-	front, newest, err := l.RemovedFront()
-	if err != nil || front.Len() == 0 || l.config.MaxAge > 0 && time.Since(newest) > l.config.MaxAge {
-		return nil // without an index or a checkpoint, nothing is known
+// firstReadable returns the head of the files, and the offset at which the server will begin the log. That is 0 if the files
+// cannot be read, which the server reports.
+func (l storedLog) firstReadable() (private.Head, geo.Offset) {
+	head, err := l.Head()
+	if err != nil || head.First > 0 {
+		return head, head.First
 	}
-	if noted := readFront(string(l.Files)); noted.Len() > 0 && front.First <= noted.Last+1 {
-		front.First = min(front.First, noted.First)
+	tail, err := l.Tail()
+	if err != nil {
+		return head, 0
 	}
-	return writeFront(string(l.Files), front)
+	return head, tail.Last + 1
+}
+
+// findLostFront compares the files with the log's floor. The result includes an adjacent front that was noted earlier.
+func (l storedLog) findLostFront(known private.Bounds, noted geo.Range) geo.Range {
+	head, first := l.firstReadable()
+	lost := lostFront(known, head, first)
+	if lost.Len() > 0 && noted.Len() > 0 && lost.First <= noted.Last+1 {
+		lost.First = min(lost.First, noted.First)
+	}
+	return lost
+}
+
+// noteLostFront notes the offsets from the floor whose files are gone or corrupt.
+func (l storedLog) noteLostFront(known private.Bounds) error {
+	if lost := l.findLostFront(known, l.readFront()); lost.Len() > 0 {
+		return writeFront(l.dir(), lost)
+	}
+	return nil
 }
 
 // LostFront returns the offsets that a log has lost before first, the first one that it stores.
@@ -63,69 +91,75 @@ func (m *Manager) LostFront(id geo.CommitLog, first geo.Offset) geo.Range {
 	if first <= 1 || id.Compacted() {
 		return noFront
 	}
-	m.mu.Lock()
-	noted, exists := m.fronts[id.Stream()]
-	m.mu.Unlock()
-	if exists && noted.First < first && first <= noted.Last+1 {
-		if !m.full(id) {
-			return geo.Range{First: noted.First, Last: first - 1}
-		}
-		m.setFront(id.Stream(), noFront)
+	noted := m.notedFront(id)
+	if noted.First < first && first <= noted.Last+1 {
+		return geo.Range{First: noted.First, Last: first - 1}
 	}
-	if store, err := m.store(id.Stream()); err == nil && !exists {
-		if lost := store.LostFront(); lost.Len() > 0 && lost.Last+1 == first {
-			m.setFront(id.Stream(), lost)
-			return lost
-		}
+	g := m.installedGuard(id.Stream())
+	if g == nil {
+		return noFront
 	}
-	return noFront
-}
-
-// full reports whether a log's retention leaves no room for earlier entries.
-func (m *Manager) full(id geo.CommitLog) bool {
-	c, err := m.Copy(id)
-	if err != nil {
-		return false
+	lost := g.tracker.LostFront()
+	if lost.Len() == 0 || lost.Last+1 != first {
+		return noFront
 	}
-	var state server.StreamState
-	c.store.FastState(&state)
-	cfg, _ := c.stream.Config() // Copy has found the stream's fields
-	cfg = streams.Unfence(cfg)
-	room := 2 * state.Bytes / max(state.Msgs, 1) // the size of the entry that retention removed last is unknown
-	return cfg.MaxMsgs > 0 && state.Msgs >= uint64(cfg.MaxMsgs) || cfg.MaxBytes > 0 && state.Bytes+room > uint64(cfg.MaxBytes)
+	if noted.Len() > 0 && lost.First <= noted.Last+1 {
+		lost.First = min(lost.First, noted.First)
+	}
+	_ = m.setFront(id, lost) // the guard retries, and reports the error
+	return lost
 }
 
 func (m *Manager) notedFront(id geo.CommitLog) geo.Range {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if noted, exists := m.fronts[id.Stream()]; exists {
-		return noted
+		return noted.Range
 	}
 	return noFront
 }
 
-// TrimFront removes the offsets before first from a log's lost front.
-func (m *Manager) TrimFront(id geo.CommitLog, first geo.Offset) {
-	if noted := m.notedFront(id); noted.First < first && noted.Len() > 0 {
-		m.setFront(id.Stream(), geo.Range{First: min(first, noted.Last+1), Last: noted.Last})
+// Trim must be called before the entries before first are removed from a log.
+func (m *Manager) Trim(id geo.CommitLog, first geo.Offset) {
+	m.trimFront(id, first)
+	if g := m.installedGuard(id.Stream()); g != nil {
+		g.raiseFloor(first)
 	}
 }
 
-// Forget drops what is known about a stream that was removed.
-func (m *Manager) Forget(stream string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.fronts, stream)
-	delete(m.suspects, stream)
-	delete(m.checkpoints, stream)
+// trimFront removes the offsets before first from a log's lost front.
+func (m *Manager) trimFront(id geo.CommitLog, first geo.Offset) {
+	noted := m.notedFront(id)
+	if noted.Len() == 0 || first <= noted.First {
+		return
+	}
+	noted.First = min(first, noted.Last+1)
+	if g := m.installedGuard(id.Stream()); g != nil {
+		g.tracker.ForgetLost(noted.First)
+	}
+	_ = m.setFront(id, noted) // the guard retries, and reports the error
 }
 
-// setFront replaces a log's lost front. An empty one stays in memory, so that the store's own record is not noted again.
-func (m *Manager) setFront(stream string, r geo.Range) {
+// setFront replaces a log's lost front. After an error it is kept in memory, and saveFront must be called again.
+func (m *Manager) setFront(id geo.CommitLog, r geo.Range) error {
+	m.mu.Lock()
+	m.fronts[id.Stream()] = front{Range: r}
+	m.mu.Unlock()
+	return m.saveFront(id)
+}
+
+// saveFront writes a log's lost front, unless it has been written.
+func (m *Manager) saveFront(id geo.CommitLog) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.fronts[stream] = r
-	if err := writeFront(datadir.Stream(m.cfg.Data, stream), r); err != nil {
-		m.cfg.Log.Warn("could not record which of a log's oldest entries are lost", "log", stream, "offsets", r.String(), "err", err)
+	noted, exists := m.fronts[id.Stream()]
+	if !exists || noted.saved {
+		return nil
 	}
+	if err := writeFront(datadir.Stream(m.cfg.Data, id.Stream()), noted.Range); err != nil {
+		return fmt.Errorf("record that offsets %s of %s are missing: %w", noted.Range, id, err)
+	}
+	noted.saved = true
+	m.fronts[id.Stream()] = noted
+	return nil
 }

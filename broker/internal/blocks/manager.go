@@ -17,8 +17,7 @@ import (
 
 const (
 	maintainInterval = time.Second
-	// minCheckpointBytes is the size from which a log has a checkpoint. That also gives it an index, without which the loss of
-	// its oldest file could not be told from retention.
+	// minCheckpointBytes is the size from which a log has a checkpoint.
 	minCheckpointBytes = 1 << 20
 	// maxCheckpointSubjects is the server's own limit for writing an index, during which producers wait.
 	maxCheckpointSubjects = 1_000_000
@@ -34,7 +33,11 @@ type Config struct {
 	Name, Data, Boot string
 	Compressed       func(geo.CommitLog) bool
 	Plain            func(empty bool) bool
+	TailLost         func(geo.CommitLog) error
+	HoldConsumers    bool
 	Log              *slog.Logger
+	// Server returns the current server.
+	Server func() *server.Server
 }
 
 // Manager maintains the block files of all logs of a broker. It is safe for concurrent use.
@@ -44,10 +47,11 @@ type Manager struct {
 	stop    func()
 	running sync.WaitGroup
 
-	maintaining sync.Mutex // held while a log is maintained; locked before mu
+	overtaken chan struct{} // signals that retention has passed a log's reserved floor
 
-	mu          sync.Mutex // guards the fields below
-	fronts      map[string]geo.Range
+	mu          sync.Mutex // guards the fields below; never held while a store is locked
+	fronts      map[string]front
+	guards      map[string]*guard
 	suspects    map[string]geo.Ranges
 	checkpoints map[string]checkpoint
 }
@@ -58,12 +62,14 @@ type checkpoint struct {
 	at             time.Time
 	took           time.Duration
 	failed         bool
-	full           bool // the log was at its retention limit when it was last maintained
 }
 
 // New returns a Manager that has not been started.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, stop: func() {}, fronts: map[string]geo.Range{}, suspects: map[string]geo.Ranges{}, checkpoints: map[string]checkpoint{}}
+	return &Manager{
+		cfg: cfg, stop: func() {}, overtaken: make(chan struct{}, 1),
+		fronts: map[string]front{}, guards: map[string]*guard{}, suspects: map[string]geo.Ranges{}, checkpoints: map[string]checkpoint{},
+	}
 }
 
 // Start maintains the logs, and serves their messages to the other brokers of a cluster, until Close.
@@ -72,6 +78,7 @@ func (m *Manager) Start(api *jsapi.Client) error {
 	m.api, m.stop = api, stop
 	m.maintainAll(ctx)
 	m.running.Go(func() { m.run(ctx) })
+	m.running.Go(func() { m.recordBounds(ctx) })
 	if api.Standalone {
 		return nil
 	}
@@ -103,16 +110,26 @@ func (m *Manager) run(ctx context.Context) {
 }
 
 func (m *Manager) maintainAll(ctx context.Context) {
-	names, _ := private.Names(m.api.Server(), datadir.AppAccount) // none while the server restarts
-	for _, name := range names {
-		if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() && ctx.Err() == nil {
-			m.maintain(id, false)
+	for _, id := range m.runningLogs() {
+		if ctx.Err() == nil {
+			m.maintain(id)
 		}
 	}
 }
 
+// runningLogs returns the logs of which the server has a copy, except compacted ones.
+func (m *Manager) runningLogs() (logs []geo.CommitLog) {
+	names, _ := private.Names(m.cfg.Server(), datadir.AppAccount) // none while the server restarts
+	for _, name := range names {
+		if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() {
+			logs = append(logs, id)
+		}
+	}
+	return logs
+}
+
 func (m *Manager) store(stream string) (*private.Store, error) {
-	store, err := private.StoreOf(m.api.Server(), datadir.AppAccount, stream)
+	store, err := private.StoreOf(m.cfg.Server(), datadir.AppAccount, stream)
 	if err != nil {
 		return nil, err
 	}
@@ -123,37 +140,26 @@ func (m *Manager) compressed(id geo.CommitLog) bool {
 	return m.cfg.Compressed != nil && !id.Compacted() && m.cfg.Compressed(id)
 }
 
-// Compress turns compression on for this broker's copy of a log, if the log is configured so.
-func (m *Manager) Compress(id geo.CommitLog) {
-	if !m.compressed(id) {
-		return
-	}
-	if store, err := m.store(id.Stream()); err == nil {
-		store.Compress()
+// Adopt guards this broker's copy of a log, if it has one, and turns compression on if the log is configured so. It is idempotent.
+func (m *Manager) Adopt(id geo.CommitLog) {
+	if g := m.guardOf(id); g != nil && m.compressed(id) {
+		g.tracker.Compress()
 	}
 }
 
-// maintain applies a log's compression, summarizes its new blocks, and renews its checkpoint if that is due.
-//
-// While a log is at its retention limit, that explains the files that an outdated index lacks. The index is therefore written before
-// entries are deleted from such a log or, if this broker was not told of the deletion, as soon as the log is below the limit.
-func (m *Manager) maintain(id geo.CommitLog, deleting bool) {
-	m.maintaining.Lock()
-	defer m.maintaining.Unlock()
-	m.Compress(id)
+// maintain adopts a log, summarizes its new blocks, and renews its checkpoint if that is due.
+func (m *Manager) maintain(id geo.CommitLog) {
+	m.Adopt(id)
 	store, err := m.store(id.Stream())
 	if err != nil {
 		return
 	}
 	var state server.StreamState
 	store.FastState(&state)
-	next := checkpoint{at: time.Now(), full: state.FirstSeq > 1 && m.full(id)}
+	m.LostFront(id, geo.Offset(state.FirstSeq)) // a new index would begin after a front that is not noted yet
+	next := checkpoint{at: time.Now()}
 	m.mu.Lock()
 	last, exists := m.checkpoints[id.Stream()]
-	forced := deleting && next.full || last.full && !next.full
-	if last.full = next.full; exists {
-		m.checkpoints[id.Stream()] = last
-	}
 	m.mu.Unlock()
 	if state.Bytes >= minCheckpointBytes {
 		next.oldest, next.newest = store.BlockNumbers()
@@ -161,7 +167,7 @@ func (m *Manager) maintain(id geo.CommitLog, deleting bool) {
 	if next.newest > 0 && next.newest != last.newest {
 		_ = store.Summarize() // a search reads the blocks that have none
 	}
-	if exists && !forced && !last.due(next) {
+	if exists && !last.due(next) {
 		return
 	}
 	if next.newest > 0 {
@@ -172,10 +178,8 @@ func (m *Manager) maintain(id geo.CommitLog, deleting bool) {
 	wanted := next.newest > 0 && state.NumSubjects <= maxCheckpointSubjects && m.cfg.Boot != ""
 	if wanted {
 		err = store.Checkpoint(m.cfg.Boot)
-	} else if forced && state.NumSubjects <= maxCheckpointSubjects {
-		_ = store.WriteIndex() // otherwise the next start after a kill may report a hole
 	}
-	if !wanted || err != nil && last.failed { // its links must not keep removed blocks on disk
+	if !wanted || (err != nil && last.failed) { // its links must not keep removed blocks on disk
 		_ = store.DropCheckpoint()
 	}
 	if err != nil && last.failed {
@@ -197,6 +201,16 @@ func (c checkpoint) due(now checkpoint) bool {
 func (m *Manager) renewCheckpoint(stream string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	delete(m.checkpoints, stream)
+}
+
+// Forget drops what is known about a stream that was removed.
+func (m *Manager) Forget(stream string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.fronts, stream)
+	delete(m.guards, stream)
+	delete(m.suspects, stream)
 	delete(m.checkpoints, stream)
 }
 

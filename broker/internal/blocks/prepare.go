@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
+	"geomq/broker/internal/streams"
 	"geomq/broker/private"
 	"geomq/geo"
 )
@@ -24,6 +25,8 @@ type storedLog struct {
 	id     geo.CommitLog
 	config server.StreamConfig
 }
+
+func (l storedLog) dir() string { return string(l.Files) }
 
 // storedLogs returns the logs that are not compacted. It skips those with an unreadable configuration.
 func storedLogs(data string) (logs []storedLog) {
@@ -56,7 +59,16 @@ func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error)
 		if !isLog {
 			return false, nil
 		}
-		if err := l.noteLostFront(); err != nil {
+		record := readBounds(l.dir())
+		if boot == "" && record != (boundsRecord{}) {
+			record = record.afterPowerCut()
+			if err := writeBounds(l.dir(), record); err != nil {
+				return false, err
+			}
+		}
+		// A new index would begin after a lost front.
+		index, _ := l.Index() // the record is sufficient
+		if err := l.noteLostFront(knownBounds(record, index)); err != nil {
 			return false, err
 		}
 		if boot != "" {
@@ -71,51 +83,102 @@ func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error)
 	})
 }
 
-// Prepare inspects the files before a server starts. thorough makes it check all compressed blocks, because the previous
-// server failed on one.
-func (m *Manager) Prepare(thorough bool) {
-	fronts := map[string]geo.Range{}
+// Prepare inspects the files before a server starts, so that the server neither erases intact entries nor hides a loss. thorough makes it
+// check all files, because the previous server failed on a compressed one. It fails if a loss could not be recorded.
+func (m *Manager) Prepare(thorough bool) error {
+	fronts := map[string]front{}
 	for _, l := range storedLogs(m.cfg.Data) {
-		err := l.noteLostFront()
-		if front := readFront(string(l.Files)); front.Len() > 0 {
-			fronts[l.id.Stream()] = front
+		if err := m.prepare(l, thorough); err != nil {
+			return fmt.Errorf("record the damage to %s: %w", l.id, err)
 		}
-		if err = errors.Join(err, m.salvage(l, thorough)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
+		if noted := l.readFront(); noted.Len() > 0 {
+			fronts[l.id.Stream()] = front{Range: noted, saved: true}
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fronts = fronts
+	clear(m.guards)
 	clear(m.checkpoints)
+	return nil
 }
 
-// salvage replaces the corrupt compressed blocks among those that the server will read at its start.
-func (m *Manager) salvage(l storedLog, all bool) error {
-	numbers, err := l.Blocks()
-	if err != nil || len(numbers) < 2 {
+// prepare records the losses of one log, and only then changes its files, because that removes the evidence.
+func (m *Manager) prepare(l storedLog, thorough bool) error {
+	index, _ := l.Index() // the server rebuilds it
+	known := knownBounds(readBounds(l.dir()), index)
+	tail, err := l.Tail()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
+		return nil
+	}
+	// Raft restores the tail of a log with several copies.
+	if l.config.Replicas <= 1 {
+		if err := m.checkTail(l, known, tail); err != nil {
+			return err
+		}
+	}
+	if err := l.noteLostFront(known); err != nil {
 		return err
 	}
-	if !all && (m.compressed(l.id) || l.Compressed(numbers[0]) || l.Compressed(numbers[len(numbers)-2])) {
-		index, _ := l.Index()
-		all = !index.Current || !index.Complete
-	}
-	if !all && l.IndexedFirst() > 0 {
-		numbers = l.readAtStart(numbers)
-	}
-	for _, number := range numbers {
-		salvaged, err := l.Salvage(number)
-		if err != nil {
-			return fmt.Errorf("block %d: %w", number, err)
-		}
-		if salvaged {
-			m.cfg.Log.Error("a compressed block file is corrupt; its unreadable entries will be fetched from another holder", "log", l.id.String(), "file", fmt.Sprint(number, ".blk"))
-			if first := l.IndexedStart(number); first > 0 { // otherwise the server finds the hole at its start
-				m.Suspect(l.id.Stream(), first)
-			}
-		}
+	usesIndex := index.Current && index.Complete && tail.Intact && !thorough
+	if err := m.salvage(l, usesIndex); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
 	}
 	return nil
+}
+
+// checkTail reports a log that has lost its newest entries.
+func (m *Manager) checkTail(l storedLog, known private.Bounds, tail private.Tail) error {
+	if (tail.Last < known.End || tail.Corrupt) && m.cfg.TailLost != nil {
+		m.cfg.Log.Error("the newest entries of a log are missing or corrupt", "log", l.id.String(), "last_readable", tail.Last, "last_recorded", known.End)
+		if err := m.cfg.TailLost(l.id); err != nil {
+			return err
+		}
+	}
+	// Without any file, a replica would ask for its very first offset again, which its origin may have trimmed long ago.
+	role, _ := streams.RoleOf(&l.config)
+	end := max(known.End, max(known.Floor, 1)-1)
+	if role == streams.Replica && tail.Last == 0 && end > 0 {
+		return l.Restart(end, known.EndBlock)
+	}
+	return nil
+}
+
+// salvage makes the corrupt files readable that the server will read at its start. With an index, that is necessary only for the
+// compressed ones among a few files. The server announces a corrupt plain file before it truncates it.
+func (m *Manager) salvage(l storedLog, usesIndex bool) error {
+	numbers, err := l.Blocks()
+	if err != nil {
+		return err
+	}
+	if usesIndex {
+		numbers = slices.DeleteFunc(l.readAtStart(numbers), func(number uint32) bool { return !l.Compressed(number) })
+	}
+	var errs []error
+	found := false
+	for _, number := range numbers {
+		corrupt, err := l.Salvage(number, 0)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("block %d: %w", number, err))
+		}
+		if corrupt && !found {
+			errs = append(errs, l.DropIndex(), l.DropCheckpoint()) // they list the corrupt entries as present
+			found = true
+		}
+		if corrupt {
+			m.logCorrupt(l.id, number)
+		}
+	}
+	if found && usesIndex {
+		errs = append(errs, m.salvage(l, false))
+	}
+	return errors.Join(errs...)
+}
+
+func (m *Manager) logCorrupt(id geo.CommitLog, number uint32) {
+	m.cfg.Log.Error("a block file is corrupt; its intact entries are kept, and the others will be fetched from another holder",
+		"log", id.String(), "file", fmt.Sprint(number, ".blk"))
 }
 
 // readAtStart returns the blocks that a server with a current index reads: the oldest for retention, and the newest for their

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/internal/streams"
+	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 )
@@ -40,6 +41,10 @@ type Config struct {
 	Before func(*server.Options) error
 	// Install hooks the gate into each server before it starts, and calls use to make it the current server.
 	Install func(s *server.Server, use func()) error
+	// Recovered, if set, is called when a server has recovered its streams, before it accepts connections.
+	Recovered func()
+	// Unloadable, if set, is called when a server cannot load a block, before it changes the block's file.
+	Unloadable func(private.Warning)
 }
 
 // Clustered reports whether the server is part of a cluster.

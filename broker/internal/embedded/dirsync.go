@@ -20,8 +20,14 @@ var errNotRecovered = errors.New("the server did not report the recovery of its 
 // startSynced starts s so that its stores sync the directory of a new block file before they acknowledge a message.
 func (e *Server) startSynced(s *server.Server, log *serverLog) error {
 	dirs, err := private.NewDirSyncer(s, e.cfg.Data), errNotRecovered
-	log.recovered = func() { err = dirs.Scan() }
-	if s.Start(); log.isFatal() {
+	log.recovered = func() {
+		err = dirs.Scan()
+		if e.cfg.Recovered != nil {
+			e.cfg.Recovered()
+		}
+	}
+	s.Start()
+	if log.isFatal() {
 		return nil // launch reports the server's reason
 	}
 	if err != nil {

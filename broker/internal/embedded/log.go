@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"geomq/broker/datadir"
+	"geomq/broker/private"
 	"geomq/geo/certs"
 )
 
@@ -29,8 +30,10 @@ type serverLog struct {
 	log *slog.Logger
 	// identity, if not nil, is notified of clients whose certificates were rejected.
 	identity *certs.Identity
-	// recovered, if set, is called at recoveredNotice, and delays the server's start until it returns.
+	// recovered is called at recoveredNotice, and delays the server's start until it returns.
 	recovered func()
+	// unloadable is Config.Unloadable.
+	unloadable func(private.Warning)
 
 	mu      sync.Mutex // guards the fields below
 	last    string     // the last error
@@ -56,6 +59,9 @@ func (l *serverLog) Warnf(format string, args ...any) {
 		return // they are derived, and stored only in a private file
 	}
 	l.log.Warn(text)
+	if warning, ok := private.ParseWarning(format, args); ok && l.unloadable != nil {
+		l.unloadable(warning)
+	}
 }
 
 func (l *serverLog) Errorf(format string, args ...any) {

@@ -303,7 +303,7 @@ func (e *Server) launch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity}
+	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered, unloadable: e.cfg.Unloadable}
 	s.SetLoggerV2(log, false, false, false)
 	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)

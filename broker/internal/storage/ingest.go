@@ -71,22 +71,36 @@ func (l *Ingest) TakeOver(ctx context.Context) (prefix string, end geo.Offset, e
 	return prefix, end, nil
 }
 
+// maxDisagreement is how long a stream may have accepted another offset than its store has, while neither changes.
+const maxDisagreement = 10 * time.Second
+
 // ExactEnd returns the log's end after all messages that the server has accepted at prefix.
 func (l *Ingest) ExactEnd(ctx context.Context, prefix string) (geo.Offset, error) {
-	// Two probes and the stream's state must agree.
+	type ends struct{ accepted, stored geo.Offset }
+	var previous ends
+	var changed time.Time
 	pause := time.NewTicker(ProbeInterval)
 	defer pause.Stop()
-	for before, probed := geo.Offset(0), false; ; probed = true {
-		end, err := l.probe(ctx, prefix)
-		if err != nil {
+	for {
+		var now ends
+		var err error
+		if now.accepted, err = l.probe(ctx, prefix); err != nil {
 			return 0, err
 		}
-		if visible, err := l.End(ctx); err != nil {
+		if now.stored, err = l.End(ctx); err != nil {
 			return 0, err
-		} else if probed && end == before && end == visible {
-			return end, nil
 		}
-		before = end
+		// Two probes and the stream's state must agree.
+		if !changed.IsZero() && now.accepted == previous.accepted && now.accepted == now.stored {
+			return now.accepted, nil
+		}
+		if changed.IsZero() || now != previous {
+			previous = now
+			changed = time.Now()
+		}
+		if time.Since(changed) > maxDisagreement {
+			return 0, fmt.Errorf("the stream has accepted offset %d, but its files end at %d; restart the node if this persists", now.accepted, now.stored)
+		}
 		select {
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)

@@ -129,6 +129,7 @@ func newReader(ctx context.Context, log ReadSource, from geo.Offset, window int)
 func createConsumer(ctx context.Context, log ReadSource, from geo.Offset) (*server.ConsumerInfo, error) {
 	stream := log.ID.Stream()
 	request := server.CreateConsumerRequest{Stream: stream, Config: server.ConsumerConfig{
+		Description:   jsapi.ReaderDescription,
 		DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: uint64(from),
 		AckPolicy: server.AckNone, ReplayPolicy: server.ReplayInstant,
 		Replicas: 1, MemoryStorage: true, InactiveThreshold: jsapi.ConsumerExpires,

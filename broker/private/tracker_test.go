@@ -1,0 +1,150 @@
+package private
+
+import (
+	"context"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+)
+
+// recorder is a BoundsObserver that keeps what it was last told.
+type recorder struct {
+	*Tracker
+	bounds Bounds
+	reused chan geo.Offset
+}
+
+func (r *recorder) FloorMoved()                    { r.bounds, _ = r.Bounds() }
+func (r *recorder) EndReused(offset, _ geo.Offset) { r.reused <- offset }
+
+func (s *fileServer) track(t *testing.T) *recorder {
+	t.Helper()
+	found, err := StreamOf(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream)
+	must(t, err)
+	r := &recorder{reused: make(chan geo.Offset, 1)}
+	r.Tracker, err = NewTracker(found, r)
+	must(t, err)
+	r.Start()
+	return r
+}
+
+// connect returns a client that has published n messages.
+func (s *fileServer) connect(t *testing.T, n int) jetstream.JetStream {
+	t.Helper()
+	conn, err := nats.Connect("", nats.InProcessServer(s.server))
+	must(t, err)
+	t.Cleanup(conn.Close)
+	js, err := jetstream.New(conn)
+	must(t, err)
+	for range n {
+		_, err := js.Publish(t.Context(), "events.a", make([]byte, 70))
+		must(t, err)
+	}
+	return js
+}
+
+// Before retention removes a file, the observer has been told a floor that is beyond it.
+func TestTrackerFollowsRetention(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), 100)
+	defer stop(s.server)
+	r := s.track(t)
+	removed := 0
+	for range 400 {
+		told := r.bounds
+		before, _ := s.BlockNumbers()
+		s.publish(t, 1)
+		if after, _ := s.BlockNumbers(); after == before {
+			continue
+		}
+		removed++
+		head, err := s.files.Head()
+		if err != nil || told.Floor != head.First || r.bounds.FloorBlock != head.Block {
+			t.Fatalf("the files begin with %+v, but the bounds were %+v and are %+v: %v", head, told, r.bounds, err)
+		}
+	}
+	if removed == 0 || r.End() != 400 {
+		t.Errorf("%d files were removed, and the end is %d", removed, r.End())
+	}
+}
+
+// The server logs no warning if a file ends at a record's boundary, and simply continues after that record.
+func TestTruncatedStreamReusesNoSequence(t *testing.T) {
+	truncated := func(t *testing.T) (*recorder, jetstream.JetStream) {
+		s := startFileServer(t, t.TempDir(), -1)
+		t.Cleanup(func() { stop(s.server) })
+		r, js := s.track(t), s.connect(t, 20)
+		s.dropCaches()
+		must(t, os.Truncate(blockPath(s.files.msgs(), 1), 5*int64(recordSize(len("events.a"), 0, 70))))
+		_, err := s.LoadMsg(1, nil)
+		must(t, err)
+		s.recount()
+		if end := EndOf(s); end != 5 {
+			t.Fatalf("the store ends at %d", end)
+		}
+		return r, js
+	}
+	t.Run("the end is restored in time", func(t *testing.T) {
+		r, js := truncated(t)
+		lost, err := r.RestoreEnd()
+		must(t, err)
+		ack, err := js.Publish(t.Context(), "events.a", nil)
+		if err != nil || ack.Sequence != 21 || lost != (geo.Range{First: 6, Last: 20}) {
+			t.Errorf("offsets %s were skipped, and the reply is %+v, %v", lost, ack, err)
+		}
+	})
+	t.Run("a producer is faster", func(t *testing.T) {
+		r, js := truncated(t)
+		future, err := js.PublishAsync("events.a", nil)
+		must(t, err)
+		select {
+		case ack := <-future.Ok():
+			t.Fatalf("offset %d was acknowledged again", ack.Sequence)
+		case offset := <-r.reused:
+			if _, err := r.LoadMsg(uint64(offset), nil); offset != 6 || err == nil {
+				t.Errorf("offset %d was reused, and loading it returns %v", offset, err)
+			}
+		}
+		select {
+		case ack := <-future.Ok():
+			t.Errorf("offset %d was acknowledged again", ack.Sequence)
+		case <-time.After(100 * time.Millisecond):
+		}
+	})
+}
+
+func TestHeldConsumerWaits(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), -1)
+	defer stop(s.server)
+	r, js := s.track(t), s.connect(t, 20)
+	fetch := func(cfg jetstream.ConsumerConfig) <-chan jetstream.Msg {
+		c, err := js.CreateConsumer(t.Context(), stream, cfg)
+		must(t, err)
+		must(t, r.HoldConsumers(10, "exempt"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		t.Cleanup(cancel)
+		batch, err := c.Fetch(1, jetstream.FetchContext(ctx))
+		must(t, err)
+		return batch.Messages()
+	}
+	held := fetch(jetstream.ConsumerConfig{Name: "behind"})
+	past := fetch(jetstream.ConsumerConfig{Name: "past", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 11})
+	exempt := fetch(jetstream.ConsumerConfig{Name: "exempt", Description: "exempt"})
+	if <-past == nil || <-exempt == nil {
+		t.Fatal("a consumer that is past the damage or exempt was held")
+	}
+	select {
+	case <-held:
+		t.Fatal("a consumer before the damage was not held: update hold.go")
+	case <-time.After(100 * time.Millisecond):
+	}
+	must(t, r.HoldConsumers(0, ""))
+	if <-held == nil {
+		t.Error("the consumer was not resumed")
+	}
+}

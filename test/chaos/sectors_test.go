@@ -1,0 +1,193 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+// streamDir returns a node's directory of us-east's log.
+func streamDir(t testing.TB, r *Regions, node string) string {
+	return filepath.Join(r.site(t, node).data, "jetstream", "APP", "streams", stream("us-east"))
+}
+
+// zeroSector overwrites 4 KiB of a node's block file, beginning at the ID of an entry that fill has published.
+func zeroSector(t testing.TB, r *Regions, node string, entry int) {
+	t.Helper()
+	overwriteAt(t, r, node, entry, make([]byte, 4096))
+}
+
+func overwriteAt(t testing.TB, r *Regions, node string, entry int, with []byte) {
+	t.Helper()
+	id := fmt.Appendf(nil, holeKey+"\r\n", entry)
+	files, _ := filepath.Glob(filepath.Join(streamDir(t, r, node), "msgs", "*.blk")) // the pattern is valid
+	for _, path := range files {
+		data, err := os.ReadFile(path)
+		if at := bytes.Index(data, id); err == nil && at >= 0 {
+			copy(data[at:], with)
+			editBlock(t, path, func([]byte) []byte { return data })
+			return
+		}
+	}
+	t.Fatalf("%s has no entry %d", node, entry)
+}
+
+func awaitNoSalvagedFiles(t *testing.T, r *Regions, node string) {
+	t.Helper()
+	testkit.Await(t, convergeTimeout, func(context.Context) error {
+		if _, err := os.Stat(filepath.Join(streamDir(t, r, node), "damaged")); err == nil {
+			return fmt.Errorf("%s still keeps a corrupt file", node)
+		}
+		return nil
+	})
+}
+
+// A sector among the replicated entries of the only block file is damaged while the origin is stopped. The entries behind it, which no
+// other region has, survive.
+func TestBadSectorSparesUnreplicatedEntries(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h := holeHistory()
+	fill(t, r, h, 1, 200)
+	holds(t, r, h, "eu-west", 200)
+	r.Kill(t, "eu-west")
+	fill(t, r, h, 201, 240)
+	r.Kill(t, "us-east")
+	zeroSector(t, r, "us-east", 100)
+	r.Restart(t, "eu-west")
+	r.Restart(t, "us-east")
+	awaitRepaired(t, r, h, 240, "us-east", "eu-west")
+	awaitNoSalvagedFiles(t, r, "us-east")
+}
+
+// A sector destroys entries that no other region has. The origin reports the loss, replicates the entries behind it, and reuses no offset.
+func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
+	t.Parallel()
+	for name, entry := range map[string]int{"middle": 120, "end": 238} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+			h := holeHistory()
+			fill(t, r, h, 1, 100)
+			holds(t, r, h, "eu-west", 100)
+			r.Kill(t, "eu-west")
+			fill(t, r, h, 101, 240)
+			r.Kill(t, "us-east")
+			zeroSector(t, r, "us-east", entry)
+			r.Restart(t, "eu-west")
+			r.Restart(t, "us-east")
+			awaitCommandText(t, r, "us-east", "log.epoch", true, "events")
+			js := connect(t, r.site(t, "us-east").Region)
+			var ack *jetstream.PubAck
+			testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
+				ack, err = js.Publish(ctx, "orders.created.1", nil)
+				return err
+			})
+			if ack.Sequence <= 240 {
+				t.Errorf("I4: offset %d was acknowledged again", ack.Sequence)
+			}
+			verified(t, r)
+			const destroyed = 4096/holeBody + 1 // at most
+			if n := countEntries(t, r, "eu-west"); n < 241-destroyed {
+				t.Errorf("I14: only %d entries were replicated", n)
+			}
+		})
+	}
+}
+
+// A consumer is the first to read a damaged sector of a running origin. It waits for the repair, and skips nothing.
+func TestConsumerWaitsForRepair(t *testing.T) {
+	t.Parallel()
+	const entries = 240
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+		smallBlocks(c)
+		c.Scrub.Rate = 0
+		c.Logs[0].DedupeWindow = 100 * time.Millisecond // a start reads the entries within it
+	}})
+	h := holeHistory()
+	fill(t, r, h, 1, entries)
+	holds(t, r, h, "eu-west", entries)
+	shutDown(t, r, "us-east") // empties the server's cache
+	r.Restart(t, "us-east")
+	awaitCommandText(t, r, "us-east", "SAFE to lose eu-west: yes", true, "status")
+	js := connect(t, r.site(t, "us-east").Region)
+	consumer, err := js.CreateConsumer(t.Context(), stream("us-east"), jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckNonePolicy})
+	if err != nil {
+		t.Fatal(err)
+	}
+	zeroSector(t, r, "us-east", 150)
+
+	for next, deadline := uint64(1), time.Now().Add(convergeTimeout); next <= entries; {
+		batch, err := consumer.Fetch(10, jetstream.FetchMaxWait(time.Second))
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("the consumer waits at offset %d: %v", next, err)
+		}
+		for m := range batch.Messages() {
+			meta, err := m.Metadata()
+			if err != nil || meta.Sequence.Stream != next {
+				t.Fatalf("the consumer received %+v instead of offset %d: %v", meta, next, err)
+			}
+			next++
+		}
+	}
+	awaitLogged(t, r, "us-east", restoredText+"eu-west")
+	awaitNoSalvagedFiles(t, r, "us-east")
+}
+
+// Origin and replica each have a flipped bit in the same sealed block.
+func TestHoldersWithCorruptEntriesInOneBlockRepairEachOther(t *testing.T) {
+	t.Parallel()
+	const entries = 1100
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h := holeHistory()
+	fill(t, r, h, 1, entries)
+	holds(t, r, h, "eu-west", entries)
+	awaitCommandText(t, r, "eu-west", "1,024", true, "log", "ls") // sealed
+	for node, entry := range map[string]int{"us-east": 300, "eu-west": 700} {
+		shutDown(t, r, node)
+		overwriteAt(t, r, node, entry, []byte("H"))
+	}
+	r.Restart(t, "us-east")
+	r.Restart(t, "eu-west")
+	awaitRepaired(t, r, h, entries, "us-east", "eu-west")
+	verified(t, r)
+}
+
+// A replica loses all block files of a log that no longer begins at offset 1.
+func TestReplicaWithoutFilesResumes(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h := holeHistory()
+	fill(t, r, h, 1, 240)
+	holds(t, r, h, "eu-west", 240)
+	if out, code := testkit.Run(t, "log", "purge", stream("us-east"), "--before", "101", "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Fatal(out)
+	}
+	awaitCount := func(want int) {
+		t.Helper()
+		testkit.Await(t, convergeTimeout, func(context.Context) error {
+			if n := countEntries(t, r, "eu-west"); n != want {
+				return fmt.Errorf("eu-west holds %d entries, not %d; links: %s", n, want, r.linksOf(t, "eu-west"))
+			}
+			return nil
+		})
+	}
+	awaitCount(140)
+	shutDown(t, r, "eu-west")
+	if err := os.RemoveAll(filepath.Join(streamDir(t, r, "eu-west"), "msgs")); err != nil {
+		t.Fatal(err)
+	}
+	fill(t, r, h, 241, 250)
+	r.Restart(t, "eu-west")
+	awaitCount(150)
+	verified(t, r)
+}
