@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"slices"
@@ -169,4 +170,27 @@ func TestNewEpochStartsAfterDeletedOffsets(t *testing.T) {
 	}
 	w.resume("eu-west")
 	w.awaitOffsets("eu-west", 1, 2, 3, next)
+}
+
+// A deletion does not wait for the backlog of a rate-limited link, which would take five minutes here.
+func TestDeletionsPassRateLimitedBacklog(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	js := w.client("us-east")
+	w.holds("eu-west", orders.Stream(), w.publish(js, 3))
+	limit := admin.SetLinksRequest{From: "us-east", To: "eu-west", Anyway: true, LinkSettings: admin.LinkSettings{MaxRate: 10_000}}
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().SetLinks(t.Context(), limit, ignoreSteps))
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.MaxRate > 0 && streaming(l) })
+	noise := make([]byte, 16<<10)
+	for range 200 {
+		rand.Read(noise)
+		if _, err := js.Publish(t.Context(), "orders.noise", noise); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantOutcome(t, 1)(w.delete(one(2)))
+	w.awaitDeletions("eu-west", 1)
+	if last := w.log("eu-west").Last; last > 100 {
+		t.Errorf("the deletion arrived only after offset %d", last)
+	}
 }
