@@ -165,7 +165,7 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 	group.Go(func() { c.vote(ctx) })
 	group.Go(func() { c.followMembership(ctx) })
-	group.Go(func() { c.replaceAbsent(ctx) })
+	group.Go(func() { copyTakeover{c}.run(ctx) })
 	group.Go(func() {
 		for ; ctx.Err() == nil; sys.Tick(ctx, observeInterval) {
 			c.observe()

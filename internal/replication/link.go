@@ -22,7 +22,7 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 		c.untilPaused(ctx, requested, func(ctx context.Context) {
 			var polling sync.WaitGroup
 			defer polling.Wait()
-			polling.Go(func() { c.pollDeletions(ctx) })
+			polling.Go(func() { deletionPoller{c}.run(ctx) })
 			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
 				c.runLink(ctx)
 			}
