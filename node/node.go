@@ -30,6 +30,7 @@ import (
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/ha/master"
 	"geomq/internal/ha/placement"
+	"geomq/internal/integrity"
 	"geomq/internal/kv"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logadmin"
@@ -79,6 +80,7 @@ type Node struct {
 	disk           *diskspace.Monitor
 	stall          *diskstall.Detector
 	unloaded       recovery.Unloaded
+	integrity      *integrity.Checker
 	recovery       *recovery.Manager
 	retired        *logadmin.RetiredLogs
 	retiredWorkers retiredWorkers
@@ -286,6 +288,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.tasks.Go(func() { n.users.Watch(workCtx, reloader{n}.setUsers) })
 	n.tasks.Go(func() { n.broadcast.Run(workCtx) })
 	n.tasks.Go(func() { n.leafs.Run(workCtx) })
+	n.tasks.Go(func() { n.integrity.Run(workCtx, n.restart.Request) })
 	n.tasks.Go(func() { reloader{n}.follow(workCtx) })
 	var err error
 	select {

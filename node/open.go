@@ -20,6 +20,7 @@ import (
 	"geomq/internal/checkpoint"
 	"geomq/internal/ha/master"
 	"geomq/internal/ha/placement"
+	"geomq/internal/integrity"
 	"geomq/internal/logs"
 	"geomq/internal/recovery"
 	"geomq/internal/status"
@@ -58,6 +59,9 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
 	}
 	if n.dataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+		return nil, err
+	}
+	if err = n.repairFiles(); err != nil {
 		return nil, err
 	}
 	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.dataDir.KilledIn(), n.cfg.Broker.Clustered(), n.log); err != nil {
@@ -100,6 +104,21 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		return nil, err
 	}
 	return blocked, nil
+}
+
+// repairFiles repairs the damaged files other than those of ordinary logs. Its event is written once the control log is open.
+func (n *Node) repairFiles() error {
+	n.integrity = integrity.New(integrity.Config{
+		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.dataDir.Marker, Log: n.log,
+		Clustered:  n.cfg.Broker.Clustered(),
+		Replicated: len(n.cfg.Regions) > 1 || n.cfg.Broker.Elects(),
+		Writable:   func() bool { return n.broker.Failing() == nil },
+	})
+	findings, err := n.integrity.Repair()
+	if len(findings) > 0 {
+		n.events.FilesRepaired(findings)
+	}
+	return err
 }
 
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
@@ -226,6 +245,7 @@ func (n *Node) close() error {
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close())
 		if len(n.workers.all()) > 0 {
+			n.integrity.Close()
 			errs = append(errs, n.dataDir.Close(n.cfg.Data))
 		}
 	}

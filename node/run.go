@@ -37,7 +37,7 @@ func Run(ctx context.Context, cfg *configs.Config, opts Options, onStart func(co
 		case <-n.members.Moved():
 			n.log.Info("restarting the node to announce its new address")
 		default:
-			n.log.Info("restarting the node to apply an operation")
+			n.log.Info("restarting the node to apply an operation or a repair")
 		}
 		previous = n.settings
 		cfg = previous.Running()

@@ -47,6 +47,12 @@ func HasCopy(data, stream string) bool {
 	return err == nil && bytes.Equal(there, meta)
 }
 
+// copyMatches reports whether sum is the checksum of the copy of a stream's configuration.
+func copyMatches(data, stream string, sum []byte) bool {
+	meta, err := os.ReadFile(filepath.Join(copies(data), stream))
+	return err == nil && ValidConfiguration(stream, meta, sum)
+}
+
 // restoreMeta replaces an unreadable configuration and its checksum from the copy. It returns false if there is no
 // valid copy.
 func restoreMeta(data, stream, dir string) (bool, error) {

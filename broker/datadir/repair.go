@@ -108,6 +108,10 @@ func repairStream(data, stream string) (torn *Unloaded, repaired bool, err error
 		return nil, false, err
 	case string(there) == sum && len(meta) > 0:
 		return nil, false, nil // the checksum matches; the server validates the content
+	case copyMatches(data, stream, there):
+		// A flipped bit can leave a valid configuration, for example with other epochs.
+		repaired, err = restoreMeta(data, stream, dir)
+		return nil, repaired, err
 	case reason == "":
 		return nil, true, sys.ReplaceFileDurably(sumFile, []byte(sum))
 	case !holdsMessages(dir):

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -44,4 +45,25 @@ func FuzzMeta(f *testing.F) {
 			t.Errorf("%q is a configuration", meta)
 		}
 	})
+}
+
+// A flipped bit can leave valid JSON. The checksum then matches the copy, and must not be adapted to the damage.
+func TestRepairRestoresValidConfigurationWithFlippedBit(t *testing.T) {
+	const stream, intact = "ORDERS@us-east", `{"name":"ORDERS@us-east","max_msgs":1000}`
+	data := t.TempDir()
+	path := filepath.Join(Stream(data, stream), ConfigurationFile)
+	sum, err := metaSum(stream, []byte(intact))
+	err = errors.Join(err,
+		os.MkdirAll(Stream(data, stream), 0o700),
+		os.WriteFile(path, []byte(intact), 0o600),
+		os.WriteFile(filepath.Join(Stream(data, stream), ChecksumFile), []byte(sum), 0o600),
+		CopyConfiguration(data, stream),
+		os.WriteFile(path, []byte(strings.Replace(intact, "1000", "9000", 1)), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	repaired, _, err := Repair(data)
+	if got, _ := os.ReadFile(path); err != nil || len(repaired) != 1 || string(got) != intact {
+		t.Errorf("repaired %q (%v), and the configuration is %s", repaired, err, got)
+	}
 }

@@ -50,6 +50,7 @@ const (
 	LossAccepted       Kind = "loss.accepted"    // an operator accepted data loss in an operation
 	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
 	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
+	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one of a log's block files, was repaired
 	EngineFailing      Kind = "engine.failing"   // a broker refuses writes
 	GroupDefined       Kind = "group.defined"    // a consumer group's definition; Payload is a group.Definition
 	GroupAdopted       Kind = "group.adopted"    // a consumer group took over a durable consumer; its Payload has the position
@@ -77,7 +78,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
-		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
+		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, FileRepaired, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
 		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, BucketDefined, OperationRequested,
 	}
 }

@@ -18,19 +18,19 @@ const maxFile = 4 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal prefixes body with a checksum.
-func seal(body []byte) []byte {
+// Seal prefixes body with a checksum.
+func Seal(body []byte) []byte {
 	return append(fmt.Appendf(nil, "%08x\n", crc32.Checksum(body, castagnoli)), body...)
 }
 
-// unseal returns the body that seal was given, or errCorrupt.
-func unseal(data []byte) ([]byte, error) {
+// Unseal returns the body that Seal was given, or an error if data is corrupt.
+func Unseal(data []byte) ([]byte, error) {
 	const prefix = 9
 	if len(data) < prefix {
 		return nil, errCorrupt
 	}
 	body := data[prefix:]
-	if !bytes.Equal(data[:prefix], seal(body)[:prefix]) {
+	if !bytes.Equal(data[:prefix], Seal(body)[:prefix]) {
 		return nil, errCorrupt
 	}
 	return body, nil
@@ -47,7 +47,7 @@ func read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unseal(data)
+	return Unseal(data)
 }
 
 // FsyncTree syncs everything below dir to disk: files first, then their directories. Files that disappear meanwhile are
@@ -90,7 +90,7 @@ func ignoreNotExist(err error) error {
 
 // Save atomically replaces path with a checksummed file. It is for other state that a node needs before it reads any
 // log.
-func Save(path string, body []byte) error { return sys.ReplaceFileDurably(path, seal(body)) }
+func Save(path string, body []byte) error { return sys.ReplaceFileDurably(path, Seal(body)) }
 
 // Load returns what Save wrote, or nil if the file is missing or corrupt.
 func Load(path string) ([]byte, error) {

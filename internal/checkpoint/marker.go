@@ -26,6 +26,9 @@ type Previous struct {
 	Restored bool
 }
 
+// MayHaveLostWrites reports whether the last writes of that run may be missing or incomplete.
+func (p Previous) MayHaveLostWrites() bool { return p.uncleanReason() != "" }
+
 // uncleanReason returns the reason why the last writes may be missing, or "".
 func (p Previous) uncleanReason() string {
 	switch {
@@ -278,9 +281,16 @@ func (m *Marker) settled(streams []string) bool {
 // MarkUnclean records a reason why a log may have lost its tail after all. It is called before any repair starts, and
 // Settle clears it.
 func (m *Marker) MarkUnclean(stream, why string) error {
+	return m.MarkAllUnclean([]string{stream}, why)
+}
+
+// MarkAllUnclean is like MarkUnclean for several logs.
+func (m *Marker) MarkAllUnclean(streams []string, why string) error {
 	return m.change(func(r *record) {
-		delete(r.Settled, stream)
-		r.UncleanLogs[stream] = why
+		for _, stream := range streams {
+			delete(r.Settled, stream)
+			r.UncleanLogs[stream] = why
+		}
 	})
 }
 

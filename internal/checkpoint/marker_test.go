@@ -240,13 +240,13 @@ func FuzzMarker(f *testing.F) {
 	f.Add([]byte(`{"boot":"b","settled":{"A@b":true},"doubted":null}`))
 	f.Add([]byte("null"))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if again, err := unseal(seal(body)); err != nil || string(again) != string(body) {
+		if again, err := Unseal(Seal(body)); err != nil || string(again) != string(body) {
 			t.Fatalf("round trip of %q: got %q, %v", body, again, err)
 		}
 		if r, err := decodeRecord(body); err == nil {
 			r.clone().Settled["x"] = true
 		}
-		if _, err := unseal(body); err != nil && !errors.Is(err, errCorrupt) {
+		if _, err := Unseal(body); err != nil && !errors.Is(err, errCorrupt) {
 			t.Fatal(err)
 		}
 	})

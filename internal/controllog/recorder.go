@@ -33,6 +33,15 @@ func (rec Recorder) Started(version string, before checkpoint.Previous) {
 	})
 }
 
+// FilesRepaired records that the node has repaired damaged files at its start. The node's log output has all findings.
+func (rec Recorder) FilesRepaired(findings []string) {
+	text := fmt.Sprintf("on node %s, %s", rec.Node, findings[0])
+	if more := len(findings) - 1; more > 0 {
+		text += fmt.Sprintf("; its log output lists %d more repairs", more)
+	}
+	rec.Record(control.Record{Kind: control.FileRepaired, Key: string(control.FileRepaired) + "/" + rec.Node, Text: text})
+}
+
 // lastRun describes anything unusual about the previous run, or returns "".
 func lastRun(p checkpoint.Previous) string {
 	switch {

@@ -38,7 +38,7 @@ var allowed = map[string][]string{
 // packages is their top-level directory.
 var layers = map[string][]string{
 	"base":       {"internal/jserr", "internal/sys"},
-	"shared":     {"internal/checkpoint", "internal/diskspace", "internal/diskstall", "internal/lifecycle", "internal/logs", "internal/peers"},
+	"shared":     {"internal/checkpoint", "internal/diskspace", "internal/diskstall", "internal/integrity", "internal/lifecycle", "internal/logs", "internal/peers"},
 	"clienttest": {"client/clienttest"}, // it links the server, which package client must not
 	"dev":        {"internal/dev"},      // it starts nodes, which a feature must not
 	"protocol":   {"internal/rocketmq"}, // a client of the broker, which a feature is not

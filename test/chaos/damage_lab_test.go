@@ -70,6 +70,24 @@ func runDamage(t *testing.T, r *result, plan damagePlan) {
 	l.regions.Launch(t, l.victim)
 	l.useAndCheck()
 	l.backUp()
+	l.checkReports()
+}
+
+// checkReports logs the repairs that the victim has reported. The other nodes must have reported none.
+func (l *damageLab) checkReports() {
+	for _, site := range l.regions.sites {
+		for _, process := range append(site.earlier, site.process) {
+			for line := range strings.Lines(process.Output()) {
+				_, finding, found := strings.Cut(line, "repairing a damaged file")
+				switch {
+				case found && site.Name == l.victim:
+					l.t.Log("reported", strings.TrimSpace(finding))
+				case found:
+					l.recordError(fmt.Errorf("%s has no damaged file, but reports: %s", site.Name, line))
+				}
+			}
+		}
+	}
 }
 
 func (l *damageLab) configure(c *configs.Config) {

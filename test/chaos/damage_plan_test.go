@@ -53,7 +53,7 @@ func planDamage(t testing.TB, seed uint64) damagePlan {
 	}
 	p := damagePlan{only: patternIn(t, "GEOMQ_DAMAGE_KIND"), except: patternIn(t, "GEOMQ_DAMAGE_EXCEPT")}
 	p.region = draw("GEOMQ_DAMAGE_REGION", damageRegions...)
-	p.brokers, _ = strconv.Atoi(draw("GEOMQ_DAMAGE_BROKERS", "1", "1", "1", "1", "1", "1", "2", "3"))
+	p.brokers, _ = strconv.Atoi(draw("GEOMQ_DAMAGE_BROKERS", append(slices.Repeat([]string{"1"}, 13), "2", "2", "3")...))
 	p.state = draw("GEOMQ_DAMAGE_STATE", "running", "stopped", "killed")
 	p.how = draw("GEOMQ_DAMAGE_HOW", "flip", "zero", "truncate", "remove")
 	p.large = draw("GEOMQ_DAMAGE_SIZE", "small", "small", "large") == "large"
