@@ -76,7 +76,7 @@ var variableParts = []struct {
 	{regexp.MustCompile(`^jetstream/APP/streams/`), ""},
 	{regexp.MustCompile(`^jetstream/SYS/_js_/([SC])-[^/]+`), "raft/$1"},
 	{regexp.MustCompile(`^jetstream/SYS/_js_/`), "raft/"},
-	{regexp.MustCompile(`^notes/.*`), "notes"},
+	{regexp.MustCompile(`^(notes|spares)/.*`), "$1"},
 	{regexp.MustCompile(`^.*/obs/` + damageDurable + `/`), "durable/"},
 	{regexp.MustCompile(`^.*/obs/` + damageGroup + `/`), "group/"},
 	{regexp.MustCompile(`^.*/obs/[^/]+/`), "consumer/"},
