@@ -124,6 +124,9 @@ func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
 // UnprotectGroup undoes ProtectGroup.
 func (b *Broker) UnprotectGroup(name string) { b.gate.Unprotect(name) }
 
+// ForgetGroups undoes ProtectGroup and HoldMembers for groups that no longer exist.
+func (b *Broker) ForgetGroups(names []string) { b.gate.Forget(names) }
+
 // LocalDurables lists the clients' durable consumers that this broker hosts on logs. It asks no other broker.
 func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
 	return consumers.LocalDurables(b.server())

@@ -62,7 +62,7 @@ func newBackend(n *Node) backend {
 		MessageService:      logadmin.MessageService{Ledger: n.ledger},
 		LagLimits:           replication.LagLimits{Manager: n.replicas},
 		Migrator:            migrate.Operations{Migrator: n.migration},
-		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role},
+		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role, Groups: n.positions.Snapshot},
 		ConnectivityChecker: connectivityChecker{n},
 		Tracer:              tracer{n},
 		ConnectionLister:    connectionLister{n.broker},

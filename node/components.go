@@ -159,6 +159,7 @@ func (n *Node) newGroups() *groups.Coordinator {
 	return groups.New(groups.Deps{
 		Config: n.cfg, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.failover,
 		Positions: n.positions, Dead: dead, Lead: memberLeadership{n.role, n}, Queues: n.queues, Node: groupNode{n},
+		Control: newControlLogs(n),
 	})
 }
 

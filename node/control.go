@@ -6,14 +6,22 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/controllog"
+	"geomq/internal/groups"
 )
 
 // newFollower creates a reader that dispatches a region's control log to the components.
 func newFollower(n *Node, region geo.Region) *controllog.Follower {
+	tombstones := groups.Tombstones{Coordinator: n.groups}
 	return &controllog.Follower{
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
-		HasRead: func(at geo.Offset) { n.failover.HasRead(region, at) },
+		HasRead: func(at geo.Offset) {
+			n.failover.HasRead(region, at)
+			tombstones.HasRead(region, at)
+		},
 		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
+			if !tombstones.Read(region, r) {
+				return false
+			}
 			n.definitions.Observe(region, r)
 			switch r.Kind {
 			case control.Vote, control.RegionJoined, control.RegionMembership:
@@ -28,8 +36,6 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 		},
 		OnRelease: func(r control.Record) {
 			switch {
-			case r.Kind == control.GroupDefined:
-				n.groups.Define(r)
 			case r.Kind == control.GroupAdopted:
 				groupNode{n}.adopter().NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
@@ -45,4 +51,21 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 			}
 		},
 	}
+}
+
+// controlLogs implements groups.ControlLogs.
+type controlLogs struct {
+	controllog.Copies
+	*controllog.Writer
+	node *Node
+}
+
+func newControlLogs(n *Node) controlLogs {
+	copies := controllog.Copies{Store: n.store, Regions: n.cfg.Sites(), Removed: n.membership.Gone}
+	return controlLogs{Copies: copies, Writer: n.control, node: n}
+}
+
+func (c controlLogs) Forget(expired func(control.Record) bool) {
+	c.Writer.Forget(expired)
+	c.node.definitions.Forget(expired)
 }

@@ -7,6 +7,7 @@ import (
 
 	"geomq/geo/control"
 	"geomq/internal/diskspace"
+	"geomq/internal/groups"
 	"geomq/internal/logs"
 	"geomq/internal/sys"
 )
@@ -50,6 +51,7 @@ func (n supervisor) runWorkers(ctx context.Context) {
 		group.Go(func() { n.replicas.ReportEvents(workCtx) })
 		group.Go(func() { n.replicas.WatchBlocks(workCtx) })
 		group.Go(func() { n.groups.Run(workCtx) })
+		group.Go(func() { groups.Tombstones{Coordinator: n.groups}.Run(workCtx) })
 		group.Go(func() { n.balancer.Run(workCtx) })
 		group.Go(func() { n.placement.Run(workCtx) })
 		group.Go(func() { n.buckets.Run(workCtx) })

@@ -199,6 +199,12 @@ func LinkPasswordOf(key configs.GossipKey) string {
 	return broker.LinkPassword(all[0])
 }
 
+// Definitions returns all groups, including tombstones.
+func (n *Node) Definitions() []*group.Definition {
+	all, _ := n.positions.Definitions()
+	return all
+}
+
 // Definition returns the group of that name, or nil.
 func (n *Node) Definition(name string) *group.Definition { return n.positions.Definition(name) }
 

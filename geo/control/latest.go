@@ -28,6 +28,17 @@ func (l *Latest) Of(key string) (Record, bool) {
 	return k.record, ok
 }
 
+// DeleteFunc removes the records for which del returns true, and returns their keys.
+func (l *Latest) DeleteFunc(del func(Record) bool) (keys []string) {
+	for key, k := range l.records {
+		if del(k.record) {
+			delete(l.records, key)
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
 // All returns the last records of all keys of one kind.
 func (l *Latest) All(kind Kind) []Record {
 	var all []Record

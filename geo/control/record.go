@@ -69,9 +69,12 @@ const (
 	OperationRequested Kind = "order.given"      // any other operation ended; see Once
 
 	// These kinds are internal and not shown to operators.
-	Vote             Kind = "vote"          // a record of package vote
-	RegionJoined     Kind = "region.joined" // the region participates from now on
-	RegionMembership Kind = "region.place"  // a region's membership, as set by an operator
+	Vote             Kind = "vote"           // a record of package vote
+	RegionJoined     Kind = "region.joined"  // the region participates from now on
+	RegionMembership Kind = "region.place"   // a region's membership, as set by an operator
+	GroupSurvey      Kind = "groups.survey"  // starts the expiry of deleted groups; Payload is a group.Survey
+	GroupReport      Kind = "groups.report"  // a region's answer; Payload is a group.Report
+	GroupHorizon     Kind = "groups.horizon" // the result; Payload is a group.Horizon
 )
 
 // Kinds returns the kinds that are shown to operators.
@@ -108,6 +111,23 @@ type Record struct {
 	Text string `json:"text"`
 	// Payload is machine-readable data that depends on the Kind.
 	Payload Payload `json:"payload,omitempty"`
+	// First is where the record was first written. It is stored only in a record that was rewritten or copied.
+	First Source `json:"first,omitzero"`
+}
+
+// Source is the position of a record in a region's control log, and the record's time.
+type Source struct {
+	Region geo.Region `json:"region"`
+	Offset geo.Offset `json:"offset"`
+	At     time.Time  `json:"at"`
+}
+
+// StoredAt returns r with First set, given that r is stored at an offset of region's control log.
+func (r Record) StoredAt(region geo.Region, offset geo.Offset) Record {
+	if r.First.Offset == 0 {
+		r.First = Source{Region: region, Offset: offset, At: r.At}
+	}
+	return r
 }
 
 // Payload is a JSON value.

@@ -15,5 +15,8 @@
 // in fact alive, it pauses when it learns of the higher number. When it is assigned again, it counts the messages that
 // both processed (see Interim).
 //
+// A deleted group leaves a tombstone, until a Horizon replaces it. A Horizon expires only records that every region has
+// read, of groups that no region needs.
+//
 // The package uses no clock and does no I/O. A Position is immutable.
 package group

@@ -16,7 +16,7 @@ const asideFile = "set-aside"
 // stateFiles returns the files and directories that make up a node's state, in the order in which they are moved. The
 // shutdown marker goes first, because a directory without it is never trusted.
 func stateFiles(dir string) ([]string, error) {
-	names := []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json"}
+	names := []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json", "groups.journal"}
 	views, err := filepath.Glob(filepath.Join(dir, "*.notes"))
 	for _, view := range views {
 		names = append(names, filepath.Base(view))

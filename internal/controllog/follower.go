@@ -113,6 +113,7 @@ func (f *Follower) take(ctx context.Context, e *entry.Entry) {
 		f.Log.Warn("skipping an invalid control log record", "offset", e.Offset, "error", err)
 		return
 	}
+	r = r.StoredAt(f.Region, e.Offset)
 	if !f.OnRead(ctx, r) {
 		return
 	}

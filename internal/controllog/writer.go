@@ -41,17 +41,17 @@ type Writer struct {
 	queue chan queued
 
 	// Owned by Run.
-	waiting []queued              // dequeued but not yet written
-	offsets map[string]geo.Offset // offset of each key's last record
-	known   geo.Offset            // latest and offsets are complete up to here
+	waiting []queued   // dequeued but not yet written
+	known   geo.Offset // latest and offsets are complete up to here
 
 	urgentReady chan struct{} // signals that urgent may have records
 
-	mu     sync.Mutex // guards the fields below against goroutines other than Run
-	latest control.Latest
-	loaded bool       // latest includes the records of earlier runs
-	ended  geo.Offset // copy of known for other goroutines
-	urgent []queued   // records that must not be dropped
+	mu      sync.Mutex // guards the fields below against goroutines other than Run
+	latest  control.Latest
+	offsets map[string]geo.Offset // offset of each key's last record
+	loaded  bool                  // latest includes the records of earlier runs
+	ended   geo.Offset            // copy of known for other goroutines
+	urgent  []queued              // records that must not be dropped
 }
 
 // queued is a pending record. written, if not nil, is closed once it is written.
@@ -122,6 +122,24 @@ func (w *Writer) Last(key string) (r control.Record, known bool) {
 	return r, w.loaded
 }
 
+// Forget drops the expired records from memory, so that they are not rewritten. Their First is set.
+func (w *Writer) Forget(expired func(control.Record) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	keys := w.latest.DeleteFunc(func(r control.Record) bool { return expired(r.StoredAt(r.Region, w.offsets[r.Key])) })
+	for _, key := range keys {
+		delete(w.offsets, key)
+	}
+}
+
+// current returns the current record of a key and its offset.
+func (w *Writer) current(key string) (control.Record, geo.Offset) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	r, _ := w.latest.Of(key)
+	return r, w.offsets[key]
+}
+
 // Run writes records to held until ctx is cancelled. The next call writes any remaining records first. Only the leader
 // rewrites records that are about to expire.
 func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) bool) {
@@ -156,8 +174,10 @@ func (w *Writer) refresh(ctx context.Context, leads func(context.Context) bool) 
 	if !leads(ctx) {
 		return
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, r := range w.latest.Due(time.Now(), Retention) {
-		w.waiting = append(w.waiting, queued{Record: r})
+		w.waiting = append(w.waiting, queued{Record: r.StoredAt(r.Region, w.offsets[r.Key])})
 	}
 }
 
@@ -195,10 +215,8 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 			break
 		}
 		n++
-		if q.permit != nil {
-			if last, _ := w.Last(q.Key); !q.permit(last, w.offsets[q.Key]) {
-				continue
-			}
+		if q.permit != nil && !q.permit(w.current(q.Key)) {
+			continue
 		}
 		body, err := q.Encode()
 		if err != nil {
@@ -229,15 +247,15 @@ func (w *Writer) index(r control.Record, at geo.Offset, written time.Time) (repl
 	if r.Kind.Once() {
 		return nil
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch before, ok := w.offsets[r.Key]; {
 	case ok && before > at:
 		return []geo.Offset{at}
 	case ok && before < at:
 		replaced = append(replaced, before)
 	}
-	w.mu.Lock()
 	w.latest.Put(r, written)
-	w.mu.Unlock()
 	w.offsets[r.Key] = at
 	return replaced
 }
@@ -262,9 +280,9 @@ func (w *Writer) catchUp(ctx context.Context, held Log) error {
 
 func (w *Writer) read(ctx context.Context, held Log, extent geo.Extent) error {
 	if extent.Last < w.known { // the log was recreated
-		w.offsets, w.known = map[string]geo.Offset{}, 0
+		w.known = 0
 		w.mu.Lock()
-		w.latest = control.Latest{}
+		w.latest, w.offsets = control.Latest{}, map[string]geo.Offset{}
 		w.mu.Unlock()
 	}
 	var replaced []geo.Offset

@@ -21,7 +21,9 @@ import (
 )
 
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
-var StateFiles = []string{"regions", "groups.json", "buckets.json"}
+var StateFiles = []string{"regions", groupsFile, "buckets.json"}
+
+const groupsFile = "groups.json"
 
 // Saver implements admin.BackupSource.
 type Saver struct {
@@ -30,6 +32,8 @@ type Saver struct {
 	Secret   func() []byte // current deployment secret
 	Broker   *broker.Broker
 	Lead     logs.Leadership
+	// Groups returns the current contents of groupsFile, or nil. The file itself is missing the changes in its journal.
+	Groups func() []byte
 }
 
 // Deployment returns an ID by which backups distinguish deployments. It is a hash of the secret derived from the gossip
@@ -50,9 +54,13 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 		}
 	}
 	var err error
-	if region.Files, err = files(*cfg); err == nil {
-		region.Streams, err = s.Broker.Archives().Streams(ctx)
+	if region.Files, err = files(*cfg); err != nil {
+		return region, err
 	}
+	if positions := s.Groups(); positions != nil {
+		region.Files[groupsFile] = positions
+	}
+	region.Streams, err = s.Broker.Archives().Streams(ctx)
 	return region, err
 }
 

@@ -180,7 +180,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 		return &group.Client{Stream: string(log.ID.Log), Consumer: op.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
 	newest := slices.MaxFunc(found, func(a, b admin.Durable) int { return a.Created.Compare(b.Created) })
-	g := &group.Definition{Name: op.Name, Scope: group.Once, Life: nextRevision(known), Client: clientOf(newest)}
+	g := &group.Definition{Name: op.Name, Scope: group.Once, Life: ad.Positions.nextRevision(known), Client: clientOf(newest)}
 	exists := known != nil && !known.Deleted
 	if exists {
 		if *g = *known; g.Client == nil {

@@ -43,7 +43,7 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, floors 
 	case absent && old != nil || !absent && known != old:
 		return group.ErrChanged
 	case absent:
-		g.Life, g.Starts = nextRevision(known), nil
+		g.Life, g.Starts = o.Positions.nextRevision(known), nil
 		for id, floor := range floors {
 			if g.Starts == nil {
 				g.Starts = map[group.Part]group.Start{}

@@ -33,6 +33,7 @@ type Deps struct {
 	Workers   Workers
 	Queues    Queues
 	Events    logs.Recorder
+	Control   ControlLogs
 }
 
 // Workers provides the node's running logs.
@@ -69,6 +70,9 @@ type Coordinator struct {
 	knownOnce sync.Once
 
 	durables durableCache
+	expiry   expiryState
+	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu.
+	defining sync.Mutex
 
 	mu     sync.Mutex            // guards the following fields
 	purged map[string]geo.Offset // keyed by stream: the offset through which an operator purged it
@@ -79,8 +83,11 @@ type Coordinator struct {
 
 // New returns a Coordinator. It is called before the node's logs are opened.
 func New(deps Deps) *Coordinator {
-	return &Coordinator{Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{},
-		clients: map[string]map[geo.Region]*group.Definition{}}
+	return &Coordinator{
+		Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{},
+		clients: map[string]map[geo.Region]*group.Definition{},
+		expiry:  expiryState{read: group.Cut{}, reports: map[geo.Region]group.Report{}},
+	}
 }
 
 // groupLog is a log and the local status of its groups.
@@ -123,6 +130,14 @@ func (c *Coordinator) RefusedDeadLetters(log *logs.Log) string {
 
 // define applies a definition, and starts the dead-letter logs that it needs.
 func (c *Coordinator) define(g *group.Definition) {
+	c.defining.Lock()
+	c.apply(g)
+	c.defining.Unlock()
+	c.startDeadLetterLogs(g)
+}
+
+// apply requires c.defining to be held.
+func (c *Coordinator) apply(g *group.Definition) {
 	c.Positions.Define(g)
 	Applications{c}.noteClient(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
@@ -133,6 +148,9 @@ func (c *Coordinator) define(g *group.Definition) {
 	} else if len(on) > 0 && g == c.Positions.Definition(g.Name) {
 		on[0].Store.Broker.UnprotectGroup(g.Name)
 	}
+}
+
+func (c *Coordinator) startDeadLetterLogs(g *group.Definition) {
 	for _, dead := range c.Dead.Logs.Ensure([]*group.Definition{g}) {
 		c.Node.StartLog(dead)
 	}

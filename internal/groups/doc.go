@@ -21,6 +21,8 @@
 // a file and loaded at startup; unsaved progress is received again from other regions, or the messages are processed
 // again.
 //
+// Tombstones expires deleted groups once every region has reported that it knows of their deletion.
+//
 // # Filtered fetches
 //
 // ServeFetches delivers the messages that match a filter to members of groups. It has one caller, and waits for all

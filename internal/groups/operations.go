@@ -66,7 +66,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 			client.Managed, g.Client = true, &client
 		}
 	default:
-		g.Life = nextRevision(known)
+		g.Life = o.Positions.nextRevision(known)
 		if op.New {
 			begins = "with what is published from now on"
 			if err := o.startAtEnd(ctx, g, on); err != nil {
@@ -148,13 +148,6 @@ func names(on []*logs.Log) string {
 	return strings.Join(all, ", ")
 }
 
-func nextRevision(known *group.Definition) uint64 {
-	if known == nil {
-		return 1
-	}
-	return known.Revision + 1
-}
-
 // startAtEnd starts a new group after the local end of each log.
 func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.Log) error {
 	g.Starts = map[group.Part]group.Start{}
@@ -176,7 +169,7 @@ func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*l
 
 // record appends a definition that replaces known to the control log.
 func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *group.Definition, text string) error {
-	g.Revision, g.Region = nextRevision(known), o.Config.Region
+	g.Revision, g.Region = o.Positions.nextRevision(known), o.Config.Region
 	if known != nil && known.Life == g.Life && g.Adopt == nil {
 		g.Adopt = known.Adopt // a region may not have acted on it yet
 	}
@@ -196,7 +189,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *gro
 		if err != nil {
 			return err
 		}
-		r := control.Record{Kind: control.GroupDefined, Key: string(control.GroupDefined) + "/" + g.Name, Region: o.Config.Region, Text: text, Payload: control.Payload(data)}
+		r := control.Record{Kind: control.GroupDefined, Key: definitionKey(g.Name), Region: o.Config.Region, Text: text, Payload: control.Payload(data)}
 		if _, err := r.Encode(); err != nil {
 			return fmt.Errorf("%w: %w", admin.ErrRefused, err)
 		}

@@ -58,7 +58,8 @@ type versionedShare struct {
 
 // Positions holds a node's view of all groups.
 type Positions struct {
-	self geo.Region
+	self  geo.Region
+	saved savedFiles
 
 	mu          sync.Mutex // guards the fields below
 	definitions map[string]*group.Definition
@@ -67,13 +68,21 @@ type Positions struct {
 	changes     uint64
 	changed     chan struct{} // closed when a definition or an assignment changes
 	dirty       chan struct{} // signals changes to send
+
+	records          map[string]records // keyed by group
+	horizon          group.Horizon
+	changesAtHorizon uint64 // changes when the horizon was applied
+	deletions        int    // tombstone records read since the last survey
+
+	unsaved map[string]bool // groups whose definition has changed since the last save
+	rewrite bool            // the next save must replace the snapshot, because the journal cannot express a removal
 }
 
 // NewPositions returns empty Positions for region self.
 func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
-		changed: make(chan struct{}), dirty: make(chan struct{}, 1),
+		changed: make(chan struct{}), dirty: make(chan struct{}, 1), records: map[string]records{}, unsaved: map[string]bool{},
 	}
 }
 
@@ -85,7 +94,8 @@ func (pos *Positions) Define(d *group.Definition) {
 		return
 	}
 	pos.definitions[d.Name] = d
-	at, found := slices.BinarySearchFunc(pos.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
+	pos.unsaved[d.Name] = true
+	at, found := slices.BinarySearchFunc(pos.byName, d, compareNames)
 	pos.byName = slices.Clone(pos.byName)
 	if found {
 		pos.byName[at] = d
@@ -97,6 +107,8 @@ func (pos *Positions) Define(d *group.Definition) {
 	}
 	pos.announce()
 }
+
+func compareNames(d, e *group.Definition) int { return strings.Compare(d.Name, e.Name) }
 
 // announce requires mu to be held.
 func (pos *Positions) announce() {
@@ -112,7 +124,7 @@ func (pos *Positions) markDirty() {
 	}
 }
 
-// Definitions returns all definitions sorted by name, including deleted ones. The caller must not modify them. The
+// Definitions returns all definitions sorted by name, including deleted ones that have not expired. The caller must not modify them. The
 // channel is closed when a definition or an assignment changes.
 func (pos *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
 	pos.mu.Lock()

@@ -209,6 +209,18 @@ func (l *groupLog) clearReports() {
 	clear(l.waits)
 }
 
+// forgetGroup drops the status of a group that no longer consumes the log.
+func (l *groupLog) forgetGroup(group string) {
+	l.setCreated(group, false)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.problems, group)
+	delete(l.stuck, group)
+	delete(l.refusedLetters, group)
+	delete(l.redelivered, group)
+	delete(l.waits, group)
+}
+
 // setCreated stores whether a group has a consumer.
 func (l *groupLog) setCreated(group string, made bool) {
 	l.mu.Lock()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/logs"
 	"geomq/internal/sys"
@@ -79,16 +78,6 @@ func serves(log *logs.Log, g *group.Definition) bool {
 	return !log.ID.Control() && g.Consumes(log.Config.Topics)
 }
 
-// Define applies a definition from a control log.
-func (c *Coordinator) Define(r control.Record) {
-	d, err := group.Decode([]byte(r.Payload))
-	if err != nil {
-		c.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
-		return
-	}
-	c.define(d)
-}
-
 // syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
 // master's slaves by name.
 func (c *Coordinator) syncTargets() (syncTargets []geo.Region) {
@@ -131,7 +120,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
-			c.save()
+			c.saveWith(c.Positions.SaveSnapshot) // an older version does not read the journal
 			return
 		case <-c.Positions.Dirty():
 		}
@@ -147,11 +136,13 @@ func (c *Coordinator) Run(ctx context.Context) {
 	}
 }
 
-func (c *Coordinator) save() {
-	if known, _ := c.Positions.Definitions(); len(known) == 0 {
+func (c *Coordinator) save() { c.saveWith(c.Positions.Save) }
+
+func (c *Coordinator) saveWith(save func(file string) error) {
+	if c.Positions.isUnused() {
 		return
 	}
-	if err := c.Positions.Save(filepath.Join(c.Config.Data, File)); err != nil {
+	if err := save(filepath.Join(c.Config.Data, File)); err != nil {
 		c.Log.Warn("could not save consumer group positions", "error", err)
 	}
 }

@@ -52,6 +52,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		return
 	}
 	w := &logWorker{groupLog: l, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
+	c.expiry.dirty.Store(true) // the log may have been unavailable when the consumers of expired groups were removed
 	defer w.pauseOnExit()
 	defer l.clearReports()
 	defer w.stopWatchdogs()
@@ -122,6 +123,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 				w.on = append(w.on, settings)
 			}
 		}
+		w.forgetOthers()
 	}
 	w.duplicates = roundSearch{}
 	for _, g := range w.on {
@@ -145,6 +147,22 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		w.problem(ctx, g, state, err)
 	}
 	return any
+}
+
+// forgetOthers drops the state of the groups that are no longer in w.on.
+func (w *logWorker) forgetOthers() {
+	for name, state := range w.known {
+		if _, found := slices.BinarySearchFunc(w.on, &group.Definition{Name: name}, compareNames); found {
+			continue
+		}
+		state.watchdog.stop()
+		if _, exists := w.consumers[name]; exists { // the previous round may have created it after the group expired
+			w.coord.expiry.dirty.Store(true)
+		}
+		delete(w.known, name)
+		delete(w.consumers, name)
+		w.forgetGroup(name)
+	}
 }
 
 // problem stores a consumer's reconciliation error, and logs it once.

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -57,6 +58,15 @@ func (c *DefinitionCopier) Observe(from geo.Region, r control.Record) {
 			c.uncopied[from] = map[string]definition{}
 		}
 		c.uncopied[from][r.Key] = definition{r, owner}
+	}
+}
+
+// Forget drops the expired records, which then need no copy.
+func (c *DefinitionCopier) Forget(expired func(control.Record) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, all := range c.uncopied {
+		maps.DeleteFunc(all, func(_ string, d definition) bool { return expired(d.record) })
 	}
 }
 

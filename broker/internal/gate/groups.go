@@ -86,6 +86,16 @@ func (g *Gate) Unprotect(name string) {
 	}
 }
 
+// Forget undoes Protect and HoldMembers.
+func (g *Gate) Forget(names []string) {
+	for _, name := range names {
+		g.Unprotect(name)
+	}
+	if g.cfg.Members != nil {
+		g.cfg.Members.Remove(names)
+	}
+}
+
 // PullPrefix returns the prefix to which this broker of a cluster redirects its clients' pull requests for virtual streams.
 // If any broker served them, consecutive batches could overtake each other.
 func (g *Gate) PullPrefix() string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -42,9 +43,10 @@ type HeldPulls struct {
 	conn      *nats.Conn // the agent's connection, for forwarding; set by Serve
 	isVirtual func(stream string) bool
 
-	mu       sync.Mutex      // guards the fields below
-	groups   map[string]bool // consumer names that need admission
-	admitted map[Consumer]bool
+	mu       sync.Mutex        // guards the fields below
+	groups   map[string]bool   // consumer names that need admission
+	used     bool              // groups has ever had a name
+	admitted map[Consumer]bool // only for names in groups
 	waiting  map[Consumer]map[*request]bool
 	count    int
 	status   *wire.Conn
@@ -62,11 +64,22 @@ func NewHeldPulls(cfg HeldPullsConfig) *HeldPulls {
 func (w *HeldPulls) Add(groups []string) (first bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	first = len(w.groups) == 0
+	first = !w.used
 	for _, name := range groups {
 		w.groups[name] = true
+		w.used = true
 	}
 	return first
+}
+
+// Remove undoes Add. Requests that are already held stay until they expire or their consumer is admitted.
+func (w *HeldPulls) Remove(groups []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, name := range groups {
+		delete(w.groups, name)
+	}
+	maps.DeleteFunc(w.admitted, func(c Consumer, _ bool) bool { return !w.groups[c.Name] })
 }
 
 // Consumer identifies a consumer of a stream.
@@ -92,11 +105,11 @@ func (w *HeldPulls) Redirect(app *server.Account) error {
 	return nil
 }
 
-// Used reports whether any group needs admission.
+// Used reports whether any group has ever needed admission.
 func (w *HeldPulls) Used() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.groups) > 0
+	return w.used
 }
 
 // Serve takes requests until the agent's connection is closed. It ignores those for virtual streams, which have their own subscriber.
@@ -179,6 +192,9 @@ func (w *HeldPulls) onTimer(v *request) {
 func (w *HeldPulls) remove(v *request) {
 	v.timer.Stop()
 	delete(w.waiting[v.Consumer], v)
+	if len(w.waiting[v.Consumer]) == 0 {
+		delete(w.waiting, v.Consumer)
+	}
 	w.count--
 }
 
@@ -241,7 +257,9 @@ func (w *HeldPulls) forward(v *request) {
 // Admit admits a consumer's members and forwards their held requests.
 func (w *HeldPulls) Admit(p Consumer) {
 	w.mu.Lock()
-	w.admitted[p] = true
+	if w.groups[p.Name] {
+		w.admitted[p] = true
+	}
 	var all []*request
 	for v := range w.waiting[p] {
 		w.remove(v)

@@ -38,6 +38,9 @@ func (l *Logs) All() []configs.Log {
 	return l.logs
 }
 
+// Sources returns the configured logs, from which groups may dead-letter.
+func (l *Logs) Sources() []configs.Log { return l.now().Logs }
+
 // add reports whether the log is new. A known log takes over the settings that a reload can change.
 func (l *Logs) add(log configs.Log) bool {
 	l.mu.Lock()

@@ -1,0 +1,85 @@
+package controllog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/logs"
+	"geomq/mirror"
+)
+
+// Copies provides a node's copies of all control logs, its own region's included.
+type Copies struct {
+	Store *logs.Store
+	// Regions are the current regions and witnesses. Removed returns the former ones, whose copies no longer change.
+	Regions []geo.Region
+	Removed func() []geo.Region
+}
+
+// Ends returns the last offset of the copy of each current region's log.
+func (c Copies) Ends(ctx context.Context) (map[geo.Region]geo.Offset, error) {
+	ends := map[geo.Region]geo.Offset{}
+	for _, region := range c.Regions {
+		_, extent, err := c.lookup(ctx, region)
+		if err != nil {
+			return nil, fmt.Errorf("look up the control log of %s: %w", region, err)
+		}
+		ends[region] = extent.Last
+	}
+	return ends, nil
+}
+
+func (c Copies) lookup(ctx context.Context, region geo.Region) (logs.Stored, geo.Extent, error) {
+	held, err := c.Store.Lookup(ctx, geo.ControlLog(region))
+	if err != nil {
+		return held, geo.Extent{}, err
+	}
+	extent, err := held.Extent(ctx)
+	return held, extent, err
+}
+
+// Prune deletes the records of these kinds that are expired, or that a later record with the same key has replaced. Links
+// do not replicate the compaction of a control log, so each node prunes its own copies.
+func (c Copies) Prune(ctx context.Context, kinds []control.Kind, expired func(control.Record) bool) error {
+	for _, region := range slices.Concat(c.Regions, c.Removed()) {
+		err := c.prune(ctx, region, kinds, expired)
+		if err != nil && !errors.Is(err, mirror.ErrNoLog) {
+			return fmt.Errorf("prune the control log of %s: %w", region, err)
+		}
+	}
+	return nil
+}
+
+func (c Copies) prune(ctx context.Context, region geo.Region, kinds []control.Kind, expired func(control.Record) bool) error {
+	held, extent, err := c.lookup(ctx, region)
+	if err != nil || extent.Entries == 0 {
+		return err
+	}
+	var obsolete []geo.Offset
+	latest := map[string]geo.Offset{}
+	for e, err := range logs.Entries(ctx, held, extent.Range()) {
+		if err != nil {
+			return err
+		}
+		r, err := control.Decode(e.Body)
+		if err != nil || !slices.Contains(kinds, r.Kind) {
+			continue
+		}
+		if replaced, found := latest[r.Key]; found {
+			obsolete = append(obsolete, replaced)
+		}
+		latest[r.Key] = e.Offset
+		// A link resumes from the digest of the last entry.
+		resumePoint := e.Offset == extent.Last && slices.Contains(c.Regions, region)
+		if expired(r.StoredAt(region, e.Offset)) && !resumePoint {
+			obsolete = append(obsolete, e.Offset)
+		}
+	}
+	// In ascending order, an interruption cannot leave a record without the one that replaced it.
+	slices.Sort(obsolete)
+	return held.DeleteEntries(ctx, slices.Compact(obsolete))
+}
