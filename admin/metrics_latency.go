@@ -29,3 +29,8 @@ func (p PublishLatency) Observer(id geo.CommitLog) func(time.Duration) {
 	histogram := p.histograms.WithLabelValues(string(id.Log), string(id.Origin))
 	return func(d time.Duration) { histogram.Observe(d.Seconds()) }
 }
+
+// Forget removes the histogram of a log that no longer exists.
+func (p PublishLatency) Forget(id geo.CommitLog) {
+	p.histograms.DeleteLabelValues(string(id.Log), string(id.Origin))
+}

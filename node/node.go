@@ -169,6 +169,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
 	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
+	n.control.Transient = n.isTransient
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
 		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs())
 	}}

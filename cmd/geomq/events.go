@@ -42,7 +42,8 @@ func newEvents(a *app) *cobra.Command {
 		Long: `events shows the control logs of all regions, as replicated to the node that is
 contacted: node starts and stops, new epochs, deletions, halted links and full
 disks. Control logs are compacted: only the latest event with each key is kept
-permanently.
+permanently. Events about deleted groups, deleted buckets and removed dead
+letters expire.
 
 With --follow it runs until Ctrl-C, and fails over to another node if necessary.
 With --json it prints one object per line. Pass an event's cursor to --after to

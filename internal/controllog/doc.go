@@ -9,7 +9,8 @@
 //
 // A record passed to PutReliable is retried for the life of the process. A record passed to Put is dropped, with an
 // error in the log, if the queue is full. Each method preserves the order of its records, and completion is signalled
-// only after a flush to disk. Records that are still current are rewritten before retention removes them.
+// only after a flush to disk. Records that are still current are rewritten before retention removes them,
+// and then name their original position in First.
 //
 // Every node of a region may write. A Writer reads the records of other nodes before each write, and the Log rejects a
 // write whose offset is already taken. The Writer then evaluates the record's permit again and retries.

@@ -37,6 +37,9 @@ type Log interface {
 // Writer appends this region's records to its control log. In a cluster every node has one, and reads the records of
 // the others before each write.
 type Writer struct {
+	// Transient, if set before Run, reports whether a record is left to retention instead of being rewritten.
+	Transient func(control.Record) bool
+
 	log   *slog.Logger
 	queue chan queued
 
@@ -171,6 +174,9 @@ func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) 
 
 // refresh queues the current records that are about to expire.
 func (w *Writer) refresh(ctx context.Context, leads func(context.Context) bool) {
+	if w.Transient != nil {
+		w.Forget(w.Transient)
+	}
 	if !leads(ctx) {
 		return
 	}

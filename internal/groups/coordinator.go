@@ -117,6 +117,13 @@ func (c *Coordinator) of(log *logs.Log) *groupLog {
 	return s
 }
 
+// ForgetLog drops the state of a log that was removed from this node.
+func (c *Coordinator) ForgetLog(id geo.CommitLog) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.logs, id)
+}
+
 // Replicas returns the store for a log's link. It pauses groups while late entries arrive.
 func (c *Coordinator) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, c.of(log)} }
 

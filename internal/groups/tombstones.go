@@ -186,6 +186,7 @@ func (t Tombstones) forget(expire func() (forgotten []string)) {
 	defer t.mu.Unlock()
 	for _, name := range forgotten {
 		delete(t.clients, name)
+		t.Dead.Forget(name)
 		for _, l := range t.logs {
 			l.forgetGroup(name)
 		}
@@ -217,11 +218,13 @@ func (t Tombstones) Run(ctx context.Context) {
 // step cleans up after the latest horizon, and writes the record that is due from this region.
 func (t Tombstones) step(ctx context.Context) error {
 	var unrecorded []*group.Definition
+	dirty := false
 	if t.Positions.Horizon().Round > 0 {
 		unrecorded = t.Positions.unrecorded()
+		dirty = t.expiry.dirty.Load()
 	}
 	writes := t.dueRecord() != "" && t.writesControlLog(ctx)
-	if !writes && len(unrecorded) == 0 && !t.expiry.dirty.Load() {
+	if !writes && len(unrecorded) == 0 && !dirty {
 		return nil
 	}
 	if err := t.awaitControlLogs(ctx); err != nil {

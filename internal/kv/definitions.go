@@ -87,6 +87,13 @@ func (defs *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
 	return d, known
 }
 
+// Obsolete reports whether log belonged to a bucket that has since been deleted or moved.
+func (defs *Definitions) Obsolete(log geo.CommitLog) bool {
+	bucket, _, isBucket := log.Log.Bucket()
+	d, known := defs.Of(bucket)
+	return isBucket && known && d.outlives(log)
+}
+
 // All returns the definitions sorted by name, including deleted buckets.
 func (defs *Definitions) All() []Definition {
 	defs.mu.Lock()

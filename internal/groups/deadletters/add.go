@@ -60,12 +60,22 @@ func (st *Store) StoreExpired(ctx context.Context, log geo.LogName, producer, fr
 	if dead == nil {
 		return fmt.Errorf("%w: %s has no log %s for uncommitted transactions", admin.ErrNotReady, st.Config.Region, log.DeadLetterLog())
 	}
-	return st.Add(ctx, dead, cmp.Or(producer, "nobody"), from, e)
+	return st.publish(ctx, dead, cmp.Or(producer, "nobody"), from, e)
 }
 
 // Add publishes a dead letter for e to the log dead. from locates e, who names the group, and more holds additional
 // headers.
 func (st *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
+	if err := st.publish(ctx, dead, who, from, e, more...); err != nil {
+		return err
+	}
+	count, _ := st.added.LoadOrStore(who, new(atomic.Uint64))
+	count.(*atomic.Uint64).Add(1)
+	return nil
+}
+
+// publish is like Add, but counts nothing.
+func (st *Store) publish(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
 	key, original := who+"/"+from, string(e.Subject)
 	if group.IsRetrySubject(who, original) { // keep the new key, or the letter would be dropped as a duplicate
 		from, original = string(entry.Value(e.Header, headerFrom)), originalSubject(e.Header)
@@ -87,13 +97,11 @@ func (st *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *e
 	if size := int64(len(header) + len(body)); size > limit {
 		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", admin.ErrRefused, size, size-limit)
 	}
-	if err := st.Writer.Publish(ctx, dead, subject, header, body); err != nil {
-		return err
-	}
-	count, _ := st.added.LoadOrStore(who, new(atomic.Uint64))
-	count.(*atomic.Uint64).Add(1)
-	return nil
+	return st.Writer.Publish(ctx, dead, subject, header, body)
 }
+
+// Forget drops the counter of a group that no longer exists.
+func (st *Store) Forget(group string) { st.added.Delete(group) }
 
 // Added returns the number of dead letters that this Store has added for a group.
 func (st *Store) Added(group string) uint64 {

@@ -47,6 +47,13 @@ func (o *ownLogs) of(log *logs.Log) *ownLog {
 	return o.known[log.ID]
 }
 
+// ForgetLog drops the state of a log that was removed from this node.
+func (o *ownLogs) ForgetLog(id geo.CommitLog) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.known, id)
+}
+
 // fence durably closes the region's logs on this node and returns their ends. Logs without a local copy are omitted.
 func (o *ownLogs) fence(ctx context.Context) (reaches []vote.Position, err error) {
 	for _, l := range o.all() {
