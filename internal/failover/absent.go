@@ -68,7 +68,7 @@ func (t copyTakeover) takeOverFrom(ctx context.Context, absent []geo.Region) err
 			continue
 		case region == self:
 			next = states.Decision{Region: self, State: states.Up, StandIn: self, Reason: "its failover region was not restored into this copy"}
-		case !slices.Contains(absent, region) || t.ctrl.Decisions.Of(self).State != states.Up:
+		case !slices.Contains(absent, region) || t.ctrl.Decisions.Of(self).StandIn != self:
 			continue // another restored region is responsible
 		}
 		_, err := t.ctrl.Commands().propose(ctx, region, override, func(now states.Decision) (states.Decision, error) {
