@@ -41,13 +41,6 @@ func (b *indexBlock) holds(seq uint64) bool {
 	return b.first <= seq && seq <= b.last && !b.deleted.Exists(seq)
 }
 
-// consistent reports whether all deleted sequences are within the block. When the server drops messages from either end of a file,
-// it keeps the deleted sequences among them, and then rejects the block's cache as incomplete.
-func (b *indexBlock) consistent() bool {
-	lowest, highest := b.deleted.MinMax()
-	return b.deleted.IsEmpty() || (b.first <= lowest && highest <= b.last)
-}
-
 func (b *indexBlock) messages() uint64 {
 	if b.last < b.first {
 		return 0

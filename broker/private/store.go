@@ -145,6 +145,14 @@ func (b *block) state() indexBlock {
 	}
 }
 
+// consistent reports whether the block's number of messages matches its range and its deleted sequences. The server rejects the block's
+// cache otherwise. That happens if it has dropped deleted messages from either end of the file, or has read a corrupt sequence.
+func (b *block) consistent() bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return *b.closed || *b.messages+uint64(b.deleted.Size()) == b.last.load()+1-b.first.load()
+}
+
 // read returns the content of the block's file, or nothing if it is missing. The caller must hold b.mu.
 func (b *block) read(files Files) ([]byte, error) {
 	if _, err := flushBlock(b.at); err != nil {
@@ -197,7 +205,7 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {
 		check.Corrupt = geo.RangesOf(unreadable(&state, records))
-		check.Inconsistent = !state.consistent()
+		check.Inconsistent = !b.consistent()
 	}
 	return check, err
 }

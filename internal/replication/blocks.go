@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -159,28 +160,37 @@ func (c *Copy) recordRepaired(text string, offsets geo.Ranges) {
 // inspect returns the missing offsets. It first checks the block files that overlap suspect or border on a hole, and turns their
 // corrupt entries into holes. Other holders can then fetch the rest of such a file, even if they are damaged too.
 func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect geo.Ranges) (geo.Ranges, error) {
-	damaged, err := c.unexplained(ctx, files)
+	missing, err := c.unexplained(ctx, files)
 	if err != nil {
 		return nil, err
 	}
-	for _, hole := range damaged {
+	for _, hole := range missing {
 		suspect = geo.Union(suspect, geo.RangesOf([]geo.Offset{hole.First - 1, hole.Last + 1}))
 	}
+	var corrupt geo.Ranges
 	var next geo.Offset
-	for _, r := range geo.Minus(suspect, damaged).Intersect(files.Extent().Range()) {
+	changed := false
+	for _, r := range geo.Minus(suspect, missing).Intersect(files.Extent().Range()) {
 		for next = max(next, r.First); next <= r.Last && ctx.Err() == nil; {
 			check, ok, err := files.Check(next)
+			if err != nil {
+				return nil, err
+			}
 			if !ok {
-				return damaged, err
+				break
 			}
 			if len(check.Corrupt) > 0 || check.Inconsistent {
 				c.excise(files, next, check)
+				changed = true
 			}
-			damaged = geo.Union(damaged, check.Corrupt)
+			corrupt = geo.Union(corrupt, check.Corrupt)
 			next = check.Last + 1
 		}
 	}
-	return damaged, ctx.Err()
+	if changed {
+		missing, err = c.unexplained(ctx, files)
+	}
+	return geo.Union(missing, corrupt), cmp.Or(err, ctx.Err())
 }
 
 // excise removes the corrupt entries from the block file at an offset. If that fails, so does the repair, which reports them.

@@ -162,7 +162,7 @@ func (mgr *Manager) scrubFiles(ctx context.Context) {
 					check, ok, err = files.Check(next)
 					return check.Size
 				})
-				if err != nil || len(check.Corrupt) > 0 {
+				if err != nil || len(check.Corrupt) > 0 || check.Inconsistent {
 					files.Suspect(next)
 				}
 				if next = check.Last + 1; !ok {

@@ -12,7 +12,8 @@
 // # Repair
 //
 // Missing and corrupt entries are restored in place, on every broker that has a copy (WatchBlocks, RepairBlocks). They are
-// found by polling for new holes, by readers, and by a Scrubber, which re-reads sealed blocks.
+// found by polling for new holes, by readers, and by a Scrubber, which re-reads sealed blocks. geo.Classify decides which offsets
+// are missing, and chooseRemedy what happens to those that could not be restored.
 //
 // A replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger:
 //
