@@ -52,7 +52,7 @@ func (d Files) Verify(indexed bool) (*Damage, error) {
 	}
 	newest := numbers[len(numbers)-1]
 	for _, number := range numbers {
-		data, err := os.ReadFile(blockPath(d.msgs(), number))
+		data, err := readFile(blockPath(d.msgs(), number))
 		if errors.Is(err, fs.ErrNotExist) {
 			if x == nil {
 				continue // a running server has removed it
