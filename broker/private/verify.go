@@ -64,7 +64,8 @@ func (d Files) Verify(indexed bool) (*Damage, error) {
 		}
 		f := codecOf(d.stream(), number).decode(data)
 		count, length := validPrefix(data, f.records)
-		if !f.intact() || x != nil && x.listsMore(number, f.records) {
+		truncated := x != nil && x.listsMore(number, f.records)
+		if truncated || !f.intact() {
 			return &Damage{Block: number, Position: length, Tail: number == newest && count == len(f.records)}, nil
 		}
 	}

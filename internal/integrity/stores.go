@@ -2,9 +2,7 @@ package integrity
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -86,14 +84,13 @@ func (c *Checker) repairStores() error {
 		// All brokers may have lost power, and must not all discard their copies. Run finds what the server leaves.
 		return nil
 	}
-	// A file that this process may not open is reported with advice before the broker starts.
 	for _, stream := range datadir.AppStreams(c.cfg.Data) {
-		if err := c.checkStream(stream); err != nil && !errors.Is(err, fs.ErrPermission) {
+		if err := c.checkStream(stream); err != nil {
 			return fmt.Errorf("stream %s: %w", stream.Name(), err)
 		}
 	}
 	for _, group := range datadir.Groups(c.cfg.Data) {
-		if err := c.checkGroup(group); err != nil && !errors.Is(err, fs.ErrPermission) {
+		if err := c.checkGroup(group); err != nil {
 			return fmt.Errorf("group %s: %w", group.Name(), err)
 		}
 	}
@@ -108,7 +105,8 @@ func (c *Checker) checkStream(stream datadir.Store) error {
 	previous := c.cfg.Marker.Previous()
 	damage, err := stream.Verify(previous.Clean && !previous.Restored)
 	if damage == nil {
-		return err
+		c.warnUnreadable(stream, err)
+		return nil
 	}
 	if damage.Tail && previous.MayHaveLostWrites() {
 		return nil // the server removes an incomplete record, and all logs are unclean
@@ -118,18 +116,25 @@ func (c *Checker) checkStream(stream datadir.Store) error {
 
 func (c *Checker) checkGroup(group datadir.Store) error {
 	snapshot, err := group.CorruptSnapshot()
-	if err != nil {
-		return err
-	}
+	c.warnUnreadable(group, err)
 	if snapshot != "" {
 		c.reportStore(group, "its snapshot "+snapshot+" is corrupt", discard)
 		return c.setAside(group, os.Rename)
 	}
 	damage, err := group.Verify(false)
 	if damage == nil {
-		return err
+		c.warnUnreadable(group, err)
+		return nil
 	}
 	return c.repairStore(group, *damage, discard)
+}
+
+// warnUnreadable logs err unless it is nil. The files may be intact, for example if they belong to another user, so
+// they are left to the broker.
+func (c *Checker) warnUnreadable(store datadir.Store, err error) {
+	if err != nil {
+		c.cfg.Log.Warn("could not verify the files of a stream or Raft group", "name", store.Name(), "error", err)
+	}
 }
 
 func describe(d datadir.Damage) string {
@@ -177,7 +182,8 @@ func (c *Checker) markUnclean(damaged datadir.Store) error {
 		if err != nil || log.Origin != c.cfg.Region {
 			continue
 		}
-		if stream == damaged || damaged.Name() == deletionsJournal && !log.Compacted() {
+		lostDeletions := damaged.Name() == deletionsJournal && !log.Compacted()
+		if stream == damaged || lostDeletions {
 			logs = append(logs, stream.Name())
 		}
 	}

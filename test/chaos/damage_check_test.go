@@ -15,7 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/lab"
 )
 
 // purgedSubject is the subject of every 50th message.
@@ -160,6 +162,35 @@ func (l *damageLab) checkCopies(ctx context.Context) error {
 		total.Add(summary)
 	}
 	l.result.account(l.load, total)
+	return nil
+}
+
+// checkStarted checks that the victim's logs are open. A master or slave only has to be live.
+func (l *damageLab) checkStarted(ctx context.Context) error {
+	site := l.regions.site(l.t, l.victim)
+	path := "/readyz"
+	if site.direct != nil {
+		path = "/healthz"
+	}
+	_, err := lab.Get(ctx, insecureClient, site.Admin+path)
+	return err
+}
+
+// checkSeals checks that both regions have sealed the first two blocks of the longer log.
+func (l *damageLab) checkSeals(context.Context) error {
+	var list struct{ Logs []admin.Log }
+	if err := l.regions.view(l.t, l.plan.region, &list, "log", "ls"); err != nil {
+		return err
+	}
+	sealed := map[geo.Region]bool{}
+	for _, held := range list.Logs {
+		if held.Stream == stream(l.logs[0].origin) && held.SealedTo >= 2048 {
+			sealed[held.Region] = true
+		}
+	}
+	if len(sealed) < len(damageRegions) {
+		return fmt.Errorf("only %v have them", sealed)
+	}
 	return nil
 }
 

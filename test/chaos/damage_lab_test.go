@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -149,13 +148,7 @@ func (l *damageLab) fill() {
 		l.purge(long)
 		l.purge(short)
 	}
-	l.await("both regions have the seals", func(context.Context) error {
-		out, _ := testkit.Run(l.t, "log", "ls", "--admin", l.regions.admin(l.plan.region))
-		if strings.Count(out, "2,048") < len(damageRegions) {
-			return errors.New(out)
-		}
-		return nil
-	})
+	l.await("both regions have the seals", l.checkSeals)
 	l.await("the copies are equal before the damage", l.checkCopies)
 }
 
@@ -182,7 +175,7 @@ func (l *damageLab) stopVictim(kill bool) {
 // useAndCheck writes to every log and to the bucket, and checks the deployment. It runs no command that repairs anything,
 // but verify reads all entries, as the scrubber would later.
 func (l *damageLab) useAndCheck() {
-	l.regions.site(l.t, l.victim).awaitReady(l.t)
+	l.await(l.victim+" has started", l.checkStarted)
 	for _, log := range l.logs {
 		l.publish(log, 20, 100)
 	}
@@ -190,6 +183,9 @@ func (l *damageLab) useAndCheck() {
 	l.consume()
 	l.operate(l.plan.region, "verify")
 	l.await("the copies are complete", l.checkCopies)
+	if !l.plan.uses("retention") { // otherwise the sealed blocks are no longer whole
+		l.await("both regions have the seals", l.checkSeals)
+	}
 	l.await("the bucket is complete", l.checkBucket)
 	for _, site := range l.regions.sites {
 		l.operate(site.Name, "status")
