@@ -121,6 +121,7 @@ func (l *damageLab) damageFile() {
 		l.t.Skipf("%s has no file of the requested kind, only:\n%s", l.victim, strings.Join(all, "\n"))
 	}
 	kind := pickKind(l.result.Seed, kinds)
+	l.kind = kind
 	rng := rand.New(rand.NewPCG(l.result.Seed, 1))
 	path := files[kind][rng.IntN(len(files[kind]))]
 	info, err := os.Stat(path)

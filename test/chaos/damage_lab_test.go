@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,6 +38,7 @@ type damageLab struct {
 	*faultLab
 	plan   damagePlan
 	victim string // the node whose file is damaged
+	kind   string // the file's kind
 	// client is connected to the victim's region.
 	client    jetstream.JetStream
 	logs      []*expectedLog
@@ -188,9 +190,26 @@ func (l *damageLab) useAndCheck() {
 	}
 	l.await("the bucket is complete", l.checkBucket)
 	for _, site := range l.regions.sites {
-		l.operate(site.Name, "status")
+		l.await("status reports no problem at "+site.Name, func(context.Context) error { return l.checkStatus(site) })
 	}
 }
+
+// checkStatus runs geomq status. The repair of a log's block file marks each group that has passed the entries, because the
+// time of the damage is unknown. consume has shown that the group skipped nothing, so the lab clears that report.
+func (l *damageLab) checkStatus(at *site) error {
+	out, code := testkit.Run(l.t, "status", "--admin", at.Admin)
+	if code == 0 {
+		return nil
+	}
+	if logBlocks.MatchString(l.kind) && strings.Contains(out, "group "+damageGroup+" may have skipped") {
+		l.operate(at.Name, "group accept-loss "+damageGroup+" --yes")
+		l.result.Faults["cleared report of a skip"] = 1
+	}
+	return fmt.Errorf("exit code %d:\n%s", code, out)
+}
+
+// logBlocks matches the kinds of a log's block files, and of their links in a checkpoint.
+var logBlocks = regexp.MustCompile(`^log@.*\.blk$`)
 
 func (l *damageLab) backUp() {
 	if l.plan.uses("backup") {
