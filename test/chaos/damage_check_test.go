@@ -143,13 +143,16 @@ func (l *damageLab) purge(log *expectedLog) {
 	log.live = slices.DeleteFunc(log.live, func(offset uint64) bool { return slices.Contains(log.purged, offset) })
 }
 
-// checkCopies reads both logs in both regions, and on masters and slaves.
-func (l *damageLab) checkCopies(ctx context.Context) error {
+// checkCopies reads both logs in both regions, and on masters and slaves. Each copy has its own timeout, because a busy
+// machine needs seconds to read a large one.
+func (l *damageLab) checkCopies(context.Context) error {
 	var total LossSummary
 	for _, log := range l.logs {
 		var copies []LogCopy
 		for _, region := range l.load.regions {
+			ctx, cancel := context.WithTimeout(l.t.Context(), attemptTimeout)
 			logCopy, err := log.history.ReadCopy(ctx, region, stream(log.origin))
+			cancel()
 			if err != nil {
 				return fmt.Errorf("read %s in %s: %w", stream(log.origin), region.Name, err)
 			}

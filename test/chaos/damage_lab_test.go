@@ -31,6 +31,8 @@ const (
 	damageBatch     = 460
 	damageBatches   = 5
 	damageRetention = 1290
+
+	attemptTimeout = 10 * time.Second
 )
 
 // damageLab is one run of the damage mix.
@@ -235,7 +237,7 @@ func (l *damageLab) await(what string, check func(context.Context) error) {
 	began := time.Now()
 	err := lab.Until(l.t.Context(), convergeTimeout, func(ctx context.Context) error {
 		l.require(l.regions.Failed())
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 		defer cancel()
 		return check(ctx)
 	})
