@@ -55,7 +55,7 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 
 // isTransient reports whether a record is one of those that churn produces without limit, and that no component needs:
 // it is about a former log of a bucket, or about dead letters that were retried, republished or dropped.
-func (n *Node) isTransient(r control.Record) bool {
+func isTransient(n *Node, r control.Record) bool {
 	id, err := geo.ParseCommitLog(r.Log)
 	if err != nil {
 		return false

@@ -15,6 +15,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
@@ -169,7 +170,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
 	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
-	n.control.Transient = n.isTransient
+	n.control.Transient = func(r control.Record) bool { return isTransient(n, r) }
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
 		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs())
 	}}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/internal/sys"
 )
 
@@ -143,4 +145,33 @@ func (d Files) readCheckpoint() (x *index, versions map[uint32]fileVersion, boot
 	}
 	x, err = decodeIndex(d.stream(), state.data)
 	return x, versions, string(line), err
+}
+
+// Reindex writes a current index from the stream's checkpoint and the blocks that have changed since. The error wraps
+// fs.ErrNotExist if there is no checkpoint. After any error the caller must drop the index.
+func (d Files) Reindex(boot string) error {
+	if err := CheckVersion(server.VERSION); err != nil {
+		return err
+	}
+	old, versions, written, err := d.readCheckpoint()
+	if err == nil && (written != boot || boot == "") {
+		err = errors.New("the checkpoint is from another boot")
+	}
+	if err == nil {
+		err = d.countRecovery()
+	}
+	if err != nil {
+		return err
+	}
+	for _, purging := range []string{"__msgs__", "__new_msgs__"} {
+		if _, err := os.Stat(filepath.Join(string(d), purging)); err == nil {
+			return errors.New("a purge was interrupted")
+		}
+	}
+	r := reindexer{files: d, old: old, versions: versions, touched: map[uint32]bool{}, changes: map[string]*subjectChange{}}
+	x, err := r.run()
+	if err != nil {
+		return fmt.Errorf("%v", err) // a missing block file must not look like a missing checkpoint
+	}
+	return sys.ReplaceFile(d.indexPath(), x.encode(d.stream()))
 }

@@ -5,44 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"sort"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/avl"
-
-	"geomq/internal/sys"
 )
-
-// Reindex writes a current index from the stream's checkpoint and the blocks that have changed since. The error wraps
-// fs.ErrNotExist if there is no checkpoint. After any error the caller must drop the index.
-func (d Files) Reindex(boot string) error {
-	if err := CheckVersion(server.VERSION); err != nil {
-		return err
-	}
-	old, versions, written, err := d.readCheckpoint()
-	if err == nil && (written != boot || boot == "") {
-		err = errors.New("the checkpoint is from another boot")
-	}
-	if err == nil {
-		err = d.countRecovery()
-	}
-	if err != nil {
-		return err
-	}
-	for _, purging := range []string{"__msgs__", "__new_msgs__"} {
-		if _, err := os.Stat(filepath.Join(string(d), purging)); err == nil {
-			return errors.New("a purge was interrupted")
-		}
-	}
-	r := reindexer{files: d, old: old, versions: versions, touched: map[uint32]bool{}, changes: map[string]*subjectChange{}}
-	x, err := r.run()
-	if err != nil {
-		return fmt.Errorf("%v", err) // a missing block file must not look like a missing checkpoint
-	}
-	return sys.ReplaceFile(d.indexPath(), x.encode(d.stream()))
-}
 
 // reindexer visits the blocks from the newest to the oldest, so that it knows all tombstones for a block when it gets there.
 type reindexer struct {

@@ -21,10 +21,10 @@ import (
 // Summaries are hints, and are neither synced nor updated. A search compares its result with the counts of the index, and reads the
 // skipped blocks if they differ.
 
-func (d Files) summaries() string { return filepath.Join(string(d), "subjects") }
+func (s *Store) summaries() string { return filepath.Join(string(s.files), "subjects") }
 
-func (d Files) summary(number uint32) string {
-	return filepath.Join(d.summaries(), fmt.Sprint(number, ".sum"))
+func (s *Store) summary(number uint32) string {
+	return filepath.Join(s.summaries(), fmt.Sprint(number, ".sum"))
 }
 
 func hashSubject(subject []byte) uint32 { return crc32.ChecksumIEEE(subject) }
@@ -32,7 +32,7 @@ func hashSubject(subject []byte) uint32 { return crc32.ChecksumIEEE(subject) }
 // Summarize writes the summaries of the blocks that have become full since its last call. It takes their subjects from the
 // server's memory, where they stay for two minutes after the last access.
 func (s *Store) Summarize() error {
-	if err := os.Mkdir(s.files.summaries(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
+	if err := os.Mkdir(s.summaries(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
 		return err
 	}
 	pollRLock(s.mu)
@@ -40,14 +40,14 @@ func (s *Store) Summarize() error {
 	s.mu.RUnlock()
 	for i := len(blocks) - 2; i >= 0; i-- {
 		b := s.blockAt(blocks[i])
-		if _, err := os.Stat(s.files.summary(b.number)); err == nil {
+		if _, err := os.Stat(s.summary(b.number)); err == nil {
 			break
 		}
 		hashes := b.loadedSubjects()
 		if len(hashes) == 0 {
 			break
 		}
-		if err := s.files.writeSummary(b.number, hashes); err != nil {
+		if err := s.writeSummary(b.number, hashes); err != nil {
 			return err
 		}
 	}
@@ -66,23 +66,23 @@ func (b *block) loadedSubjects() (hashes []uint32) {
 
 // PruneSummaries removes the summaries of the blocks before oldest.
 func (s *Store) PruneSummaries(oldest uint32) error {
-	numbers, err := numberedFiles(s.files.summaries(), ".sum")
+	numbers, err := numberedFiles(s.summaries(), ".sum")
 	for i := 0; err == nil && i < len(numbers) && numbers[i] < oldest; i++ {
-		err = os.Remove(s.files.summary(numbers[i]))
+		err = os.Remove(s.summary(numbers[i]))
 	}
 	return err
 }
 
 // DropSummaries removes all summaries. Searches write none until the next Summarize.
-func (s *Store) DropSummaries() error { return os.RemoveAll(s.files.summaries()) }
+func (s *Store) DropSummaries() error { return os.RemoveAll(s.summaries()) }
 
-func (d Files) writeSummary(number uint32, hashes []uint32) error {
+func (s *Store) writeSummary(number uint32, hashes []uint32) error {
 	slices.Sort(hashes)
 	var data []byte
 	for _, hash := range slices.Compact(hashes) {
 		data = le.AppendUint32(data, hash)
 	}
-	return os.WriteFile(d.summary(number), data, 0o600)
+	return os.WriteFile(s.summary(number), data, 0o600)
 }
 
 // Search returns the offsets of the messages whose subjects match filter. If it finds fewer than the index counts, it also returns
@@ -139,7 +139,7 @@ type search struct {
 
 // excludes reports whether a block has a summary without any matching subject.
 func (q *search) excludes(b *block) bool {
-	data, err := os.ReadFile(q.files.summary(b.number))
+	data, err := os.ReadFile(q.summary(b.number))
 	for ; len(data) >= 4; data = data[4:] {
 		if q.hashes[le.Uint32(data)] {
 			return false
@@ -172,7 +172,7 @@ func (q *search) read(b *block) error {
 	corrupt := geo.RangesOf(unreadable(&state, records))
 	q.found, q.corrupt, q.count = append(q.found, geo.RangesOf(offsets)...), append(q.corrupt, corrupt...), q.count+uint64(len(offsets))
 	if len(hashes) > 0 && len(corrupt) == 0 && state.last < q.end {
-		_ = q.files.writeSummary(b.number, hashes) // otherwise the next search reads the block again
+		_ = q.writeSummary(b.number, hashes) // otherwise the next search reads the block again
 	}
 	return nil
 }

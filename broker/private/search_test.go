@@ -34,8 +34,8 @@ func TestSearchMatchesServer(t *testing.T) {
 			"mutate":    s.mutate,
 			"summarize": func(rt *rapid.T) { must(rt, s.Summarize()) },
 			"corrupt a summary": func(rt *rapid.T) {
-				if numbers, _ := numberedFiles(s.files.summaries(), ".sum"); len(numbers) > 0 {
-					damage(rt, s.files.summary(rapid.SampledFrom(numbers).Draw(rt, "summary")))
+				if numbers, _ := numberedFiles(s.summaries(), ".sum"); len(numbers) > 0 {
+					damage(rt, s.summary(rapid.SampledFrom(numbers).Draw(rt, "summary")))
 				}
 			},
 			"search": func(rt *rapid.T) {
@@ -80,7 +80,7 @@ func TestSearchReadsOnlyBlocksWithMatches(t *testing.T) {
 
 	// Summarize skips blocks whose subjects are not in memory. The first search writes their summaries.
 	must(t, s.DropSummaries())
-	must(t, os.Mkdir(s.files.summaries(), 0o700))
+	must(t, os.Mkdir(s.summaries(), 0o700))
 	check("in an old log", 15, 30)
 	check("again", 3, 3)
 
@@ -88,7 +88,7 @@ func TestSearchReadsOnlyBlocksWithMatches(t *testing.T) {
 	must(t, err)
 	oldest, _ := s.BlockNumbers()
 	must(t, s.PruneSummaries(oldest))
-	if numbers, err := numberedFiles(s.files.summaries(), ".sum"); err != nil || len(numbers) == 0 || numbers[0] != oldest {
+	if numbers, err := numberedFiles(s.summaries(), ".sum"); err != nil || len(numbers) == 0 || numbers[0] != oldest {
 		t.Errorf("the oldest block is %d, but there are summaries of %v (%v)", oldest, numbers, err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datadir"
 	"geomq/broker/internal/jsapi"
 	"geomq/broker/internal/streams"
 	"geomq/broker/private"
@@ -24,20 +23,6 @@ type Copy struct {
 	stream  private.Stream
 	store   *private.Store
 	guard   *guard // nil for a compacted log
-}
-
-// Copy returns this broker's copy of a log. The error wraps ErrNotInPlace, or means that there is no copy.
-func (m *Manager) Copy(id geo.CommitLog) (*Copy, error) {
-	stream, err := private.StreamOf(m.cfg.Server(), datadir.AppAccount, id.Stream())
-	c := &Copy{id: id, manager: m, stream: stream}
-	if err == nil {
-		c.store, err = m.store(id.Stream())
-	}
-	if err != nil {
-		return nil, notInPlace(err)
-	}
-	c.guard = m.guardOf(id)
-	return c, nil
 }
 
 func notInPlace(err error) error {
@@ -69,14 +54,6 @@ func (c *Copy) Extent() geo.Extent {
 	info := &server.StreamInfo{State: c.state()}
 	info.Config, _ = c.stream.Config() // Manager.Copy has found the stream's fields
 	return c.manager.WithFront(c.id, streams.Extent(info))
-}
-
-// WithFront extends an extent by the log's lost front.
-func (m *Manager) WithFront(id geo.CommitLog, e geo.Extent) geo.Extent {
-	if front := m.LostFront(id, e.First); front.Len() > 0 {
-		e.First = front.First
-	}
-	return e
 }
 
 // Missing returns the offsets of the extent that have no entry.

@@ -163,3 +163,11 @@ func (m *Manager) saveFront(id geo.CommitLog) error {
 	m.fronts[id.Stream()] = noted
 	return nil
 }
+
+// WithFront extends an extent by the log's lost front.
+func (m *Manager) WithFront(id geo.CommitLog, e geo.Extent) geo.Extent {
+	if front := m.LostFront(id, e.First); front.Len() > 0 {
+		e.First = front.First
+	}
+	return e
+}

@@ -225,3 +225,17 @@ func (m *Manager) Suspect(stream string, offset geo.Offset) {
 		m.suspects[stream] = m.suspects[stream].Add(geo.Range{First: offset, Last: offset})
 	}
 }
+
+// Copy returns this broker's copy of a log. The error wraps ErrNotInPlace, or means that there is no copy.
+func (m *Manager) Copy(id geo.CommitLog) (*Copy, error) {
+	stream, err := private.StreamOf(m.cfg.Server(), datadir.AppAccount, id.Stream())
+	c := &Copy{id: id, manager: m, stream: stream}
+	if err == nil {
+		c.store, err = m.store(id.Stream())
+	}
+	if err != nil {
+		return nil, notInPlace(err)
+	}
+	c.guard = m.guardOf(id)
+	return c, nil
+}
