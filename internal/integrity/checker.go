@@ -103,6 +103,7 @@ func (c *Checker) Close() {
 	}
 	if err == nil {
 		defer lock.Close()
+		c.spares.final = true
 		err = c.spares.update(c.fileSets())
 	}
 	if err != nil {

@@ -223,3 +223,15 @@ func TestRunningNodeRestartsOnlyIfThatRepairsDamage(t *testing.T) {
 		t.Error("the node restarts again after the repair")
 	}
 }
+
+// A file is written, copied, and written again before the clock of the file system advances. The second write is not decay.
+func TestSecondWriteWithSameModificationTimeIsKept(t *testing.T) {
+	set := fileSet{names: []string{"tav.idx"}, valid: notEmpty}
+	second := map[string]version{"tav.idx": {Modified: 7, Data: []byte("term 2")}}
+	for recent, wantDamaged := range map[bool]int{true: 0, false: 1} {
+		first := map[string]version{"tav.idx": {Modified: 7, Data: []byte("term 1"), Recent: recent}}
+		if _, damaged := set.choose(second, first); len(damaged) != wantDamaged {
+			t.Errorf("if the copy is recent (%t), the damaged files are %q", recent, damaged)
+		}
+	}
+}

@@ -30,6 +30,17 @@ const (
 type version struct {
 	Modified int64  `json:"modified"` // in nanoseconds
 	Data     []byte `json:"data"`
+	// Recent indicates that the file was read so soon after a write that another one could get the same modification time.
+	Recent bool `json:"recent,omitempty"`
+}
+
+// isRecent reports whether the clock of a file system may not have advanced since it recorded a modification time.
+func isRecent(modified time.Time) bool {
+	resolution := 50 * time.Millisecond
+	if modified.Nanosecond() == 0 {
+		resolution = 2 * time.Second
+	}
+	return time.Since(modified).Abs() < resolution
 }
 
 // spares maintains the spare copies, one file for each fileSet.
@@ -37,6 +48,8 @@ type spares struct {
 	data, dir string
 	// copied has the modification times of each set's files when it was last copied, by the name of its spare copy.
 	copied map[string][]int64
+	// final indicates that the broker has stopped, so that no version is recent.
+	final bool
 }
 
 func newSpares(data string) *spares {
@@ -81,9 +94,12 @@ func (s *spares) update(sets []fileSet) error {
 		name := s.nameOf(set)
 		times := set.modificationTimes()
 		if !slices.Equal(times, s.copied[name]) {
-			if err := s.copy(set); err != nil {
+			recent, err := s.copy(set)
+			if err != nil {
 				errs = append(errs, err)
-				times = nil
+			}
+			if recent || err != nil {
+				times = nil // the next update copies it again
 			}
 		}
 		copied[name] = times
@@ -115,17 +131,26 @@ func (s *spares) prune() error {
 	return err
 }
 
-// copy updates a set's spare copy. It keeps the earlier version of a damaged file.
-func (s *spares) copy(set fileSet) error {
+// copy updates a set's spare copy, and reports whether a version in it is recent. It keeps the earlier version of a damaged file.
+func (s *spares) copy(set fileSet) (recent bool, err error) {
 	files, err := set.read()
 	if err != nil {
-		return err
+		return false, err
+	}
+	for name, file := range files {
+		file.Recent = file.Recent && !s.final
+		files[name] = file
+		recent = recent || file.Recent
 	}
 	spare := s.load(set)
 	intact, _ := set.choose(files, spare)
 	if sameVersions(intact, spare) {
-		return nil
+		return recent, nil
 	}
+	return recent, s.save(set, intact)
+}
+
+func (s *spares) save(set fileSet, intact map[string]version) error {
 	body, err := json.Marshal(intact)
 	if err != nil {
 		return err
@@ -156,7 +181,7 @@ func (set fileSet) choose(files, spare map[string]version) (intact map[string]ve
 		old, copied := spare[name]
 		same := exists && bytes.Equal(file.Data, old.Data)
 		// Every write sets the modification time. A failing disk does not.
-		decayed := copied && !same && file.Modified == old.Modified
+		decayed := copied && !same && file.Modified == old.Modified && !old.Recent
 		switch {
 		case exists && set.valid(name, files) && !decayed:
 			intact[name] = file
@@ -213,11 +238,12 @@ func readVersion(path string) (version, error) {
 	if err != nil {
 		return version{}, err
 	}
+	recent := isRecent(info.ModTime())
 	data, err := io.ReadAll(file)
 	if errors.Is(err, syscall.EIO) {
 		return version{}, nil
 	}
-	return version{Modified: info.ModTime().UnixNano(), Data: data}, err
+	return version{Modified: info.ModTime().UnixNano(), Data: data, Recent: recent}, err
 }
 
 // writeVersion replaces a file, and gives it the version's modification time.
@@ -229,5 +255,7 @@ func writeVersion(path string, v version) error {
 }
 
 func sameVersions(a, b map[string]version) bool {
-	return maps.EqualFunc(a, b, func(x, y version) bool { return x.Modified == y.Modified && bytes.Equal(x.Data, y.Data) })
+	return maps.EqualFunc(a, b, func(x, y version) bool {
+		return x.Modified == y.Modified && x.Recent == y.Recent && bytes.Equal(x.Data, y.Data)
+	})
 }
