@@ -402,7 +402,7 @@ func (f *filler) exciseBlock(b *block, newest bool) (*server.LostStreamData, err
 			return nil, err
 		}
 	}
-	if len(records) == 0 { // the server could not tell where the block belongs
+	if len(records) == 0 { // the server needs a sequence to place the block
 		records = []record{{seq: was.last | skipped, time: was.lastTime}}
 	}
 	return lost, f.replaceFile(b, c.encode(records), newest)

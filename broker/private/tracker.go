@@ -33,7 +33,7 @@ type BoundsObserver interface {
 }
 
 // A Tracker follows the writes and removals of a stream's store. The store derives its first and last sequence from its files, so a
-// damaged file changes them just as retention or a rollback would. The Tracker can tell these apart.
+// damaged file changes them just as retention or a rollback would. The Tracker distinguishes these.
 type Tracker struct {
 	*Store
 	stream   Stream

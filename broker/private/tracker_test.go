@@ -13,7 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// recorder is a BoundsObserver that keeps what it was last told.
+// recorder is a BoundsObserver that keeps the last notification.
 type recorder struct {
 	*Tracker
 	bounds Bounds
@@ -49,14 +49,14 @@ func (s *fileServer) connect(t *testing.T, n int) jetstream.JetStream {
 	return js
 }
 
-// Before retention removes a file, the observer has been told a floor that is beyond it.
+// Before retention removes a file, the observer has recorded a floor that is beyond it.
 func TestTrackerFollowsRetention(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), 100)
 	defer stop(s.server)
 	r := s.track(t)
 	removed := 0
 	for range 400 {
-		told := r.bounds
+		known := r.bounds
 		before, _ := s.BlockNumbers()
 		s.publish(t, 1)
 		if after, _ := s.BlockNumbers(); after == before {
@@ -64,8 +64,8 @@ func TestTrackerFollowsRetention(t *testing.T) {
 		}
 		removed++
 		head, err := s.files.Head()
-		if err != nil || told.Floor != head.First || r.bounds.FloorBlock != head.Block {
-			t.Fatalf("the files begin with %+v, but the bounds were %+v and are %+v: %v", head, told, r.bounds, err)
+		if err != nil || known.Floor != head.First || r.bounds.FloorBlock != head.Block {
+			t.Fatalf("the files begin with %+v, but the bounds were %+v and are %+v: %v", head, known, r.bounds, err)
 		}
 	}
 	if removed == 0 || r.End() != 400 {
