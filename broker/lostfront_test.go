@@ -108,6 +108,25 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 	}
 }
 
+// A log that loses its only file while its index survives must not look empty at its old end, as if it had been purged.
+func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
+	t.Parallel()
+	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}}
+	reported := false
+	f.cfg.TailLost = func(geo.CommitLog) error {
+		reported = true
+		return nil
+	}
+	f.open()
+	f.publish(func(sent int) bool { return sent < 5 })
+	f.broker.Close()
+	f.must(os.Remove(f.file("1.blk")))
+	f.open()
+	if extent := extentOf(t, f.origin); extent.First > 1 || !reported {
+		t.Errorf("the log has %s, and its loss was reported: %t", extent.Range(), reported)
+	}
+}
+
 // While the broker is down, the oldest file is lost, and only its first message expires.
 func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
 	t.Parallel()

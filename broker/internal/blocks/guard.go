@@ -79,8 +79,8 @@ func (m *Manager) Recovered() {
 		if err != nil || c.guard == nil {
 			continue
 		}
-		// The server reports all files of an outdated index as lost. Prepare has determined which of them are.
-		c.store.ForgetLost(geo.Offset(c.state().FirstSeq))
+		// The server reports the files of an outdated index as lost, also if retention has removed them.
+		c.store.ForgetLost(readBounds(c.guard.dir()).Floor)
 		c.guard.FloorMoved() // retention may have removed files at the start
 		if c.Absent() == 0 {
 			continue
@@ -227,6 +227,22 @@ func (g *guard) tick() error {
 	return err
 }
 
+// release records the current bounds without a reservation, because retention is about to stop.
+func (g *guard) release() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now, _ := g.bounds()
+	return g.write(boundsRecord{Bounds: now})
+}
+
+// liveGuards returns the guards whose stores are open, and forgets the others.
+func (m *Manager) liveGuards() []*guard {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.guards, func(_ string, g *guard) bool { return g.tracker.Closed() })
+	return slices.Collect(maps.Values(m.guards))
+}
+
 // recordBounds records the bounds of all logs until ctx is cancelled.
 func (m *Manager) recordBounds(ctx context.Context) {
 	timer := time.NewTimer(0)
@@ -237,13 +253,12 @@ func (m *Manager) recordBounds(ctx context.Context) {
 			timer.Reset(sys.UntilTick(maintainInterval))
 		case <-m.overtaken:
 		case <-ctx.Done():
+			for _, g := range m.liveGuards() {
+				_ = g.release() // the index has the same bounds
+			}
 			return
 		}
-		m.mu.Lock()
-		maps.DeleteFunc(m.guards, func(_ string, g *guard) bool { return g.tracker.Closed() })
-		guards := slices.Collect(maps.Values(m.guards))
-		m.mu.Unlock()
-		for _, g := range guards {
+		for _, g := range m.liveGuards() {
 			err := g.tick()
 			if err != nil && !g.failing && !errors.Is(err, fs.ErrNotExist) {
 				m.cfg.Log.Warn("could not record the bounds of a log, retrying", "log", g.id.String(), "err", err)

@@ -121,6 +121,13 @@ func (m *Manager) prepare(l storedLog, thorough bool) error {
 	if err := l.noteLostFront(known); err != nil {
 		return err
 	}
+	if tail.Last < index.Bounds.End {
+		// The server would take the end from the index and write a tombstone for it, which deletes that entry after its repair.
+		if err := l.DropIndex(); err != nil {
+			return err
+		}
+		index.Current = false
+	}
 	usesIndex := index.Current && index.Complete && tail.Intact && !thorough
 	if err := m.salvage(l, usesIndex); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
