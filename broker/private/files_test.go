@@ -444,7 +444,8 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		if s.publish(rt, 150); !compress && rapid.Bool().Draw(rt, "long") {
 			s.publish(rt, 950) // many blocks are searched differently
 		}
-		must(rt, s.SkipMsgs(uint64(EndOf(s))+1, rapid.SampledFrom([]uint64{3, 100_000}).Draw(rt, "skip")))
+		skip := rapid.SampledFrom([]uint64{3, 100_000}).Draw(rt, "skip")
+		must(rt, s.SkipMsgs(uint64(EndOf(s))+1, skip))
 		s.publish(rt, 100)
 		for _, seq := range rapid.SliceOfN(rapid.Uint64Range(1, 150), 0, 3).Draw(rt, "deleted") {
 			_, _ = s.RemoveMsg(seq) // it may be drawn twice
@@ -464,7 +465,9 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 			damage(rt, path)
 			crashes = crashes || crashesServer(path)
 		}
-		if rapid.Bool().Draw(rt, "without index") || crashes {
+		// At its start, the server tries to read a corrupt compressed file once for each offset that is skipped before it.
+		spins := compress && skip > 3
+		if rapid.Bool().Draw(rt, "without index") || crashes || spins {
 			must(rt, s.files.DropIndex())
 		}
 		if state, _ := s.files.Index(); !state.Complete {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"reflect"
 	"slices"
 
@@ -380,6 +382,9 @@ func (f *filler) exciseBlock(b *block, newest bool) (*server.LostStreamData, err
 	defer b.mu.Unlock()
 	data, err := b.read(f.files)
 	if err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(f.files.msgs(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // it may have been removed with the file
 		return nil, err
 	}
 	c := codecOf(f.files.stream(), b.number)

@@ -181,13 +181,19 @@ func (d Files) Tail() (Tail, error) {
 			return tail, err
 		}
 		tail.Last = max(tail.Last, geo.Offset(f.last()))
-		tail.Corrupt = tail.Corrupt || f.corruptTail
+		tail.Corrupt = tail.Corrupt || f.corruptTail || (f.torn && !d.endsAtSector(number))
 		tail.Intact = tail.Intact && !f.corrupt()
 		if slices.ContainsFunc(f.records, func(r record) bool { return r.seq&tombstone == 0 && r.sequence() > 0 }) {
 			break
 		}
 	}
 	return tail, err
+}
+
+// endsAtSector reports whether a file's size is a multiple of the smallest sector. A kill or a full disk interrupts a write only there.
+func (d Files) endsAtSector(number uint32) bool {
+	info, err := d.Stat(number)
+	return err == nil && info.Size()%512 == 0
 }
 
 // Restart makes a stream without any readable message continue after the offset end. Its new file has a number above after, which

@@ -3,7 +3,10 @@ package private
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
+	"os"
 	"reflect"
 	"slices"
 	"sort"
@@ -92,6 +95,7 @@ type block struct {
 	bytes       *uint64
 	deleted     *avl.SequenceSet
 	closed      *bool
+	file        **os.File                               // nil unless the block was written recently
 	subjects    **stree.SubjectTree[server.SimpleState] // nil unless they are in memory
 }
 
@@ -105,7 +109,7 @@ func blockOf(v reflect.Value) (*block, error) {
 	var number *uint32
 	err := errors.Join(fieldPtr(parts, "index", &number), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
 		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed),
-		fieldPtr(parts, "fss", &b.subjects))
+		fieldPtr(parts, "fss", &b.subjects), fieldPtr(parts, "mfd", &b.file))
 	for name, id := range map[string]**messageID{"first": &b.first, "last": &b.last} {
 		f := field(parts, name)
 		if err != nil || !f.IsValid() || !sameLayout(f.Type(), reflect.TypeFor[messageID]()) {
@@ -153,16 +157,19 @@ func (b *block) consistent() bool {
 	return *b.closed || *b.messages+uint64(b.deleted.Size()) == b.last.load()+1-b.first.load()
 }
 
-// read returns the content of the block's file, or nothing if it is missing. The caller must hold b.mu.
+// read returns the content of the block's file. If that was removed, it returns what the server can still read. The caller must hold b.mu.
 func (b *block) read(files Files) ([]byte, error) {
 	if _, err := flushBlock(b.at); err != nil {
 		return nil, err
 	}
 	data, err := readFile(blockPath(files.msgs(), b.number))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
+	switch {
+	case !errors.Is(err, fs.ErrNotExist):
+		return data, err
+	case *b.file != nil:
+		return io.ReadAll(io.NewSectionReader(*b.file, 0, math.MaxInt64))
 	}
-	return data, err
+	return nil, nil
 }
 
 // load returns the state of a block, and the readable records and the size of its file. A removed block has no messages.
@@ -185,7 +192,7 @@ type BlockCheck struct {
 	Size int
 	// Corrupt are the messages that the store counts but cannot read from the file.
 	Corrupt geo.Ranges
-	// Inconsistent indicates that the server cannot load the block until Store.Excise is called.
+	// Inconsistent indicates that Store.Excise must rewrite the file: the server cannot load it, or it was removed while it is open.
 	Inconsistent bool
 }
 
@@ -205,7 +212,9 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {
 		check.Corrupt = geo.RangesOf(unreadable(&state, records))
-		check.Inconsistent = !b.consistent()
+		_, err := s.files.Stat(b.number)
+		unlinked := size > 0 && errors.Is(err, fs.ErrNotExist)
+		check.Inconsistent = unlinked || !b.consistent()
 	}
 	return check, err
 }

@@ -121,12 +121,16 @@ func (m *Machine) count() Lost {
 	if !note.Known || note.Stale || end > note.Ceiling {
 		return Lost{}
 	}
-	lost := Lost{Known: true, AtMost: uint64(note.Ceiling - end)}
+	// A damaged file may have taken the end of an earlier epoch with it. The offsets between epochs never had entries.
+	usedThrough := func(last geo.Offset) uint64 {
+		return m.table.Skipped().Without(geo.Range{First: end + 1, Last: last}).Len()
+	}
+	lost := Lost{Known: true, AtMost: usedThrough(note.Ceiling)}
 	if note.Flushed && note.Seen <= end {
 		lost.AtMost = 0
 	}
 	if note.Seen > end {
-		lost.AtLeast = uint64(note.Seen - end)
+		lost.AtLeast = usedThrough(note.Seen)
 	}
 	lost.AtLeast, lost.AtMost = lost.AtLeast+m.holes.nowhere.Len(), lost.AtMost+m.holes.nowhere.Len()
 	return lost

@@ -36,8 +36,8 @@ func (rec Recorder) Started(version string, before checkpoint.Previous) {
 // FilesRepaired records that the node has repaired damaged files at its start. The node's log output has all findings.
 func (rec Recorder) FilesRepaired(findings []string) {
 	text := fmt.Sprintf("on node %s, %s", rec.Node, findings[0])
-	if more := len(findings) - 1; more > 0 {
-		text += fmt.Sprintf("; its log output lists %d more repairs", more)
+	if len(findings) > 1 {
+		text += fmt.Sprintf("; its log output lists all %d repairs", len(findings))
 	}
 	rec.Record(control.Record{Kind: control.FileRepaired, Key: string(control.FileRepaired) + "/" + rec.Node, Text: text})
 }

@@ -198,6 +198,7 @@ func (c *Copy) excise(files *broker.BlockFiles, at geo.Offset, check broker.Bloc
 	if c.manager.Config.Broker.RebuildWholeLogs {
 		return
 	}
+	c.Logger.Warn("rewriting a damaged block file; check the disk", "offset", at, "corrupt", check.Corrupt.Brief())
 	files.HoldConsumers(check.Last) // a consumer may be waiting at an unreadable file
 	if err := files.Excise(at); err != nil {
 		c.Logger.Warn("could not remove the corrupt entries from a block file", "offsets", check.Corrupt.Brief(), "error", err)

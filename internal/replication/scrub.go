@@ -26,9 +26,12 @@ type storedLog struct {
 	store *logs.Store
 	id    geo.CommitLog
 	end   *atomic.Uint64 // last offset seen by Extent
+	// reading is set by Read, and cleared when the scrubber begins its next step.
+	reading *atomic.Bool
 }
 
-// Extent may be up to two seconds old for a log of this region, which only delays scrubbing.
+// Extent may be up to two seconds old for a log of this region, which only delays scrubbing. While blocks are read it is current,
+// because entries that retention has just removed would otherwise look missing.
 func (l storedLog) Extent(ctx context.Context) (geo.Extent, error) {
 	extent, err := l.extent(ctx)
 	if err == nil {
@@ -38,7 +41,7 @@ func (l storedLog) Extent(ctx context.Context) (geo.Extent, error) {
 }
 
 func (l storedLog) extent(ctx context.Context) (geo.Extent, error) {
-	if tail := l.store.Tails.TailOf(l.id); tail != nil {
+	if tail := l.store.Tails.TailOf(l.id); tail != nil && !l.reading.Load() {
 		if extent, ok := tail.Recent(); ok {
 			return extent, nil
 		}
@@ -54,6 +57,7 @@ func (l storedLog) extent(ctx context.Context) (geo.Extent, error) {
 }
 
 func (l storedLog) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
+	l.reading.Store(true)
 	held, err := l.store.Lookup(ctx, l.id)
 	if err != nil {
 		return nil, err
@@ -75,6 +79,7 @@ func (l storedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion,
 
 // Unsealed does not query logs that are shorter than a block.
 func (l storedLog) Unsealed(ctx context.Context) (geo.Block, error) {
+	l.reading.Store(false) // the scrubber calls Unsealed once in each step, before it reads
 	if l.end.Load() < geo.BlockSize {
 		return 0, nil
 	}
@@ -123,7 +128,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 		}
 	}
 	c.Store.Overlays.Put(c.ID, overlay)
-	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
+	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64), new(atomic.Bool)}
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
 		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: scrubRepairer{c}, Logger: c.Logger,

@@ -86,14 +86,8 @@ func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 			r.Restart(t, "eu-west")
 			r.Restart(t, "us-east")
 			awaitCommandText(t, r, "us-east", "log.epoch", true, "events")
-			js := connect(t, r.site(t, "us-east").Region)
-			var ack *jetstream.PubAck
-			testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
-				ack, err = js.Publish(ctx, "orders.created.1", nil)
-				return err
-			})
-			if ack.Sequence <= 240 {
-				t.Errorf("I4: offset %d was acknowledged again", ack.Sequence)
+			if offset := nextOffset(t, r); offset <= 240 {
+				t.Errorf("I4: offset %d was acknowledged again", offset)
 			}
 			verified(t, r)
 			const destroyed = 4096/holeBody + 1 // at most
@@ -190,4 +184,45 @@ func TestReplicaWithoutFilesResumes(t *testing.T) {
 	r.Restart(t, "eu-west")
 	awaitCount(150)
 	verified(t, r)
+}
+
+// The only file of a running origin is removed. The server keeps writing to it, so it must be saved before it is closed.
+func TestRemovedOpenFileIsWrittenAgain(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east"}})
+	h := holeHistory()
+	fill(t, r, h, 1, 50)
+	path := filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk")
+	blockDamages["lost file"](t, path, 0)
+	fill(t, r, h, 51, 60)
+	testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(path); return err })
+	fill(t, r, h, 61, 70)
+	r.Kill(t, "us-east")
+	r.Restart(t, "us-east")
+	awaitRepaired(t, r, h, 70, "us-east")
+}
+
+// An origin without replicas is killed right after an acknowledgement, and its file is then cut short.
+func TestFileCutShortAfterKillReusesNoOffset(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east"}})
+	fill(t, r, holeHistory(), 1, 50)
+	r.Kill(t, "us-east")
+	editBlock(t, filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk"), func(data []byte) []byte { return data[:(len(data)-100)|1] })
+	r.Restart(t, "us-east")
+	if offset := nextOffset(t, r); offset <= 50 {
+		t.Errorf("I4: offset %d was acknowledged again", offset)
+	}
+}
+
+// nextOffset publishes a message as soon as us-east's log is open, and returns its offset.
+func nextOffset(t *testing.T, r *Regions) uint64 {
+	t.Helper()
+	js := connect(t, r.site(t, "us-east").Region)
+	var ack *jetstream.PubAck
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
+		ack, err = js.Publish(ctx, "orders.created.1", nil)
+		return err
+	})
+	return ack.Sequence
 }

@@ -31,6 +31,12 @@ type guard struct {
 	// These belong to the goroutine of recordBounds.
 	ticked  boundsRecord // as of the last tick
 	failing bool
+	newest  fileSize // of the newest block file, as of the last tick
+}
+
+type fileSize struct {
+	block uint32
+	bytes int64
 }
 
 // installedGuard returns the guard of a stream's current store, or nil. It takes no lock of the server.
@@ -227,6 +233,22 @@ func (g *guard) tick() error {
 	return err
 }
 
+// checkNewest has the newest file checked if it is gone or has shrunk. The server would not notice: it appends to the open file, and
+// reads from its cache.
+func (g *guard) checkNewest() {
+	now := fileSize{block: g.ticked.EndBlock}
+	info, err := private.Files(g.dir()).Stat(now.block)
+	if err == nil {
+		now.bytes = info.Size()
+	}
+	shrunk := now.block == g.newest.block && now.bytes < g.newest.bytes
+	gone := now.block != g.newest.block && errors.Is(err, fs.ErrNotExist)
+	if (shrunk || gone) && g.ticked.End > 0 {
+		g.manager.Suspect(g.id.Stream(), g.ticked.End)
+	}
+	g.newest = now
+}
+
 // release records the current bounds without a reservation, because retention is about to stop.
 func (g *guard) release() error {
 	g.mu.Lock()
@@ -264,6 +286,7 @@ func (m *Manager) recordBounds(ctx context.Context) {
 				m.cfg.Log.Warn("could not record the bounds of a log, retrying", "log", g.id.String(), "err", err)
 			}
 			g.failing = err != nil
+			g.checkNewest()
 		}
 	}
 }

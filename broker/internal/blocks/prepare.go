@@ -71,7 +71,8 @@ func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error)
 		if err := l.noteLostFront(knownBounds(record, index)); err != nil {
 			return false, err
 		}
-		if boot != "" {
+		// Reindex would remove an incomplete last record, which Prepare must see if no kill explains it.
+		if tail, _ := l.Tail(); boot != "" && !tail.Corrupt {
 			if err = l.Reindex(boot); err == nil {
 				return true, nil
 			}
