@@ -78,7 +78,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	b.blocks = blocks.New(blocks.Config{
 		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain,
-		TailLost: cfg.TailLost, HoldConsumers: cfg.HoldConsumers, Log: cfg.Log, Server: b.server,
+		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, Log: cfg.Log, Server: b.server,
 	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()

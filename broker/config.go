@@ -68,8 +68,9 @@ type Config struct {
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error
-	// HoldConsumers makes the consumers of a damaged log wait for its repair. See BlockFiles.HoldConsumers.
-	HoldConsumers bool
+	// RepairsInPlace indicates that the caller restores damaged entries through BlockFiles. Consumers then wait for that, and a start
+	// removes the corrupt entries of the newest file even if the server would not truncate it.
+	RepairsInPlace bool
 	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because

@@ -86,7 +86,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Boot, cfg.Compressed = n.dataDir.Marker.Boot(), n.logs.Compressed
 	cfg.Stalled = func() bool { return n.stall.Reason() != "" }
 	cfg.TailLost = n.dataDir.MarkTailLost
-	cfg.HoldConsumers = !n.cfg.Broker.RebuildWholeLogs
+	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
 	n.latency = admin.NewPublishLatency()
 	cfg.PublishLatency = n.latency.Observer
 	if n.cfg.Broker.Clustered() && n.dataDir.Marker.NeedsRejoin() {

@@ -121,16 +121,18 @@ func (m *Machine) count() Lost {
 	if !note.Known || note.Stale || end > note.Ceiling {
 		return Lost{}
 	}
-	// A damaged file may have taken the end of an earlier epoch with it. The offsets between epochs never had entries.
-	usedThrough := func(last geo.Offset) uint64 {
-		return m.table.Skipped().Without(geo.Range{First: end + 1, Last: last}).Len()
+	// A damaged file may have held the end of an earlier epoch. The gaps that the log had passed since then had no entries.
+	for _, gap := range m.table.Skipped().Intersect(geo.Range{First: end + 1, Last: note.Ceiling}) {
+		if gap.Last <= note.Seen {
+			end += geo.Offset(gap.Len())
+		}
 	}
-	lost := Lost{Known: true, AtMost: usedThrough(note.Ceiling)}
+	lost := Lost{Known: true, AtMost: uint64(note.Ceiling - end)}
 	if note.Flushed && note.Seen <= end {
 		lost.AtMost = 0
 	}
 	if note.Seen > end {
-		lost.AtLeast = usedThrough(note.Seen)
+		lost.AtLeast = uint64(note.Seen - end)
 	}
 	lost.AtLeast, lost.AtMost = lost.AtLeast+m.holes.nowhere.Len(), lost.AtMost+m.holes.nowhere.Len()
 	return lost

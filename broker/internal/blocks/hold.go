@@ -55,7 +55,7 @@ func (c *Copy) Holding() bool {
 
 // holdLater starts or extends a hold without waiting for the consumers. It reports false if holds are turned off.
 func (g *guard) holdLater(through geo.Offset) bool {
-	if !g.manager.cfg.HoldConsumers {
+	if !g.manager.cfg.RepairsInPlace {
 		return false
 	}
 	h := &g.hold

@@ -34,7 +34,7 @@ type Config struct {
 	Compressed       func(geo.CommitLog) bool
 	Plain            func(empty bool) bool
 	TailLost         func(geo.CommitLog) error
-	HoldConsumers    bool
+	RepairsInPlace   bool
 	Log              *slog.Logger
 	// Server returns the current server.
 	Server func() *server.Server

@@ -129,7 +129,8 @@ func (m *Manager) prepare(l storedLog, thorough bool) error {
 		}
 		index.Current = false
 	}
-	usesIndex := index.Current && index.Complete && tail.Intact && !thorough
+	salvagesNewest := !tail.Intact && m.cfg.RepairsInPlace
+	usesIndex := index.Current && index.Complete && !salvagesNewest && !thorough
 	if err := m.salvage(l, usesIndex); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
 	}
