@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -110,8 +111,8 @@ func (m *Manager) Unloadable(w private.Warning) {
 	if g != nil {
 		g.holdLater(g.tracker.End())
 	}
-	if w.Files == "" || filepath.Clean(string(w.Files)) != filepath.Clean(datadir.Stream(m.cfg.Data, w.Stream)) {
-		return
+	if !sameDirectory(string(w.Files), datadir.Stream(m.cfg.Data, w.Stream)) {
+		return // there is no file to salvage, or the stream is in a team's account
 	}
 	l := storedLog{Files: w.Files, id: id}
 	known := readBounds(l.dir()).Bounds
@@ -130,6 +131,12 @@ func (m *Manager) Unloadable(w private.Warning) {
 	}
 	m.renewCheckpoint(w.Stream)
 	m.Suspect(w.Stream, max(end, 1))
+}
+
+func sameDirectory(a, b string) bool {
+	first, errFirst := os.Stat(a)
+	second, errSecond := os.Stat(b)
+	return errFirst == nil && errSecond == nil && os.SameFile(first, second)
 }
 
 // Written returns the last offset that was written to this broker's copy of a log, or 0. It is cheap to call.
