@@ -89,11 +89,14 @@ func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 			if offset := nextOffset(t, r); offset <= 240 {
 				t.Errorf("I4: offset %d was acknowledged again", offset)
 			}
-			verified(t, r)
 			const destroyed = 4096/holeBody + 1 // at most
-			if n := countEntries(t, r, "eu-west"); n < 241-destroyed {
-				t.Errorf("I14: only %d entries were replicated", n)
-			}
+			testkit.Await(t, convergeTimeout, func(context.Context) error {
+				if n := countEntries(t, r, "eu-west"); n < 241-destroyed {
+					return fmt.Errorf("I14: only %d entries were replicated", n)
+				}
+				return nil
+			})
+			verified(t, r)
 		})
 	}
 }

@@ -249,8 +249,7 @@ func (g *guard) checkNewest() {
 		now.bytes = info.Size()
 	}
 	shrunk := now.block == g.newest.block && now.bytes < g.newest.bytes
-	gone := now.block != g.newest.block && errors.Is(err, fs.ErrNotExist)
-	if (shrunk || gone) && g.ticked.End > 0 {
+	if (shrunk || errors.Is(err, fs.ErrNotExist)) && g.ticked.End > 0 {
 		g.manager.Suspect(g.id.Stream(), g.ticked.End)
 	}
 	g.newest = now
