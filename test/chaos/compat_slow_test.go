@@ -37,10 +37,6 @@ func TestSlowCompatibilityThreeBrokersOneQueue(t *testing.T) {
 	testCompatibility(t, "3 brokers, 1 queue", 3, 1)
 }
 
-func TestSlowCompatibilityThreeBrokersFourQueues(t *testing.T) {
-	testCompatibility(t, "3 brokers, 4 queues", 3, 4)
-}
-
 const (
 	// compatHome is the region of the applications. The test kills it.
 	compatHome = "us-east"

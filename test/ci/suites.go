@@ -106,7 +106,7 @@ func suites(all []test) ([]*suite, error) {
 		for i := shard; i < len(slow); i += slowShards {
 			tests = append(tests, slow[i])
 		}
-		list = append(list, isolated(suite{name: fmt.Sprint("slow-", shard+1), workers: 3, build: []string{"-tags=slow"}, args: []string{"-test.parallel=2"}}, tests))
+		list = append(list, isolated(suite{name: fmt.Sprint("slow-", shard+1), workers: 2, build: []string{"-tags=slow"}, args: []string{"-test.parallel=2"}}, tests))
 	}
 	list = append(list,
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
