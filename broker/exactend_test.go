@@ -13,7 +13,8 @@ import (
 	"geomq/geo"
 )
 
-// flood publishes asynchronously on several connections. stop returns the highest acknowledged sequence.
+// flood publishes asynchronously on several connections. stop waits until the server has read everything that was
+// published, and returns the highest acknowledged sequence.
 func flood(t *testing.T, b *Broker) (stop func() (highest uint64)) {
 	t.Helper()
 	quit := make(chan struct{})
@@ -30,7 +31,13 @@ func flood(t *testing.T, b *Broker) (stop func() (highest uint64)) {
 			for i := 0; ; i++ {
 				select {
 				case <-quit:
-					highest <- newestAck(futures)
+					// Publishes that are still buffered would otherwise reach the log once it is unfenced.
+					if err := c.FlushTimeout(time.Minute); err != nil {
+						t.Error("flush a publisher:", err)
+					}
+					newest := newestAck(futures)
+					c.Close()
+					highest <- newest
 					return
 				default:
 				}

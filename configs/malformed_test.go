@@ -9,7 +9,10 @@ import (
 
 // Any file within the 1 MiB limit must be parsed in seconds and without quadratic memory use.
 func TestHostileFilesAreRefusedQuickly(t *testing.T) {
-	half := maxFile / 8 // large enough to show quadratic cost, and fast with -race
+	if testing.Short() {
+		t.Skip("-short: measures speed")
+	}
+	half := maxFile / 8 // large enough to show quadratic cost
 	for name, file := range map[string]string{
 		"regions times logs":            good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [" + strings.Repeat("{},", half/3) + "]\n",
 		"regions twice":                 good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [{regions: [" + strings.Repeat("b,", half/2) + "]}]\n",
