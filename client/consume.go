@@ -35,7 +35,8 @@ type FollowConfig struct {
 	// Streams are the exact names of additional streams to read. Log may be empty if they are set.
 	Streams []string
 	From    Start
-	// Cursor resumes from a Received.Cursor. CommitLogs created since then are read from the beginning.
+	// Cursor resumes from a Received.Cursor. CommitLogs created since then are read from the beginning, or from the time
+	// at which the first reader started with FromNew or FromTime.
 	Cursor Cursor
 	// Once skips messages whose idempotency key was already read from any CommitLog.
 	Once bool
@@ -65,6 +66,7 @@ type source struct {
 	form    *logstream.Form
 	last    geo.Offset
 	epochs  geo.Epochs
+	listed  time.Time // the broker's clock when it reported last
 }
 
 // follower is the state of one Follow call across connections. It is owned by the calling goroutine.
@@ -72,11 +74,13 @@ type follower struct {
 	cfg FollowConfig
 	// positions holds the resume position of each stream.
 	positions map[string]readPosition
-	started   bool // a region with the requested log was reached
-	at        Broker
-	picker    addressPicker
-	keyRules  keyRules
-	count     int
+	// from is the start in the streams that have no position yet.
+	from     geo.Moment
+	started  bool // a region with the requested log was reached
+	at       Broker
+	picker   addressPicker
+	keyRules keyRules
+	count    int
 	// horizon is nil if deduplication is off.
 	horizon             *dedupe.Horizon
 	lastCapacityWarning time.Time // when the horizon was last reported to be too small
@@ -90,7 +94,7 @@ type follower struct {
 
 // readPosition is the resume position in one stream.
 type readPosition struct {
-	since   time.Time  // messages stored earlier are skipped
+	since   time.Time  // messages stored earlier are skipped, until the first that is not
 	read    geo.Offset // the last offset read, or the offset before the first one to read
 	epoch   uint64     // the epoch of read; 0 if no entry was read there
 	exact   bool       // see Position.Exact
@@ -109,7 +113,7 @@ func Consume(ctx context.Context, cfg FollowConfig, each func(Received) error) e
 }
 
 // Follow calls each for every message, in offset order within a CommitLog, and waits for new messages, reconnecting
-// after outages. CommitLogs created later are read from the beginning. It returns nil after Max messages, the unwrapped
+// after outages. CommitLogs created later are read from the beginning, or from the time of FromNew or FromTime. It returns nil after Max messages, the unwrapped
 // error of each, ctx's error when ctx ends, or an error that wraps ErrSubject (for the filter), ErrCursor,
 // ErrUnreachable, ErrNoLog or ErrWithheld.
 func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) error {
@@ -159,6 +163,7 @@ func newFollower(cfg FollowConfig) (*follower, error) {
 	}
 	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
 	f := &follower{cfg: cfg, positions: map[string]readPosition{}, unread: map[geo.CommitLog]dedupe.Trail{}}
+	f.from = geo.MomentAt(cfg.From.since)
 	if cfg.Once {
 		f.horizon = dedupe.NewHorizon(dedupe.HorizonConfig{})
 	}
@@ -175,18 +180,20 @@ func (f *follower) onIdle() error {
 
 // start returns the initial position in a stream that has not been read yet.
 func (f *follower) start(s source) readPosition {
-	from := f.cfg.From
-	switch {
-	case f.started: // created after reading started
-		return readPosition{}
-	case !from.since.IsZero():
-		return readPosition{since: from.since}
-	case len(f.cfg.Cursor) > 0:
-		return readPosition{}
-	case from.new:
-		return readPosition{read: s.last}
+	floor := f.from.Floor(s.stream)
+	at := readPosition{read: floor.Offset, since: timeOf(floor.Since)}
+	if f.cfg.From.offset > 0 && !f.started && len(f.cfg.Cursor) == 0 {
+		at.read = f.cfg.From.offset - 1
 	}
-	return readPosition{read: max(from.offset, 1) - 1}
+	return at
+}
+
+// timeOf converts a geo.Floor's Since.
+func timeOf(since int64) time.Time {
+	if since == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, since)
 }
 
 // readConfig returns the configuration that resumes reading s.

@@ -163,7 +163,7 @@ func TestFollowNewSurvivesARestartBeforeTheFirstEntry(t *testing.T) {
 	b.stop()
 	b.start()
 	r.publish("orders.new", "own")
-	r.apply(west, westEntry(6, ""))
+	r.apply(west, replicaEntry(6, "", time.Now()))
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 // Cursor holds the read position in each CommitLog, by stream name. It can be stored as JSON, ideally in the same
 // transaction as the results of processing. It is valid in every region, because offsets are the same everywhere.
+// If the reader started with FromNew or FromTime, the key "*" holds that time for CommitLogs that appear later.
 type Cursor map[string]Position
 
 // Position is a read position in one CommitLog.
@@ -28,7 +30,13 @@ type Position struct {
 	// Exact means that no epoch after Epoch had skipped offsets up to Offset when the entry was read. Reuse of
 	// Offset after a data loss can then be detected.
 	Exact bool `json:"exact,omitempty"`
+	// Since is set while the reader's start has not been reached. Reading then continues at the first message after Offset
+	// that its origin stored at that time or later, in nanoseconds since 1970.
+	Since int64 `json:"since,omitempty"`
 }
+
+// otherStreams is the key in a Cursor whose Since applies to the CommitLogs that have no Position.
+const otherStreams = "*"
 
 // minEpochGap is the least number of offsets that a log skips when it starts an epoch after a possible data loss.
 const minEpochGap = 10_000
@@ -36,11 +44,14 @@ const minEpochGap = 10_000
 // cursor returns the current read positions.
 func (f *follower) cursor() Cursor {
 	c := Cursor{}
+	if f.from.Since != 0 {
+		c[otherStreams] = Position{Since: f.from.Since}
+	}
 	for stream, at := range f.positions {
 		if at.read == 0 && !at.since.IsZero() {
 			continue // it will be searched by time again
 		}
-		p := Position{Epoch: at.epoch, Offset: at.read, Exact: at.exact}
+		p := Position{Epoch: at.epoch, Offset: at.read, Exact: at.exact, Since: geo.MomentAt(at.since).Since}
 		if !at.exact {
 			p.Epoch = max(at.epoch, at.epochs.At(at.read))
 		}
@@ -55,7 +66,11 @@ func (f *follower) cursor() Cursor {
 // resume restores the positions in c. The error wraps ErrCursor.
 func (f *follower) resume(c Cursor) error {
 	for stream, p := range c {
-		f.positions[stream] = readPosition{read: p.Offset, epoch: p.Epoch, exact: p.Exact}
+		if stream == otherStreams {
+			f.from.Since = cmp.Or(f.from.Since, p.Since)
+			continue
+		}
+		f.positions[stream] = readPosition{read: p.Offset, epoch: p.Epoch, exact: p.Exact, since: timeOf(p.Since)}
 		id, err := geo.ParseCommitLog(stream)
 		if err != nil || f.horizon == nil {
 			continue

@@ -183,12 +183,21 @@ func TestFromNewCursorCoversIdleLogs(t *testing.T) {
 	if err := Consume(t.Context(), cfg, func(r Received) error { cursor = r.Cursor(); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	r.apply(west, westEntry(6, "Nats-Msg-Id: id\r\n")) // its key existed before, but was never delivered
-	r.apply(south, replicaEntry(1, "x", longAgo))
-	cfg.Cursor, cfg.Max, cfg.Once = cursor, 2, true
+	// Each origin replicates history, and then a new message. One of them was unknown when the reader started.
+	tokyo := geo.CommitLog{Log: west.Log, Queue: west.Queue, Origin: "tokyo"}
+	r.replica(tokyo)
+	r.apply(west, westEntry(6, ""))
+	r.apply(west, replicaEntry(7, "id", time.Now())) // its key existed before, but was never delivered
+	for _, log := range []geo.CommitLog{south, tokyo} {
+		r.apply(log, replicaEntry(1, "old "+log.Stream(), longAgo))
+		r.apply(log, replicaEntry(2, "new "+log.Stream(), time.Now()))
+	}
+	cfg.Cursor, cfg.Max, cfg.Once = cursor, 3, true
 	got := follow(t, cfg)
-	if len(got["eu-west"]) != 1 || got["eu-west"][0].Offset != 6 || len(got["ap-south"]) != 1 {
-		t.Errorf("%+v", got)
+	for origin, want := range map[geo.Region]geo.Offset{"eu-west": 7, "ap-south": 2, "tokyo": 2} {
+		if len(got[origin]) != 1 || got[origin][0].Offset != want {
+			t.Errorf("from %s: %+v, want only offset %d", origin, got[origin], want)
+		}
 	}
 }
 

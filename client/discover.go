@@ -64,6 +64,7 @@ func (s *session) match(info *jetstream.StreamInfo) (source, bool) {
 		replica: logstream.IsReplica(&info.Config),
 		form:    logstream.FormOf(s.js, info),
 		last:    geo.Offset(info.State.LastSeq),
+		listed:  info.TimeStamp,
 	}
 	one.epochs = logstream.Epochs(&info.Config)
 	c, err := geo.ParseCommitLog(one.stream)

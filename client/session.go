@@ -75,6 +75,9 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 			return false, why
 		}
 	}
+	if f.cfg.From.new && !f.started && len(f.cfg.Cursor) == 0 && f.from.Since == 0 {
+		f.from = now(inner, nc, sources)
+	}
 	if s.horizon != nil {
 		s.horizon.Moved()
 	}
@@ -144,6 +147,7 @@ func (s *session) take(ctx context.Context, r Received) (wanted bool, err error)
 	}
 	at := s.positions[r.Stream]
 	at.read, at.checked, at.epoch, at.exact = r.Offset, r.Offset, at.epochs.At(r.Offset), true
+	at.since = time.Time{}
 	s.positions[r.Stream] = at
 	return wanted || s.horizon == nil, nil
 }
@@ -246,7 +250,7 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 		if err := s.awaitGeneration(ctx, r, m.Offset); err != nil {
 			return err
 		}
-		if err := s.enqueue(ctx, r.source, r.at.since, m); err != nil {
+		if err := s.enqueue(ctx, r, m); err != nil {
 			return err
 		}
 		r.lastDelivered = m.Offset
@@ -273,14 +277,15 @@ func (s *session) readerStopped(ctx context.Context, one source, err error) {
 	}
 }
 
-func (s *session) enqueue(ctx context.Context, one source, since time.Time, m logstream.Message) error {
-	r, err := receive(ctx, one, m, time.Now())
+func (s *session) enqueue(ctx context.Context, from *streamReader, m logstream.Message) error {
+	r, err := receive(ctx, from.source, m, time.Now())
 	if err != nil {
 		return err
 	}
-	if r.Time.Before(since) {
+	if r.Time.Before(from.at.since) {
 		return nil
 	}
+	from.at.since = time.Time{} // the origin's clock may step back
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

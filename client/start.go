@@ -18,7 +18,9 @@ type Start struct {
 // FromBeginning starts at the oldest retained message.
 func FromBeginning() Start { return Start{} }
 
-// FromNew starts after the newest message.
+// FromNew starts with the messages that are published after the reader or group has started, in any region. Older
+// messages are not delivered, even if they are replicated later. If an origin cannot be asked for its end, its timestamps
+// decide: its last second before the start is then delivered too, to allow for clock skew.
 func FromNew() Start { return Start{new: true} }
 
 // FromOffset starts at offset o of every CommitLog.

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/groups"
+	"geomq/internal/logs"
 )
 
 // catalog implements broker.Catalog. The broker uses it from its start, before the node's components exist.
@@ -104,8 +106,33 @@ func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupP
 	return c.groups().Progress(g, log)
 }
 
-func (c *catalog) PutGroup(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
-	return permanent(c.groups().Put(ctx, old, g, floors))
+func (c *catalog) Now(ctx context.Context, log geo.LogName) geo.Moment {
+	return logs.Now(ctx, c.logsOf(log), c.Silent())
+}
+
+func (c *catalog) At(ctx context.Context, log geo.LogName, t time.Time, older map[geo.CommitLog]geo.Offset) (geo.Moment, error) {
+	return logs.At(ctx, c.logsOf(log), c.Silent(), t, older)
+}
+
+func (c *catalog) Locate(ctx context.Context, part geo.CommitLog, floor geo.Floor, requested time.Time) (geo.Floor, error) {
+	w := c.node.workers.of(part)
+	if w == nil {
+		return floor, nil
+	}
+	return w.Locate(ctx, floor, requested)
+}
+
+func (c *catalog) logsOf(log geo.LogName) (on []*logs.Log) {
+	for _, w := range c.node.workers.all() {
+		if w.ID.Log == log {
+			on = append(on, w.Log)
+		}
+	}
+	return on
+}
+
+func (c *catalog) PutGroup(ctx context.Context, old, g *group.Definition, start geo.Moment) error {
+	return permanent(c.groups().Put(ctx, old, g, start))
 }
 
 func (c *catalog) DeleteGroup(ctx context.Context, name string) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"geomq/admin"
 	"geomq/geo/group"
@@ -48,7 +49,7 @@ func TestSlowGroupCommandsDoNotTrustALaggingReplica(t *testing.T) {
 
 	orders := w.nodes["eu-west"].Backend()
 	_, list := orders.DeadLetters(t.Context(), "BILLING", 10)
-	_, reset := orders.ResetGroup(t.Context(), admin.ResetGroupRequest{Name: "BILLING", Now: true, DryRun: true}, ignoreSteps)
+	_, reset := orders.ResetGroup(t.Context(), admin.ResetGroupRequest{Name: "BILLING", Time: new(time.Now()), DryRun: true}, ignoreSteps)
 	_, remove := orders.DeleteGroup(t.Context(), admin.DeleteGroupRequest{Name: "BILLING", DryRun: true}, ignoreSteps)
 	for command, err := range map[string]error{"dead-letters ls": list, "reset": reset, "delete": remove} {
 		if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "geomq link ls") {

@@ -104,6 +104,24 @@ func TestApplicationsConsumeInCluster(t *testing.T) {
 		}
 		need(0, w.client(brokers[1]).DeleteConsumer(t.Context(), "ORDERS", name))(t)
 	}
+
+	// An ordered consumer that has received nothing is recreated with its first request, here at another broker.
+	const family = "abcdefghijklmnopqrstuv"
+	cfg := jetstream.ConsumerConfig{Name: family + "_1", DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: startTimeout}
+	need(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t)
+	w.publishRange(brokers[0], "orders.late", 100, 100)
+	js := w.client(brokers[1])
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		c, err := js.Consumer(ctx, "ORDERS@us-east", "geomq-start-"+family)
+		if err == nil && len(c.CachedInfo().Cluster.Replicas) == 0 {
+			return errors.New("the start is stored on only one broker")
+		}
+		return err
+	})
+	cfg.Name = family + "_2"
+	if got := bodiesOf(fetchN(t, need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t), 1)); got[0] != "us-east 100" {
+		t.Errorf("the recreated consumer received %v", got)
+	}
 }
 
 func TestApplicationsConsumeAtAMaster(t *testing.T) {

@@ -60,7 +60,8 @@ type Definition struct {
 
 	// Life is the group's incarnation. It increases each time the name is reused.
 	Life uint64 `json:"life"`
-	// Starts holds the start positions of parts that did not start at the beginning.
+	// Starts holds the start positions of parts that did not start at the beginning. AllParts and the keys from PartsOf
+	// cover the parts that were unknown when the start was requested; older versions ignore them.
 	Starts map[Part]Start `json:"starts,omitempty"`
 	// Deleted marks a tombstone.
 	Deleted bool `json:"deleted,omitempty"`
@@ -75,6 +76,8 @@ type Start struct {
 	Life uint64 `json:"life"`
 	// Floor is the initial committed offset.
 	Floor geo.Offset `json:"floor"`
+	// Since is set if the start may be later than Floor; see geo.Floor. Older versions ignore it, and deliver older messages.
+	Since int64 `json:"since,omitempty"`
 	// Again is the offset through which messages after Floor are reprocessed on an operator's request, even if their
 	// key was already processed elsewhere.
 	Again geo.Offset `json:"again,omitempty"`
@@ -94,15 +97,6 @@ func (d *Definition) PartOf(log geo.CommitLog, region geo.Region) Part {
 		return Part(log.Stream() + "/" + string(region))
 	}
 	return Part(log.Stream())
-}
-
-// Start returns the start position of a part.
-func (d *Definition) Start(p Part) Start {
-	s, ok := d.Starts[p]
-	if !ok || s.Life < d.Life {
-		return Start{Life: d.Life}
-	}
-	return s
 }
 
 // MayDeadLetter reports whether the group may dead-letter messages of a log with these topics, or may have done so before it

@@ -15,6 +15,8 @@
 // in fact alive, it pauses when it learns of the higher number. When it is assigned again, it counts the messages that
 // both processed (see Interim).
 //
+// A part whose start is known only by its time delivers nothing until a region has found that start (see Began).
+//
 // A deleted group leaves a tombstone, until a Horizon replaces it. A Horizon expires only records that every region has
 // read, of groups that no region needs.
 //

@@ -24,7 +24,7 @@ type View struct {
 	Gone bool
 	// Settled is set once local members have had time to finish the messages delivered before the pause.
 	Settled bool
-	// Waits is set if strict ordering requires another part to finish first.
+	// Waits is set if strict ordering requires another part to finish first, or the part's start is not known yet.
 	Waits    bool
 	Progress Progress
 	Here     Here

@@ -26,6 +26,8 @@ type Progress struct {
 	Life uint64   `json:"life"`
 	Turn Turn     `json:"turn"`
 	Done Position `json:"done"`
+	// Seek is zero unless the Start has a Since. Use Began to read it.
+	Seek Seek `json:"seek,omitzero"`
 	// Repeats counts the offsets in Done that were skipped because the group had completed the same message in another
 	// origin's log.
 	Repeats uint64 `json:"repeats,omitempty"`
@@ -44,7 +46,7 @@ type Progress struct {
 
 // Begin returns the initial Progress of a part, assigned to first.
 func Begin(s Start, first geo.Region) Progress {
-	return Progress{Life: s.Life, Turn: Turn{Region: first}, Done: UpTo(s.Floor)}
+	return Progress{Life: s.Life, Turn: Turn{Region: first}, Done: UpTo(s.Floor), Seek: Seek{Since: s.Since}}
 }
 
 // Merge combines the state of two regions. It is commutative and idempotent.
@@ -70,6 +72,7 @@ func (p Progress) Merge(q Progress) Progress {
 	if len(geo.Minus(q.Skipped, p.Skipped)) > 0 {
 		p.Skipped = geo.Union(p.Skipped, q.Skipped)
 	}
+	p.Seek = p.Seek.merge(q.Seek)
 	p.Repeats, p.Twice = max(p.Repeats, q.Repeats), max(p.Twice, q.Twice)
 	return p
 }
@@ -78,6 +81,9 @@ func (p Progress) Merge(q Progress) Progress {
 func (p Progress) Knows(q Progress) bool {
 	if p.Life != q.Life {
 		return p.Life > q.Life
+	}
+	if p.Seek.merge(q.Seek) != p.Seek {
+		return false
 	}
 	turn := p.Turn.Compare(q.Turn)
 	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim) && p.Ahead.covers(q.Ahead) && p.Expiry.compare(q.Expiry) >= 0) &&

@@ -217,9 +217,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 	}
 	g.Starts = map[group.Part]group.Start{}
 	if op.New {
-		if err := ad.startAtEnd(ctx, g, ad.logsOf(g)); err != nil {
-			return nil, err
-		}
+		ad.startNow(ctx, g, ad.logsOf(g))
 	}
 	// The committed offsets bound redelivery if a region fails before it has recorded its exact position.
 	for part, floor := range floorsOf(g, found) {
@@ -233,7 +231,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 func rewindStarts(g *group.Definition, found []admin.Durable) {
 	starts := maps.Clone(g.Starts)
 	for part, floor := range floorsOf(g, found) {
-		if start := g.Start(part); start.Life == g.Life && start.Floor > floor {
+		if start := g.Start(part); start.Life == g.Life && (start.Floor > floor || start.Since != 0) {
 			starts[part] = group.Start{Life: g.Revision + 1, Floor: floor}
 		}
 	}
@@ -244,7 +242,7 @@ func rewindStarts(g *group.Definition, found []admin.Durable) {
 func (ad Adopter) carryProgress(known, g *group.Definition) {
 	for _, share := range ad.Positions.Shares(g.Name) {
 		if before, now := known.Start(share.Part), g.Start(share.Part); share.Life == before.Life && now.Life > before.Life {
-			done := share.Done.Without(group.UpTo(before.Floor)).Union(group.UpTo(now.Floor))
+			done := share.Done.Without(group.UpTo(share.Began(before).Offset)).Union(group.UpTo(now.Floor))
 			ad.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
 		}
 	}

@@ -26,9 +26,9 @@ func (a Applications) Delete(ctx context.Context, name string) error {
 }
 
 // Put creates or updates a group for an application, and returns when its consumers exist in this region. A new
-// group starts after the offsets in floors. Of a group that an operator manages, only the delivery settings in g.Client change.
+// group begins at start. Of a group that an operator manages, only the delivery settings in g.Client change.
 // It returns group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
-func (a Applications) Put(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+func (a Applications) Put(ctx context.Context, old, g *group.Definition, start geo.Moment) error {
 	o := Operations{Coordinator: a.Coordinator, ForClient: true}
 	if err := o.Lead.CheckLeader(); err != nil {
 		return err
@@ -43,13 +43,8 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, floors 
 	case absent && old != nil || !absent && known != old:
 		return group.ErrChanged
 	case absent:
-		g.Life, g.Starts = o.Positions.nextRevision(known), nil
-		for id, floor := range floors {
-			if g.Starts == nil {
-				g.Starts = map[group.Part]group.Start{}
-			}
-			g.Starts[g.PartOf(id, o.Config.Region)] = group.Start{Life: g.Life, Floor: floor}
-		}
+		g.Life = o.Positions.nextRevision(known)
+		g.StartAt(start, []geo.Region{o.Config.Region})
 	case known.Managed():
 		client := *g.Client
 		*g, client.Managed = *known, true

@@ -27,6 +27,8 @@ type consumer struct {
 	probed        time.Time  // when it was last probed for messages without deliveries left
 	failbackAt    geo.Offset // the log's last offset when failback became due
 	refused       string     // why it cannot be reconciled
+	seekLife      uint64     // the incarnation whose start this node searches for
+	seekBegan     time.Time  // when it began to
 	retry         time.Time
 	storeFailures storeFailures
 	expiry        expiryMonitor

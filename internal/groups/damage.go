@@ -41,7 +41,7 @@ func (c DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets g
 		if !assigned && s.Turn.Number == 0 {
 			continue // the group has never read this region's copy
 		}
-		passed := geo.Range{First: start.Floor + 1, Last: s.Done.Last()}
+		passed := geo.Range{First: s.Began(start).Offset + 1, Last: s.Done.Last()}
 		if assigned && lookupErr == nil {
 			passed.Last = max(passed.Last, consumerPassed(ctx, held, g.Name))
 		}

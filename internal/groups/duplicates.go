@@ -118,8 +118,9 @@ func (w *logWorker) duplicateQuery(g *group.Definition, p group.Progress) *dupli
 		}
 		part := g.PartOf(log.ID, w.Region)
 		start := g.Start(part)
-		known := w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, log.ID.Origin).Done
-		if processed := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()}); len(processed) > 0 {
+		share := w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, log.ID.Origin)
+		afterStart := geo.Range{First: share.Began(start).Offset + 1, Last: share.Done.Last()}
+		if processed := geo.Ranges(share.Done).Intersect(afterStart); len(processed) > 0 {
 			q.processed[log.ID] = processed
 		}
 	}

@@ -69,6 +69,8 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 				}
 				all = append(all, found...)
 			}
+		case op.Kind == lifecycle.RegionAdd && g.Scope == group.Everywhere && g.StartsByTime():
+			all = append(all, lifecycle.Noticef("group %s also runs in %s, starting at the time that was given when it was created or reset", g.Name, op.Region))
 		case op.Kind == lifecycle.RegionAdd && g.Scope == group.Everywhere:
 			all = append(all, lifecycle.Noticef("group %s also runs in %s, starting at the oldest entry", g.Name, op.Region))
 		case len(covered) == 0:

@@ -69,9 +69,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 		g.Life = o.Positions.nextRevision(known)
 		if op.New {
 			begins = "with what is published from now on"
-			if err := o.startAtEnd(ctx, g, on); err != nil {
-				return admin.Outcome{}, err
-			}
+			o.startNow(ctx, g, on)
 		}
 	}
 	ends := "" // an operation replaces all settings, so an omitted one is reset
@@ -146,25 +144,6 @@ func names(on []*logs.Log) string {
 		all = append(all, log.ID.Stream())
 	}
 	return strings.Join(all, ", ")
-}
-
-// startAtEnd starts a new group after the local end of each log.
-func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.Log) error {
-	g.Starts = map[group.Part]group.Start{}
-	for _, log := range on {
-		held, err := log.Lookup(ctx)
-		if err != nil {
-			return err
-		}
-		extent, err := held.Extent(ctx)
-		if err != nil {
-			return err
-		}
-		for _, region := range log.Config.Regions {
-			g.Starts[g.PartOf(log.ID, region)] = group.Start{Life: g.Life, Floor: extent.Last}
-		}
-	}
-	return nil
 }
 
 // record appends a definition that replaces known to the control log.

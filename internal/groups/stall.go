@@ -60,6 +60,10 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	if v.Progress.Turn.Region != v.Self {
 		return b, blocked
 	}
+	began := v.Progress.Began(g.Start(g.PartOf(w.ID, w.Region)))
+	if !began.Exact() || began.Offset > v.End { // the consumer counts messages that precede the group's start
+		b.Lag = 0
+	}
 	if v.Here.Life != v.Progress.Life || v.Here.Turn != v.Progress.Turn.Number {
 		b.Unknown = fmt.Sprintf("%s has not started on this log yet", v.Self)
 	}

@@ -51,7 +51,7 @@ func (t Traces) positionsOf(log geo.CommitLog, e *admin.TracedEntry) (all []admi
 			start := g.Start(part)
 			share := t.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
 			state := admin.TracedOpen
-			if e.Offset <= start.Floor {
+			if e.Offset <= share.Began(start).Offset {
 				state = admin.TracedPassed
 			} else if share.Done.Contains(e.Offset) {
 				state = admin.TracedDone

@@ -324,12 +324,16 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	if err := w.refreshEnd(ctx, g); err != nil {
 		return err
 	}
+	if err := w.locateStart(ctx, g, state); err != nil {
+		return err
+	}
 	state.informed = w.hasSynced(g)
 	share, view := w.view(g, state, c, exists)
 	state.watchdog.start(w.held, w.coord.Positions, share.PositionKey, &view)
 	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
 		return err
 	}
+	view.Waits = view.Waits || !share.Began(g.Start(share.Part)).Exact()
 	if share.Turn.Region == view.Self {
 		view.Progress.Expiry, err = state.expiry.check(ctx, w, g, state, share, view.Here)
 		if err != nil && view.Worker == view.Self { // a handover must not depend on this check

@@ -57,6 +57,14 @@ type Catalog interface {
 	// Leader returns the name of the broker that changes groups and serves their push subscribers in this region, or "".
 	Leader() string
 
+	// Now returns the moment after all messages that any region has stored in a log so far. It asks the origins.
+	Now(context.Context, geo.LogName) geo.Moment
+	// At returns the moment before the messages that their origins stored at t or later. The offsets in older precede it.
+	At(ctx context.Context, log geo.LogName, t time.Time, older map[geo.CommitLog]geo.Offset) (geo.Moment, error)
+	// Locate advances a floor that is not exact over the messages that have been replicated since. requested is a
+	// time after the call that returned the floor.
+	Locate(ctx context.Context, part geo.CommitLog, floor geo.Floor, requested time.Time) (geo.Floor, error)
+
 	// Groups returns all groups, including deleted ones.
 	Groups() []*group.Definition
 	// Group returns a group, or nil if it does not exist.
@@ -67,9 +75,9 @@ type Catalog interface {
 	Progress(*group.Definition, geo.LogName) []Progress
 	// Idle reports whether all regions are reachable and none has members of the group.
 	Idle(*group.Definition) bool
-	// PutGroup creates or updates a group. A new group starts after the offsets in floors. It returns
+	// PutGroup creates or updates a group. A new group begins at start. It returns
 	// group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
-	PutGroup(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error
+	PutGroup(ctx context.Context, old, g *group.Definition, start geo.Moment) error
 	// DeleteGroup deletes a group in all regions.
 	DeleteGroup(ctx context.Context, name string) error
 }

@@ -27,6 +27,9 @@ const (
 type cursor struct {
 	// name and connection identify the consumer and its client. The scope is its stream and filters.
 	name, connection, scope string
+	// family is what the generated names of all consumers behind one ordered consumer begin with. It is empty for other names.
+	family string
+	start  *start // that of the consumer
 
 	mu       sync.Mutex
 	closed   time.Time // zero while the consumer exists
@@ -124,9 +127,8 @@ func (cc *cursorCache) removeExpired() {
 func (cc *cursorCache) resume(next *cursor, sequence uint64) (found position) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	previous := predecessor(next.name)
 	for _, c := range cc.cursors {
-		if c.scope != next.scope || previous != "" && c.name != previous || previous == "" && c.connection != next.connection {
+		if !c.mayPrecede(next) {
 			continue
 		}
 		p := c.at(sequence)
@@ -137,6 +139,42 @@ func (cc *cursorCache) resume(next *cursor, sequence uint64) (found position) {
 				found[part] = min(offset, p[part])
 			}
 		}
+	}
+	return found
+}
+
+// mayPrecede reports whether next may be the consumer that continues c.
+func (c *cursor) mayPrecede(next *cursor) bool {
+	if previous := predecessor(next.name); previous != "" {
+		return c.scope == next.scope && c.name == previous
+	}
+	return c.scope == next.scope && c.connection == next.connection
+}
+
+// relative returns a cursor of next's family, or nil.
+func (cc *cursorCache) relative(next *cursor) *cursor {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	for _, c := range cc.cursors {
+		if c.family == next.family && c.scope == next.scope {
+			return c
+		}
+	}
+	return nil
+}
+
+// startOf returns the start of the consumer that next continues at a sequence. It returns nil if the candidates differ.
+func (cc *cursorCache) startOf(next *cursor, sequence uint64) (found *start) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	for _, c := range cc.cursors {
+		if !c.mayPrecede(next) || c.at(sequence) == nil {
+			continue
+		}
+		if c.start == nil || found != nil && found != c.start {
+			return nil
+		}
+		found = c.start
 	}
 	return found
 }

@@ -152,13 +152,13 @@ func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.D
 	if !s.mayChangeGroups(r) {
 		return nil, errNotLeader
 	}
-	var floors map[geo.CommitLog]geo.Offset
+	var start geo.Moment
 	if existing == nil {
-		if floors, err = s.startOfGroup(ctx, &r.Stream, cfg, topics); err != nil {
+		if start, err = s.startOfGroup(ctx, &r.Stream, cfg, topics); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.cfg.Catalog.PutGroup(ctx, existing, g, floors); err != nil {
+	if err := s.cfg.Catalog.PutGroup(ctx, existing, g, start); err != nil {
 		return nil, err
 	}
 	if s.wakeUp(); existing == nil {
@@ -346,11 +346,11 @@ func addSequences(total, part *server.SequenceInfo) {
 	}
 }
 
-// startOfGroup returns the position of a new group. It fails if a client's consumer has the group's name on any part.
-func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
+// startOfGroup returns the start of a new group. It fails if a client's consumer has the group's name on any part.
+func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (geo.Moment, error) {
 	parts, err := s.readableParts(stream)
 	if err != nil {
-		return nil, err
+		return geo.Moment{}, err
 	}
 	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
@@ -361,7 +361,7 @@ func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.
 		return nil
 	})...)
 	if err != nil {
-		return nil, err
+		return geo.Moment{}, err
 	}
-	return s.start(ctx, stream, parts, cfg, topics)
+	return s.requestedStart(ctx, stream, parts, cfg, topics)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -28,6 +29,8 @@ type ephemeral struct {
 	created time.Time
 	// cursor is nil if the consumer acknowledges messages.
 	cursor *cursor
+	// start is nil unless the consumer, or the one that it continues, starts at a point in time.
+	start *start
 }
 
 // putEphemeral creates an ephemeral consumer, or returns the existing one if it has the requested configuration.
@@ -59,12 +62,16 @@ func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *s
 		e.cursor = &cursor{
 			name: e.cfg.Name, connection: fmt.Sprint(r.Caller.Broker, r.Caller.Connection, s.cfg.API.Server().ID()), scope: fmt.Sprint(r.Stream.Log, e.topics),
 		}
+		if orderedName.MatchString(r.Consumer) {
+			e.cursor.family = e.cfg.Name[:strings.LastIndexByte(e.cfg.Name, '_')]
+		}
+		e.start = s.inheritedStart(ctx, parts, e)
 	}
-	start, err := s.startOfEphemeral(ctx, &r.Stream, parts, e)
+	first, err := s.initialPosition(ctx, &r.Stream, parts, e)
 	if err != nil {
 		return nil, err
 	}
-	return s.openEphemeral(ctx, &r.Stream, parts, e, start)
+	return s.openEphemeral(ctx, &r.Stream, parts, e, first)
 }
 
 // reserveEphemeral counts a consumer against the limit while it is being created.
@@ -95,21 +102,61 @@ func (s ephemerals) countEphemerals(stream *Stream) (n int) {
 	return n
 }
 
-func (s ephemerals) startOfEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral) (position, error) {
-	if e.cursor == nil || e.cfg.OptStartSeq <= 1 || len(parts) == 1 {
-		return s.start(ctx, stream, parts, &e.cfg, e.topics)
+// inheritedStart returns the start of the ordered consumer that e continues, or nil.
+func (s ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, e *ephemeral) *start {
+	resumes := e.cfg.OptStartSeq > 1
+	switch {
+	case e.cursor.family == "" && resumes:
+		return s.cursors.startOf(e.cursor, e.cfg.OptStartSeq-1)
+	case e.cursor.family == "" || !resumes && !startsByTime(&e.cfg):
+		return nil
 	}
-	if p := s.cursors.resume(e.cursor, e.cfg.OptStartSeq-1); p != nil {
-		return p, nil
+	if earlier := s.cursors.relative(e.cursor); earlier != nil {
+		return earlier.start
 	}
-	return s.conservativeStart(ctx, parts, e.cfg.OptStartSeq-1)
+	return s.loadBookmark(ctx, parts[0], e.cursor)
+}
+
+// initialPosition returns the position of a new consumer. It sets e.start if the consumer needs one and has inherited none.
+func (s ephemerals) initialPosition(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral) (position, error) {
+	if e.cursor != nil && e.cfg.OptStartSeq > 1 && len(parts) > 1 {
+		if p := s.cursors.resume(e.cursor, e.cfg.OptStartSeq-1); p != nil {
+			return p, nil
+		}
+		return s.conservativeStart(ctx, parts, e.cfg.OptStartSeq-1)
+	}
+	if startsByTime(&e.cfg) && e.start != nil {
+		return s.localPosition(ctx, parts, e.start)
+	}
+	m, err := s.requestedStart(ctx, stream, parts, &e.cfg, e.topics)
+	if err != nil {
+		return nil, err
+	}
+	if startsByTime(&e.cfg) {
+		e.start = newStart(m)
+		return s.localPosition(ctx, parts, e.start)
+	}
+	p := position{}
+	for _, part := range parts {
+		p[part] = m.Floor(part.Stream()).Offset
+	}
+	return p, nil
+}
+
+// localPosition returns the position that is as close to a start as this region's copies allow.
+func (s ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, st *start) (position, error) {
+	p, err := s.ends(ctx, parts)
+	for part, end := range p {
+		p[part] = min(end, st.floor(part).Offset)
+	}
+	return p, err
 }
 
 // openEphemeral creates the backing consumers and the session.
-func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, start position) (*session, error) {
+func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first position) (*session, error) {
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
-		infos[i], err = s.createBacking(ctx, stream, parts[i], e, start[parts[i]])
+		infos[i], err = s.createBacking(ctx, stream, parts[i], e, first[parts[i]])
 		return err
 	})...)
 	var sources []*source
@@ -119,9 +166,10 @@ func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []g
 		}
 	}
 	if e.cursor != nil {
-		e.cursor.position, e.cursor.sequence = start, start.sequence()
+		e.cursor.position, e.cursor.sequence, e.cursor.start = first, first.sequence(), e.start
 		for i, info := range infos {
-			if info != nil && geo.Offset(info.Delivered.Stream) > start[parts[i]] { // older messages have expired
+			requested := max(first[parts[i]], e.start.floor(parts[i]).Offset)
+			if info != nil && geo.Offset(info.Delivered.Stream) > requested { // older messages have expired
 				e.cursor.advance(parts[i], geo.Offset(info.Delivered.Stream))
 			}
 		}
@@ -149,8 +197,14 @@ func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
 	return src
 }
 
-// createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet.
+// createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet, or if
+// the replica may still receive messages that precede the consumer's start.
 func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*server.ConsumerInfo, error) {
+	start, err := e.start.locate(ctx, s.cfg.Catalog, part)
+	if err != nil || !start.Exact() {
+		return nil, err
+	}
+	floor = max(floor, start.Offset)
 	cfg := server.ConsumerConfig{
 		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
 		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
@@ -168,7 +222,7 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
 	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
 	var response server.JSApiConsumerCreateResponse
-	err := s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
 	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {
 		if err = s.deleteOrphan(ctx, part, cfg.Name, stream); err == nil {
 			response = server.JSApiConsumerCreateResponse{}
@@ -255,7 +309,7 @@ func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.Co
 	return total, nil
 }
 
-// refreshEphemeral checks that the backing consumers still exist, and creates them on parts that are new.
+// refreshEphemeral checks that the backing consumers still exist, creates the missing ones, and renews the bookmark.
 func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
 	if suspect {
 		short, cancel := context.WithTimeout(ctx, partTimeout)
@@ -267,6 +321,12 @@ func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect 
 		if info, _ := s.createBacking(ctx, &one.stream, part, one.ephemeral, one.ephemeral.floor(part)); info != nil {
 			one.addSources([]*source{newSource(part, info)})
 		}
+	}
+	if !one.ephemeral.needsBookmark() {
+		return
+	}
+	if err := s.saveBookmark(ctx, &one.stream, one.ephemeral); err != nil {
+		s.cfg.Log.Debug("could not store the start of an ordered consumer", "consumer", one.name, "error", err)
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	// lingerTimeout is how long the session of a durable consumer stays without clients.
 	// announceInterval is how often it reports that it has clients which do not wait.
 	lingerTimeout, announceInterval = time.Second, 4 * time.Second
-	// newPartInterval is how often an ephemeral consumer looks for a replica that did not exist yet.
+	// newPartInterval is how often an ephemeral consumer looks for a replica, or for its start in one, that was missing.
 	newPartInterval = 2 * time.Second
 )
 
@@ -95,7 +95,8 @@ func (s *session) tickEphemeral(now time.Time) {
 			s.sendCheck(src, now)
 		}
 	}
-	if s.suspect || now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0 {
+	incomplete := now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0
+	if s.suspect || incomplete || s.ephemeral.needsBookmark() {
 		s.refresh(now)
 	}
 }

@@ -2,7 +2,9 @@ package virtual
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -22,25 +24,108 @@ func (p position) sequence() (sum uint64) {
 	return sum
 }
 
-// start returns the position at which a consumer's deliver policy begins.
-func (s *partReader) start(ctx context.Context, stream *Stream, parts []geo.CommitLog, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
+// moment returns the Moment that is exactly at p.
+func (p position) moment() geo.Moment {
+	m := geo.Moment{Floors: map[string]geo.Floor{}}
+	for part, offset := range p {
+		m.Floors[part.Stream()] = geo.Floor{Offset: offset}
+	}
+	return m
+}
+
+// requestedStart returns the moment at which a consumer's deliver policy begins.
+func (s *partReader) requestedStart(ctx context.Context, stream *Stream, parts []geo.CommitLog, cfg *server.ConsumerConfig, topics geo.Topics) (geo.Moment, error) {
 	switch cfg.DeliverPolicy {
 	case server.DeliverNew:
-		return s.ends(ctx, parts)
-	case server.DeliverLast:
-		return s.beforeLast(ctx, parts, topics)
+		return s.cfg.Catalog.Now(ctx, stream.Log), nil
 	case server.DeliverByStartTime:
-		return s.beforeTime(ctx, parts, *cfg.OptStartTime)
+		older, err := s.beforeTime(ctx, parts, *cfg.OptStartTime) // JetStream's search reads only one block
+		if err != nil {
+			return geo.Moment{}, err
+		}
+		return s.cfg.Catalog.At(ctx, stream.Log, *cfg.OptStartTime, older)
+	case server.DeliverLast:
+		p, err := s.beforeLast(ctx, parts, topics)
+		return p.moment(), err
 	case server.DeliverByStartSequence:
 		if len(parts) == 1 {
-			return position{parts[0]: geo.Offset(cfg.OptStartSeq - 1)}, nil
+			return position{parts[0]: geo.Offset(cfg.OptStartSeq - 1)}.moment(), nil
 		}
 		if cfg.OptStartSeq > 1 {
-			return nil, refused("%s merges %d streams, so a sequence does not identify a message; start at a time, or consume one stream, such as %s",
+			return geo.Moment{}, refused("%s merges %d streams, so a sequence does not identify a message; start at a time, or consume one stream, such as %s",
 				stream.Name, len(parts), parts[0])
 		}
 	}
-	return position{}, nil
+	return geo.Moment{}, nil
+}
+
+// startsByTime reports whether the deliver policy names a point in time.
+func startsByTime(cfg *server.ConsumerConfig) bool {
+	return cfg.DeliverPolicy == server.DeliverNew || cfg.DeliverPolicy == server.DeliverByStartTime
+}
+
+// start is the point in time before which an ephemeral consumer delivers nothing. The consumers that continue an ordered
+// consumer share it. It is separate from a cursor's position, because it may be beyond the end of a replica, and a
+// sequence that counted messages which this region is missing would make conservativeStart skip others.
+type start struct {
+	requested time.Time
+
+	mu      sync.Mutex // guards the following fields
+	moment  geo.Moment
+	savedAt time.Time // of the bookmark
+}
+
+func newStart(m geo.Moment) *start {
+	if m.Floors == nil {
+		m.Floors = map[string]geo.Floor{}
+	}
+	return &start{requested: time.Now(), moment: m}
+}
+
+// floor returns the start in one part. A nil start is the beginning.
+func (st *start) floor(part geo.CommitLog) geo.Floor {
+	if st == nil {
+		return geo.Floor{}
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.moment.Floor(part.Stream())
+}
+
+// locate is like floor, but first searches the part if its floor is not exact yet.
+func (st *start) locate(ctx context.Context, catalog Catalog, part geo.CommitLog) (geo.Floor, error) {
+	before := st.floor(part)
+	if before.Exact() {
+		return before, nil
+	}
+	floor, err := catalog.Locate(ctx, part, before, st.requested)
+	if err != nil {
+		return before, err
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.moment.Floor(part.Stream()) == before { // otherwise a predecessor has searched too
+		st.moment.Floors[part.Stream()] = floor
+	}
+	return st.moment.Floor(part.Stream()), nil
+}
+
+// saveDue reports whether it is time to store or renew the bookmark.
+func (st *start) saveDue() bool {
+	if st == nil {
+		return false
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return time.Since(st.requested) > bookmarkDelay && time.Since(st.savedAt) > bookmarkInterval
+}
+
+// save returns a copy of the moment for a bookmark.
+func (st *start) save() geo.Moment {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.savedAt = time.Now()
+	return geo.Moment{Floors: maps.Clone(st.moment.Floors), Since: st.moment.Since}
 }
 
 // ends returns the position after the newest message of each part.

@@ -17,9 +17,19 @@ import (
 type streamAPI struct{ *Server }
 
 func (s streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
-	var request server.JSApiStreamInfoRequest
+	var request struct {
+		server.JSApiStreamInfoRequest
+		geo.MomentRequest
+	}
 	if err := r.decode(&request); err != nil {
 		return nil, err
+	}
+	if request.Now {
+		if _, err := s.parts(&r.Stream); err != nil {
+			return nil, err
+		}
+		now := s.cfg.Catalog.Now(ctx, r.Stream.Log)
+		return geo.MomentResponse{Now: &now}, nil
 	}
 	info, err := s.streamInfo(ctx, &r.Stream, func(ctx context.Context, part string) (*server.StreamInfo, error) {
 		if request.SubjectsFilter == "" {
