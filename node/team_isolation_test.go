@@ -652,9 +652,11 @@ users: [{name: bob, password: %s, team: pay}]`)
 	}, "us-east")}
 	w.mustExecute("us-east", admin.CreateGroupRequest{Name: "audit", Topic: "money.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10})
 	w.eventually(func(context.Context) error { return w.do("bob", admin.ResetGroupRequest{Name: "audit", Now: true}) })
-	starts := w.nodes["us-east"].Definition("audit").Starts
-	if _, reset := starts["CARDS@us-east"]; !reset || len(starts) != 1 {
-		t.Errorf("the group has the starts %+v; want only one on CARDS", starts)
+	g := w.nodes["us-east"].Definition("audit")
+	for part, want := range map[group.Part]bool{"CARDS@us-east": true, "CARDS@tokyo": true, "LOANS@us-east": false, "LOANS@tokyo": false} {
+		if reset := g.Start(part) != (group.Start{Life: g.Life}); reset != want {
+			t.Errorf("%s was reset: %t; the group has the starts %+v", part, reset, g.Starts)
+		}
 	}
 }
 

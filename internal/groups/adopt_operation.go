@@ -217,7 +217,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 	}
 	g.Starts = map[group.Part]group.Start{}
 	if op.New {
-		ad.startNow(ctx, g, ad.logsOf(g))
+		startNow(ctx, g, ad.logsOf(g), ad.Regions.Silent())
 	}
 	// The committed offsets bound redelivery if a region fails before it has recorded its exact position.
 	for part, floor := range floorsOf(g, found) {

@@ -69,7 +69,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 		g.Life = o.Positions.nextRevision(known)
 		if op.New {
 			begins = "with what is published from now on"
-			o.startNow(ctx, g, on)
+			startNow(ctx, g, on, o.Regions.Silent())
 		}
 	}
 	ends := "" // an operation replaces all settings, so an omitted one is reset

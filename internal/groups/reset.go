@@ -87,7 +87,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 func (o Operations) logsToReset(ctx context.Context, g *group.Definition, op admin.ResetGroupRequest) (on []*logs.Log) {
 	for _, log := range o.Workers.Logs() {
 		named := op.Log == log.ID.Stream() && o.consumes(log, g) != nil // retries are reset only by name
-		selected := named || op.Log == "" && serves(log, g)
+		selected := named || (op.Log == "" && serves(log, g))
 		if selected && admin.TeamOf(ctx).UsesGroup(g.Name, log.ID.Log) {
 			on = append(on, log)
 		}

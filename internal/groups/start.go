@@ -12,18 +12,18 @@ import (
 )
 
 // startNow starts a new group with the messages that are published from now on.
-func (o Operations) startNow(ctx context.Context, g *group.Definition, on []*logs.Log) {
+func startNow(ctx context.Context, g *group.Definition, on []*logs.Log, silent []geo.Region) {
 	var regions []geo.Region
 	for _, log := range on {
 		regions = append(regions, log.ConsumerRegions()...)
 	}
 	slices.Sort(regions)
-	g.StartAt(logs.Now(ctx, on, o.Regions.Silent()), slices.Compact(regions))
+	g.StartAt(logs.Now(ctx, on, silent), slices.Compact(regions))
 }
 
 // locateStart continues the search for the start of a part that is assigned to this region, if the origin could not
 // report it when it was requested. The older messages that have been replicated since then count as done.
-func (w *logWorker) locateStart(ctx context.Context, g *group.Definition, state *consumer) error {
+func locateStart(ctx context.Context, w *logWorker, g *group.Definition, state *consumer) error {
 	share := w.share(g)
 	floor := share.Began(g.Start(share.Part))
 	if floor.Exact() || share.Turn.Region != w.Region {

@@ -324,7 +324,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	if err := w.refreshEnd(ctx, g); err != nil {
 		return err
 	}
-	if err := w.locateStart(ctx, g, state); err != nil {
+	if err := locateStart(ctx, w, g, state); err != nil {
 		return err
 	}
 	state.informed = w.hasSynced(g)

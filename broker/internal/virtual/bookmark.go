@@ -12,7 +12,7 @@ import (
 )
 
 // A client recreates an ordered consumer with only a sequence, or with its first request if it has received nothing.
-// Neither tells where it started, and the broker that knew may have restarted. So the start is stored as a bookmark: in
+// Neither contains its start, and the broker that knew may have restarted. So the start is stored as a bookmark: in
 // the metadata of an idle consumer on this region's first part. JetStream keeps that on disk, shares it between the
 // brokers of a cluster, and deletes it when it is no longer renewed.
 
