@@ -1,5 +1,5 @@
 // Package sys provides operating system primitives: atomic file replacement, port reservation, CPU priority for
-// producers, and a cancellable sleep.
+// producers, a cancellable sleep, and a supervisor of tasks.
 //
 // # Files
 //
