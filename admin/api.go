@@ -188,6 +188,8 @@ type Log struct {
 	// Regions lists the regions configured to hold the log, including the origin. It is empty if unknown.
 	Regions   []geo.Region `json:"regions,omitempty"`
 	Retention Retention    `json:"retention,omitzero"`
+	// NoOrigin means that Origin was removed from the deployment or from the log's regions. Nobody appends to the log.
+	NoOrigin bool `json:"no_origin,omitempty"`
 
 	// Unknown means that no broker reported on this copy, so the following numbers are invalid.
 	Unknown  bool       `json:"unknown,omitempty"`

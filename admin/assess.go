@@ -114,10 +114,14 @@ func regionsOf(s Status) []Region {
 	}
 	add(s.Region)
 	for _, l := range s.Logs {
-		add(l.Origin)
+		if !l.NoOrigin {
+			add(l.Origin)
+		}
 	}
 	for _, l := range s.Links {
-		add(l.Origin)
+		if !l.NoOrigin {
+			add(l.Origin)
+		}
 	}
 	return regions
 }
@@ -135,13 +139,13 @@ func collect(s Status) []*evidence {
 	contradicts := contradictions(s)
 	for i := range s.Logs {
 		l := &s.Logs[i]
-		if !l.Control() && !contradicts[copyOf{l.Stream, l.Region}] {
+		if !l.Control() && !l.NoOrigin && !contradicts[copyOf{l.Stream, l.Region}] {
 			of(l.Stream, l.Log, l.Queue, l.Origin).addLog(l)
 		}
 	}
 	for i := range s.Links {
 		l := &s.Links[i]
-		if !l.Control() {
+		if !l.Control() && !l.NoOrigin {
 			of(s.StreamOf(*l), l.Log, l.Queue, l.Origin).addLink(l)
 		}
 	}

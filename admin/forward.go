@@ -26,8 +26,27 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Regi
 			ErrElsewhere, region, s.region()))
 		return
 	}
-	reasons := declined
-	accepted := false // a node may have accepted it without responding
+	if answered, reasons, accepted := s.tryNodes(w, r, region, body); !answered {
+		fail(w, s.forwardError(r.Method, region, append(declined, reasons...), accepted))
+	}
+}
+
+// forwardDeletion is like forward for a purge or a deletion. It returns false, and writes nothing, if no node of the
+// log's origin has started on it. Another region can then run it.
+func (s *Server) forwardDeletion(w http.ResponseWriter, r *http.Request, origin geo.Region, body []byte) (handled bool) {
+	if r.Header.Get(forwardHeader) != "" {
+		return false // another node of this region has tried
+	}
+	answered, reasons, accepted := s.tryNodes(w, r, origin, body)
+	if !answered && accepted {
+		fail(w, s.forwardError(r.Method, origin, reasons, accepted))
+	}
+	return answered || accepted
+}
+
+// tryNodes relays the first response of a node of region. Without one, it returns the reasons, and whether a node may
+// have accepted r nevertheless.
+func (s *Server) tryNodes(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte) (answered bool, reasons []error, accepted bool) {
 	node := r.URL.Query().Get("node")
 	for _, n := range s.nodesOf(region) {
 		if node != "" && n.Name != node {
@@ -41,9 +60,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Regi
 		}
 		defer response.Body.Close()
 		copyResponse(w, response)
-		return
+		return true, nil, true
 	}
-	fail(w, s.forwardError(r.Method, region, reasons, accepted))
+	return false, reasons, accepted
 }
 
 // forwardError returns the error for a request that no node of region answered. An operation that reached no node is

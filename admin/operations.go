@@ -6,8 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// PurgeRequest permanently removes entries of a log in every region. It runs in the origin's region. Exactly one of
-// Before, Keep and Subject must be set.
+// PurgeRequest permanently removes entries of a log in every region. It runs in the origin's region or, if that
+// is unavailable, in the region that receives it. Exactly one of Before, Keep and Subject must be set.
 type PurgeRequest struct {
 	// Log is the CommitLog's stream, e.g. "ORDERS@us-east".
 	Log string `json:"log"`
@@ -23,7 +23,7 @@ type PurgeRequest struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// DeleteRequest permanently removes individual entries of a log in every region. It runs in the origin's region.
+// DeleteRequest permanently removes individual entries of a log in every region. It runs where a PurgeRequest does.
 type DeleteRequest struct {
 	Log     string     `json:"log"`
 	Offsets geo.Ranges `json:"offsets"`
@@ -202,6 +202,8 @@ type Outcome struct {
 	Entries uint64 `json:"entries"`
 	// Text describes the outcome.
 	Text string `json:"text"`
+	// Outstanding lists the regions that have yet to apply a purge or a deletion.
+	Outstanding []geo.Region `json:"outstanding,omitempty"`
 	// Undo lists the commands that restore the previous state, if known.
 	Undo []string `json:"undo,omitempty"`
 	// Again lists the new positions of republished entries.

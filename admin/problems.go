@@ -110,7 +110,7 @@ func (l *Link) advice(stream string) string {
 	case cause == mirror.CauseDenied && strings.Contains(l.Reason, "geomq region add"):
 		return "the link then resumes automatically"
 	case cause == mirror.CauseDenied:
-		text := fmt.Sprintf("then restart the nodes of %s", l.To)
+		text := fmt.Sprintf("then reload the nodes of %s", l.To)
 		if l.Applied > 0 {
 			text += fmt.Sprintf("; to delete what it already received: geomq log remove %s", at)
 		}

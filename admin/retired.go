@@ -34,10 +34,17 @@ func (s *Status) dedupeRetired() {
 	}, func(a, b Log) int { return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Region, b.Region)) })
 }
 
-// addRetired adds retired logs to the evidence, ignoring copies of logs that their origin still writes. If the origin
-// has no copy left, the region with the most entries takes its place.
+// addRetired adds retired logs and logs without an origin to the evidence, ignoring copies of logs that their origin
+// still writes. If the origin has no copy left, the region with the most entries takes its place.
 func (s *Status) addRetired(byStream map[string]*evidence) {
-	rows := slices.SortedFunc(slices.Values(s.Retired), func(a, b Log) int {
+	rows := slices.Clone(s.Retired)
+	for _, l := range s.Logs {
+		if l.NoOrigin && !l.Unknown {
+			l.State = LogRetired
+			rows = append(rows, l)
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b Log) int {
 		if (a.Region == a.Origin) != (b.Region == b.Origin) {
 			return map[bool]int{true: -1, false: 1}[a.Region == a.Origin]
 		}

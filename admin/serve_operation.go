@@ -58,8 +58,13 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 			region = s.otherLiveRegion()
 		}
 		if region != "" && region != s.region() {
-			s.forward(w, r, region, body)
-			return
+			if verb := op.Verb(); verb != verbPurge && verb != verbDelete {
+				s.forward(w, r, region, body)
+				return
+			}
+			if s.forwardDeletion(w, r, region, body) {
+				return
+			}
 		}
 		operator, ok := s.cfg.Backend.(Operator)
 		if !ok {

@@ -132,12 +132,13 @@ func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(P
 }
 
 type checker struct {
-	from       store.Store
-	index      *Index
-	report     *Report
-	onProgress func(Progress)
-	progress   Progress
-	deletions  *logs.DeletionJournal // nil if the backup's deletions are corrupt
+	from        store.Store
+	index       *Index
+	report      *Report
+	onProgress  func(Progress)
+	progress    Progress
+	deletions   *logs.DeletionJournal // nil if the backup's deletions are corrupt
+	provisional *logs.ProvisionalDeletions
 }
 
 // markDamaged keeps later backups from reusing a segment.
@@ -175,7 +176,7 @@ func (c *checker) log(ctx context.Context, s *Stream) error {
 		return err
 	}
 	p := &sealVerifier{check: c, segments: s.Segments, reader: mirror.NewBlockReader(mirror.ProveConfig{
-		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, id, form.Extent}, Gaps: form.Gaps,
+		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, c.provisional, id, form.Extent}, Gaps: form.Gaps,
 	})}
 	if p.pending, err = c.seals(ctx, id, s.Range()); err != nil {
 		return err
@@ -276,6 +277,7 @@ func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (al
 func (c *checker) loadDeletions(ctx context.Context) error {
 	records := journal{}
 	c.deletions = logs.NewDeletionJournal(records, false)
+	c.provisional = logs.NewProvisionalDeletions(c.deletions)
 	s := c.find(saved.Journal, deletionsStream)
 	if s == nil {
 		return nil
@@ -310,15 +312,20 @@ func (journal) DeleteAll(context.Context, []uint64) error           { return err
 
 // savedLog presents a backed-up log to mirror.BlockReader.
 type savedLog struct {
-	deletions *logs.DeletionJournal
-	log       geo.CommitLog
-	extent    geo.Extent
+	deletions   *logs.DeletionJournal
+	provisional *logs.ProvisionalDeletions
+	log         geo.CommitLog
+	extent      geo.Extent
 }
 
 func (h savedLog) Extent(context.Context) (geo.Extent, error) { return h.extent, nil }
 
 func (h savedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
 	return h.deletions.After(ctx, h.log, after)
+}
+
+func (h savedLog) Provisional(ctx context.Context) ([]geo.Deletion, error) {
+	return h.provisional.All(ctx, h.log)
 }
 
 func (savedLog) Read(context.Context, geo.Offset) (mirror.Reader, error) {

@@ -39,7 +39,7 @@ func (c *checker) holes(ctx context.Context) (holes []Hole, err error) {
 		if err != nil {
 			return nil, err
 		}
-		deletions, err := c.deletions.All(ctx, id)
+		deletions, err := c.provisional.WithNumbered(ctx, id)
 		if err != nil {
 			return nil, err
 		}

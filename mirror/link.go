@@ -58,8 +58,10 @@ type Link struct {
 	attempts map[geo.Region]*attempts // tries and clock are used by one session at a time
 	clock    dedupe.Clock             // estimate of the origin's clock
 
-	mu            sync.Mutex // guards the fields below
-	corrupt       *geo.Seal  // a seal that the replica's block does not match
+	mu            sync.Mutex   // guards the fields below
+	holders       []geo.Region // for the next Run
+	noOrigin      bool
+	corrupt       *geo.Seal // a seal that the replica's block does not match
 	status        LinkStatus
 	tuning        Tuning
 	meter         meter
@@ -79,9 +81,19 @@ type Link struct {
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
 	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), originReady: make(chan struct{}, 1), retuned: make(chan struct{})}
+	l.SetHolders(cfg.Holders, cfg.NoOrigin)
 	l.tuning = Tuning{Credit: cfg.Credit, Frame: cfg.Frame, Codec: cfg.Codec}
 	l.status = LinkStatus{Log: cfg.Log, From: cfg.Holders[0], Origin: !cfg.NoOrigin, To: cfg.To, State: StateConnecting, Since: time.Now(), Codec: cfg.Codec, Credit: cfg.Credit}
 	return l
+}
+
+// SetHolders replaces LinkConfig.Holders and LinkConfig.NoOrigin for later calls of Run. There must be at least one
+// holder.
+func (l *Link) SetHolders(holders []geo.Region, noOrigin bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.holders = holders
+	l.noOrigin = noOrigin
 }
 
 // Run replicates until ctx is cancelled or the replica has reached LinkConfig.Until, and then returns nil. It may be
@@ -194,7 +206,8 @@ func (l *Link) loadReplica(ctx context.Context) (replica Replica, initial Replic
 func (l *Link) inspect(ctx context.Context) (Replica, ReplicaState, error) {
 	replica, err := l.cfg.Replicas.Open(ctx, l.cfg.Log)
 	if errors.Is(err, ErrNoLog) {
-		return nil, ReplicaState{}, nil
+		initial, err := absentReplicaState(ctx, l.cfg.Replicas, l.cfg.Log)
+		return nil, initial, err
 	}
 	if err != nil {
 		return nil, ReplicaState{}, err

@@ -29,6 +29,7 @@ const drainTimeout = time.Second
 type linkRun struct {
 	link       *Link
 	chooser    *holders.Chooser
+	noOrigin   bool
 	start      time.Time // time 0 of the Chooser
 	events     chan holders.Event
 	ended      chan End
@@ -49,11 +50,13 @@ type linkRun struct {
 }
 
 func newLinkRun(l *Link) *linkRun {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	return &linkRun{
-		link: l, start: time.Now(), events: make(chan holders.Event, len(l.cfg.Holders)), ended: make(chan End, 1),
+		link: l, noOrigin: l.noOrigin, start: time.Now(), events: make(chan holders.Event, len(l.holders)), ended: make(chan End, 1),
 		unanswered: make(map[geo.Region]int), backoff: minBackoff, before: l.stats.switches.Load(),
 		chooser: holders.New(holders.Config{
-			Holders: l.cfg.Holders, NoOrigin: l.cfg.NoOrigin, NoQueries: l.cfg.Asker == nil, IdleTimeout: peerTimeout(l.cfg.Heartbeat),
+			Holders: l.holders, NoOrigin: l.noOrigin, NoQueries: l.cfg.Asker == nil, IdleTimeout: peerTimeout(l.cfg.Heartbeat),
 		}),
 	}
 }
@@ -176,7 +179,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 		r.backoff = minBackoff
 		l.status.RoundTrip = 0
 	}
-	l.status.From, l.status.Origin = holder, !l.cfg.NoOrigin && holder == l.cfg.Holders[0]
+	l.status.From, l.status.Origin = holder, !r.noOrigin && holder == l.cfg.Holders[0]
 	l.mu.Unlock()
 	log := l.cfg.Logger.With("log", l.cfg.Log.Stream(), "from", holder)
 	path := &path{dialer: l.cfg.Dialer, holder: holder, log: log, start: r.start, group: &r.group}

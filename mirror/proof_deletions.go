@@ -27,11 +27,29 @@ func (x *deletionIndex) fill(ctx context.Context, d *BlockDigests, missing geo.R
 	if err != nil || len(left) == 0 {
 		return left, err
 	}
-	before := x.after
-	if err := x.refresh(ctx); err != nil || x.after == before {
+	// Provisional deletions are read first, because they are dropped once numbered ones have replaced them.
+	provisional, err := Provisional(ctx, x.held)
+	if err != nil {
+		return left, err
+	}
+	for i := range provisional {
+		if provisional[i].Block == d.block {
+			setDeleted(d, &provisional[i], left)
+		}
+	}
+	if err := x.refresh(ctx); err != nil {
 		return left, err
 	}
 	return x.fillKnown(ctx, d, left)
+}
+
+// setDeleted sets the digests that a deletion has for missing offsets.
+func setDeleted(d *BlockDigests, deletion *geo.Deletion, missing geo.Ranges) {
+	for i, o := range deletion.Offsets {
+		if missing.Contains(o) {
+			d.Set(o, entry.Digest(deletion.Digests[i]))
+		}
+	}
 }
 
 func (x *deletionIndex) fillKnown(ctx context.Context, d *BlockDigests, missing geo.Ranges) (geo.Ranges, error) {
@@ -40,11 +58,7 @@ func (x *deletionIndex) fillKnown(ctx context.Context, d *BlockDigests, missing 
 		if err != nil {
 			return missing, err
 		}
-		for i, o := range deletion.Offsets {
-			if missing.Contains(o) {
-				d.Set(o, entry.Digest(deletion.Digests[i]))
-			}
-		}
+		setDeleted(d, &deletion, missing)
 	}
 	var left []geo.Offset
 	for _, r := range missing {

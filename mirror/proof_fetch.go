@@ -74,6 +74,9 @@ func fetchState(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
 	}
 	initial := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock, Gaps: cfg.Lacking}
 	var known holes
+	if err := known.addProvisional(ctx, cfg.Held); err != nil {
+		return initial, err
+	}
 	err = eachDeletion(ctx, cfg.Held, 0, func(d *geo.Deletion) { known.add(d); initial.Deletions = d.Number })
 	initial.Deleted = known.deleted
 	return initial, err

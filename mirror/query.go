@@ -27,6 +27,8 @@ type Query struct {
 	After *uint64 `json:"after,omitempty"`
 	// SkipsExpired omits expired deletions from the reply, which otherwise has placeholders for them.
 	SkipsExpired bool `json:"skips_expired,omitempty"`
+	// ProvisionalAfter, if set, requests the provisional deletions with a higher number.
+	ProvisionalAfter *uint64 `json:"provisional_after,omitempty"`
 	// Lacking requests the offsets that are missing at the holder.
 	Lacking bool `json:"lacking,omitempty"`
 	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed. Older
@@ -57,6 +59,12 @@ type HolderState struct {
 	Flushed bool `json:"flushed,omitempty"`
 	// Deleted holds the deletions after Query.After in wire format, or the first ones if there are many.
 	Deleted [][]byte `json:"deleted,omitempty"`
+	// Provisional answers Query.ProvisionalAfter as Deleted answers Query.After. ProvisionalCount counts all of them.
+	Provisional      [][]byte `json:"provisional,omitempty"`
+	ProvisionalCount uint64   `json:"provisional_count,omitempty"`
+	// Purged is set only for the log's origin. It is the holder's current time if the holder knows of deletions that the
+	// origin has yet to apply, and zero otherwise.
+	Purged time.Time `json:"purged,omitzero"`
 	// Looked reports whether Lacking is valid. Lacking lists, on request, the offsets within Extent that are missing
 	// for no recorded reason. Looked is false if there are too many ranges.
 	Looked  bool       `json:"looked,omitempty"`
@@ -135,6 +143,14 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 	}
 	if a.To == id.Origin && a.Beyond == nil { // the frequent queries of confirmed publishes set Beyond
 		if state.LastDeleted, err = lastDeleted(ctx, log); err != nil {
+			return HolderState{}, err
+		}
+		if s.Purged != nil && s.Purged(ctx, id) {
+			state.Purged = time.Now()
+		}
+	}
+	if a.ProvisionalAfter != nil {
+		if err := answerProvisional(ctx, log, *a.ProvisionalAfter, &state); err != nil {
 			return HolderState{}, err
 		}
 	}
@@ -269,20 +285,29 @@ func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.Commi
 	if err != nil {
 		return nil, 0, err
 	}
-	var deleted []geo.Deletion
-	for _, note := range state.Deleted {
-		m, err := Decode(note)
-		d, ok := m.(*DeletionNote)
-		if err == nil && (!ok || d.Deletion.Number <= after) {
-			err = fmt.Errorf("%w: expected a deletion after number %d", ErrMessage, after)
-		}
-		if err != nil {
-			return nil, 0, fmt.Errorf("the deletions of %s in %s: %w", log, to, err)
-		}
-		d.Deletion.AfterExpired = d.Deletion.Number > after+1
-		deleted, after = append(deleted, d.Deletion), d.Deletion.Number
+	deleted, err := decodeDeletions(state.Deleted, after)
+	if err != nil {
+		return nil, 0, fmt.Errorf("the deletions of %s in %s: %w", log, to, err)
 	}
 	return deleted, state.Deletions, nil
+}
+
+// decodeDeletions decodes the deletions of a reply, whose numbers must ascend from after.
+func decodeDeletions(notes [][]byte, after uint64) (deletions []geo.Deletion, err error) {
+	for _, note := range notes {
+		m, err := Decode(note)
+		if err != nil {
+			return nil, err
+		}
+		d, ok := m.(*DeletionNote)
+		if !ok || d.Deletion.Number <= after {
+			return nil, fmt.Errorf("%w: expected a deletion after number %d", ErrMessage, after)
+		}
+		d.Deletion.AfterExpired = d.Deletion.Number > after+1
+		deletions = append(deletions, d.Deletion)
+		after = d.Deletion.Number
+	}
+	return deletions, nil
 }
 
 func queryHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, query Query) (HolderState, time.Duration, error) {

@@ -30,6 +30,9 @@ func replicaState(ctx context.Context, id geo.CommitLog, replica Replica) (Repli
 		return initial, err
 	}
 	known := holes{compacted: id.Compacted(), skipped: extent.Epochs.Skipped(), gaps: initial.Gaps}
+	if err := known.addProvisional(ctx, replica); err != nil {
+		return initial, err
+	}
 	var last *geo.Deletion
 	err = eachDeletion(ctx, replica, 0, func(d *geo.Deletion) {
 		known.add(d)

@@ -29,6 +29,8 @@ type Sources struct {
 	// Denies returns the reason why a region, or one of its nodes, may not replicate a log, with advice, or "" if it
 	// may. If Denies is nil, all may.
 	Denies func(log geo.CommitLog, to geo.Region) string
+	// Reconfigured, if not nil, returns a channel that is closed when the result of Denies may have changed.
+	Reconfigured func() <-chan struct{}
 	// Strange authenticates the peer. It returns the reason why conn cannot belong to the region that it claims, or ""
 	// if it may. If Strange is nil, every claim is accepted.
 	Strange func(conn Conn, to geo.Region) string
@@ -36,6 +38,8 @@ type Sources struct {
 	Heard func(geo.CommitLog) *geo.LastHeartbeat
 	// Ended, if not nil, returns the latest known sample of the origin's last offset and its time.
 	Ended func(context.Context, geo.CommitLog) (last geo.Offset, at time.Time, ok bool)
+	// Purged, if not nil, reports whether entries of a log were deleted without its origin, which has yet to apply that.
+	Purged func(context.Context, geo.CommitLog) bool
 	// Flushed reports whether a local log's entries are synced to disk. If it is nil, they are assumed not to be.
 	Flushed func(geo.CommitLog) bool
 	Log     *slog.Logger
@@ -67,6 +71,9 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 			return
 		}
 	}
+	if s.Denies != nil && s.Reconfigured != nil {
+		go s.cancelWhenDenied(ctx, cancel, h, s.Reconfigured())
+	}
 	held, err := s.held(ctx, h, session)
 	if err != nil {
 		held = Held{Region: s.Region, Problem: err.Error()}
@@ -75,6 +82,27 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 		held.Extent = session.readFront(ctx, held.Extent)
 	}
 	session.run(ctx, Opened{Hello: h, Held: held})
+}
+
+// cancelWhenDenied ends a session once its sink may no longer replicate the log. The sink's next session is refused
+// with the reason.
+func (s *Sources) cancelWhenDenied(ctx context.Context, cancel func(), h *Hello, changed <-chan struct{}) {
+	id, err := geo.ParseCommitLog(h.Log)
+	if err != nil {
+		return
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+		changed = s.Reconfigured()
+		if s.Denies(id, h.To) != "" {
+			cancel()
+			return
+		}
+	}
 }
 
 // held returns the local state of the log, including the digest by which sink and source check that they have not
@@ -109,6 +137,9 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 	}
 	held.Exists = true
 	known := holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped()}
+	if err := known.addProvisional(ctx, log); err != nil {
+		return held, err
+	}
 	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) {
 		known.add(d)
 		held.LastDeletion = d.Number

@@ -33,8 +33,7 @@ func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 
 func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
 	n := b.node
-	n.workers.drop(id)
-	b.forget(id)
+	n.dropWorker(id)
 	held, err := n.store.Lookup(ctx, id)
 	if err != nil {
 		return err
@@ -47,16 +46,6 @@ func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Of
 		return err
 	}
 	return retiredNode(b).Remove(ctx, id)
-}
-
-// forget releases the state that components keep for each log. Every bucket that is created or moved has a new log.
-func (b bucketNode) forget(id geo.CommitLog) {
-	n := b.node
-	n.groups.ForgetLog(id)
-	n.latency.Forget(id)
-	if n.master != nil {
-		n.master.ForgetLog(id)
-	}
 }
 
 func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) error {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/alerts"
@@ -50,7 +49,7 @@ func (n *Node) newClientStreams() *status.ClientStreams {
 
 func (n *Node) newBuckets() *kv.Manager {
 	return kv.New(kv.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
+		Config: n.cfg, Settings: n.settings, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
 		Definitions: n.bucketDefs, Lead: memberLeadership{n.role, n}, Capacity: n.role, Node: bucketNode{n},
 		Network: n.dialer, Regions: n.failover, ClientStreams: n.clientStreams,
 	})
@@ -76,7 +75,7 @@ func (n *Node) newRecovery() *recovery.Manager {
 	return recovery.New(recovery.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers, Gossip: &n.members,
 		Started: n.started, DataDir: n.dataDir, Lead: n.role, Gate: n.gate, Unloaded: n.unloaded,
-		Regions: n.failover, Queues: n.queues, Tasks: &n.tasks, Link: n.linkConfig,
+		Regions: n.failover, Membership: n.membership, Queues: n.queues, Purges: n.purgeApplier(), Tasks: &n.tasks, Link: n.linkConfig,
 	})
 }
 
@@ -96,7 +95,7 @@ func (n *Node) newQueues() *queues.Manager {
 func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
-		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
+		Gossip: &n.members, Announcer: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
 		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Marker, Lead: n.role,
 		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart, Stall: n.stall,
 		Health: &failover.HealthCheck{Config: n.cfg, Broker: n.broker, Gate: n.gate, Role: n.role, Workers: &n.workers},
@@ -119,17 +118,22 @@ func (n *Node) newLedger() logadmin.Ledger {
 	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Peers: &n.peers,
 		Store: n.store, Lead: n.role, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
+		Regions: n.failover, Pending: &n.pendingPurges,
 	})}
+}
+
+func (n *Node) purgeApplier() logadmin.PurgeApplier {
+	return logadmin.PurgeApplier{Service: n.ledger.Service}
 }
 
 // retiredRule returns the rule that identifies the region's retired logs.
 func (n *Node) retiredRule() logadmin.RetirementRule {
-	return logadmin.RetirementRule{Region: n.cfg.Region, Configured: n.logs}
+	return logadmin.RetirementRule{Region: n.cfg.Region, Configured: n.logs, Former: n.formerOrigins}
 }
 
 func (n *Node) newRetired(blocked []geo.Topic) *logadmin.RetiredLogs {
 	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
+		Config: n.cfg, Settings: n.settings, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
 		RetirementRule: n.retiredRule(), Started: n.started, Lead: n.role, Node: retiredNode{n},
 		Features: &n.features, Blocked: blocked, Placement: n.placement, Service: n.ledger.Service,
 	})
@@ -157,7 +161,7 @@ func (n *Node) newMaster() (*master.Member, error) {
 func (n *Node) newGroups() *groups.Coordinator {
 	dead := &deadletters.Store{Config: n.cfg, Logs: n.deadLetterLogs, Writer: groupWriter{n}, Workers: &n.workers, Regions: n.failover, Capacity: n.role}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.failover,
+		Config: n.cfg, Settings: n.settings, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.failover,
 		Positions: n.positions, Dead: dead, Lead: memberLeadership{n.role, n}, Queues: n.queues, Node: groupNode{n},
 		Control: newControlLogs(n),
 	})
@@ -166,8 +170,7 @@ func (n *Node) newGroups() *groups.Coordinator {
 func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{
 		Region: n.cfg.Region, Broker: n.broker, Regions: n.failover, Configured: n.logs, Workers: &n.workers,
-		Peers: n.dialer, Membership: n.membership, DeadLetters: n.groups.Dead,
-		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Sites()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
+		Peers: n.dialer, Settings: n.settings, Membership: n.membership, DeadLetters: n.groups.Dead,
 	})
 }
 

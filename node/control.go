@@ -27,6 +27,15 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 			case control.Vote, control.RegionJoined, control.RegionMembership:
 				n.failover.Read(region, r)
 				return false
+			case control.ReplicaKept:
+				n.formerOrigins.Read(region, r)
+				n.retired.Wake()
+				return false
+			case control.PurgeRequested, control.PurgeApplied:
+				if err := n.pendingPurges.Read(region, r); err != nil {
+					n.log.Error("skipping an invalid record of a purge", "from", region, "error", err)
+				}
+				return false
 			case control.RegionState:
 				n.failover.Read(region, r)
 			case control.LogQueues:
@@ -54,8 +63,11 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 }
 
 // isTransient reports whether a record is one of those that churn produces without limit, and that no component needs:
-// it is about a former log of a bucket, or about dead letters that were retried, republished or dropped.
+// it is about a former log of a bucket, a completed purge, or dead letters that were retried, republished or dropped.
 func isTransient(n *Node, r control.Record) bool {
+	if n.pendingPurges.Obsolete(r) {
+		return true
+	}
 	id, err := geo.ParseCommitLog(r.Log)
 	if err != nil {
 		return false
@@ -73,7 +85,7 @@ type controlLogs struct {
 }
 
 func newControlLogs(n *Node) controlLogs {
-	copies := controllog.Copies{Store: n.store, Regions: n.cfg.Sites(), Removed: n.membership.Gone}
+	copies := controllog.Copies{Store: n.store, Settings: n.settings, Removed: n.membership.Gone}
 	return controlLogs{Copies: copies, Writer: n.control, node: n}
 }
 

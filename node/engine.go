@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/diskspace"
 	"geomq/internal/groups"
@@ -31,17 +32,11 @@ func (n supervisor) runWorkers(ctx context.Context) {
 	for n.duplicates.AwaitAlone(ctx) {
 		workCtx, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
-		n.workers.start(func(w *worker) {
-			w.running.Add(1)
-			group.Go(func() {
-				defer w.running.Done()
-				w.run(workCtx)
-			})
-		})
+		n.workers.start(workCtx)
 		group.Go(func() { n.role.Run(workCtx) })
-		for _, region := range append(n.cfg.Sites(), n.membership.Gone()...) { // decisions of removed regions still apply
-			group.Go(func() { newFollower(n.Node, region).Run(workCtx) })
-		}
+		group.Go(func() {
+			sys.Supervise(workCtx, n.controlLogs, func(ctx context.Context, region geo.Region) { newFollower(n.Node, region).Run(ctx) })
+		})
 		group.Go(func() { n.views.Run(workCtx) })
 		group.Go(func() { n.retired.Run(workCtx) })
 		group.Go(func() { n.recovery.Watch(workCtx) })
@@ -56,13 +51,20 @@ func (n supervisor) runWorkers(ctx context.Context) {
 		group.Go(func() { n.placement.Run(workCtx) })
 		group.Go(func() { n.buckets.Run(workCtx) })
 		failing := n.awaitFailure(ctx)
-		n.workers.stop()
 		stop()
+		n.workers.stop()
 		group.Wait()
 		if failing != nil {
 			n.restartBroker(ctx, failing)
 		}
 	}
+}
+
+// controlLogs returns the regions whose control logs are read, and a channel that is closed when they may have changed.
+// The decisions of removed regions still apply.
+func (n supervisor) controlLogs() ([]geo.Region, <-chan struct{}) {
+	now, changed := n.settings.Now()
+	return append(now.Sites(), n.membership.Gone()...), changed
 }
 
 // awaitFailure blocks until the broker must restart and returns the reason, for example that its engine rejects writes

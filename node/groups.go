@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"path/filepath"
-	"slices"
 
 	"geomq/admin"
 	"geomq/configs"
@@ -76,14 +75,11 @@ func (w groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log
 
 // StartLog starts the workers of a dead-letter log. It does nothing before plan has run.
 func (n groupNode) StartLog(dead configs.Log) {
-	if len(n.workers.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
+	if len(n.workers.all()) == 0 {
 		return
 	}
-	if err := n.broker.Block(dead.Topics); err != nil { // its stream may exist and need recovery
-		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
-	}
-	for _, origin := range dead.Regions {
-		n.queues.StartGeneration(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})
+	if err := n.startLog(dead); err != nil {
+		n.log.Error("could not start a dead-letter log", "log", dead.Name, "error", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/kv"
 	"geomq/internal/lifecycle"
+	"geomq/internal/logadmin"
 	"geomq/internal/logs"
 	"geomq/internal/settings"
 	"geomq/internal/status"
@@ -31,6 +32,7 @@ func registerFeatures(n *Node) {
 		view.Lifecycle{Manager: n.views},
 		status.ClientStreamLifecycle{ClientStreams: n.clientStreams},
 		settings.Lifecycle{Users: n.users},
+		logadmin.Lifecycle{},
 	}}
 	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
 }
@@ -43,10 +45,17 @@ type memberLeadership struct {
 }
 
 func (l memberLeadership) CheckLeader() error {
+	if err := l.checkMember(); err != nil {
+		return err
+	}
+	return l.Leadership.CheckLeader()
+}
+
+func (l memberLeadership) checkMember() error {
 	if region := l.node.cfg.Region; l.node.membership.Of(region).Gone {
 		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
 	}
-	return l.Leadership.CheckLeader()
+	return nil
 }
 
 // replicaOperations adds the consequences for features to the operations on replicas.
@@ -72,15 +81,18 @@ func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksRe
 	return out, err
 }
 
-// restartWarnings describes what the local region would abandon if it were restarted with next.
-func (n reloader) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
-	now, region := n.config(), n.cfg.Region
+// abandoned describes what the local region abandons when its configuration changes from now to next.
+func (n reloader) abandoned(ctx context.Context, now, next *configs.Config) (all []string) {
+	region := n.cfg.Region
 	kept := func(name geo.LogName) bool {
 		return slices.ContainsFunc(append(next.DelayedLogs(), next.Logs...), func(l configs.Log) bool {
 			return l.Name == name && slices.Contains(l.Regions, region)
 		})
 	}
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
+		if !slices.Contains(log.Regions, region) {
+			continue
+		}
 		if target, is := log.Awaited(); kept(log.Name) || is && !kept(target) { // the target's warning covers it
 			continue
 		}

@@ -51,7 +51,6 @@ func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 		t.Fatalf("after a refusal: %s", now)
 	}
 	w.mustExecute("us-east", op)
-	w.awaitRestart("eu-west")
 	for name := range strings.SplitSeq(op.AcceptLoss, ",") {
 		w.awaitEvent("eu-west", "us-east", "region remove us-east with --accept-loss "+name)
 	}
@@ -62,7 +61,6 @@ func TestSlowRegionRemovalDeliversMessagesThatAreDueSoon(t *testing.T) {
 	w := newRemovalDeployment(t, "us-east", "eu-west")
 	w.schedule(w.client("us-east"), "reminder", "Deliver-After", "15s")
 	w.mustExecute("us-east", removeUsEast)
-	w.awaitRestart("eu-west")
 	w.awaitDelivered("eu-west", "us-east/1", "reminder")
 }
 
@@ -139,8 +137,6 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 				}
 				w.stop("us-east")
 			}
-			w.awaitRestart("ap-south")
-			w.awaitRestart("eu-west")
 			w.stop("eu-west")
 			if err := os.RemoveAll(w.cfgs["eu-west"].Data); err != nil {
 				t.Fatal(err)

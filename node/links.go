@@ -22,8 +22,7 @@ import (
 // newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
 // another region.
 func (n *Node) newSlaveLink(w *worker) *mirror.Link {
-	holders := []geo.Region{w.ID.Origin}
-	return n.master.Link(w.Log, n.linkConfig(w.ID, append(holders, w.OtherRegions()...)))
+	return n.master.Link(w.Log, n.linkConfig(w.ID, []geo.Region{w.ID.Origin}))
 }
 
 // handleNodeMessage handles a message addressed to this node: group positions from its master, or an election message.
@@ -51,15 +50,9 @@ func (n *Node) handleGroupUpdate(text []byte) json.RawMessage {
 	return n.positions.Handle(m.Groups)
 }
 
-// newLink creates the link that replicates w's log from its origin or another holder.
+// newLink creates the link that replicates w's log. The worker adds the other holders when it runs the link.
 func (n *Node) newLink(w *worker) *mirror.Link {
-	holders := []geo.Region{w.ID.Origin}
-	for _, region := range w.Config.Regions {
-		if region != w.ID.Origin && region != n.cfg.Region {
-			holders = append(holders, region)
-		}
-	}
-	cfg := n.linkConfig(w.ID, holders)
+	cfg := n.linkConfig(w.ID, []geo.Region{w.ID.Origin})
 	cfg.Replicas = n.groups.Replicas(w.Log)
 	return mirror.NewLink(cfg)
 }
@@ -117,6 +110,11 @@ func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
 		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.failover.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
+		Purged: n.purgeApplier().Purged,
+		Reconfigured: func() <-chan struct{} {
+			_, changed := n.settings.Now()
+			return changed
+		},
 	}
 }
 
@@ -179,7 +177,7 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Querier: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			if w := n.workers.of(id); w != nil {
-				return w.Config.Regions, true
+				return w.Regions(), true
 			}
 			return nil, false
 		},

@@ -52,7 +52,9 @@ import (
 
 // Node is one node of a region.
 type Node struct {
-	cfg         *configs.Config // from the file, with later membership changes
+	// cfg is the configuration at the start. Its Regions are nil, because they change: use config.
+	cfg         *configs.Config
+	initial     *configs.Config // the first result of config
 	logs        logs.Configured
 	opts        Options
 	log         *slog.Logger
@@ -85,11 +87,14 @@ type Node struct {
 	recovery       *recovery.Manager
 	retired        *logadmin.RetiredLogs
 	retiredWorkers retiredWorkers
+	formerOrigins  *logadmin.FormerOrigins
+	pendingPurges  logadmin.PendingPurges
 	scrubLimiter   *scrub.RateLimiter // nil if scrubbing is disabled
 	role           logs.Role
 	master         *master.Member // nil unless the region uses master/slave replication
 	witness        *master.Witness
 	workers        workerSet
+	starting       sync.Mutex // serialises startLog
 	queues         *queues.Manager
 	replicas       *replication.Manager
 	views          *view.Manager
@@ -133,7 +138,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg = membership.StartupConfig()
+	cfg = membership.With(cfg)
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
@@ -149,8 +154,10 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 			opts.Timing = gossip.Loopback()
 		}
 	}
+	fixed := *cfg
+	fixed.Regions = nil
 	n := &Node{
-		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
+		cfg: &fixed, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
 		ready: make(chan struct{}), restart: restartSignal{done: make(chan struct{})}, recent: controllog.NewRecent(controllog.MaxRecent),
 		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), role: logs.StandaloneRole{},
@@ -169,17 +176,19 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
 	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
-	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
+	n.bucketDefs = kv.NewDefinitions(n.config, n.log)
 	n.control.Transient = func(r control.Record) bool { return isTransient(n, r) }
-	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
+	n.logs = logs.Configured{Config: n.cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
 		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs())
 	}}
+	n.formerOrigins = &logadmin.FormerOrigins{Region: cfg.Region, Configured: n.logs}
 	n.disk = n.newDiskMonitor()
 	n.stall = diskstall.New(diskstall.Config{Node: cfg.Node, Dir: cfg.Data, Log: n.log, Changed: n.recordDiskState})
 	if n.cfg.Scrub.Rate > 0 {
 		n.scrubLimiter = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
 	n.settings = settings.New(settings.Deps{Disk: n.disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}, membership.File())
+	n.initial = n.config()
 	return n, nil
 }
 
@@ -225,7 +234,7 @@ func (n *Node) RocketMQ() string {
 // reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
-// config returns the running configuration, including reloaded changes.
+// config returns the running configuration, including reloads and membership changes.
 func (n *Node) config() *configs.Config { return n.settings.Current() }
 
 // secrets returns all currently accepted secrets.

@@ -111,7 +111,7 @@ func (n *Node) repairFiles() error {
 	n.integrity = integrity.New(integrity.Config{
 		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.dataDir.Marker, Log: n.log,
 		Clustered:  n.cfg.Broker.Clustered(),
-		Replicated: len(n.cfg.Regions) > 1 || n.cfg.Broker.Elects(),
+		Replicated: func() bool { return len(n.config().Regions) > 1 || n.cfg.Broker.Elects() },
 		Writable:   func() bool { return n.broker.Failing() == nil },
 	})
 	findings, err := n.integrity.Repair()
@@ -206,7 +206,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	n.members.Members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
 			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
-			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version, Changes: n.membership.Enforced(),
+			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version, Changes: n.membership.Changes().Count(),
 		},
 		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,
 		PeersFile: filepath.Join(n.cfg.Data, "peers.json"), Log: n.log, Timing: n.opts.Timing,

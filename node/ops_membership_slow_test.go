@@ -55,7 +55,6 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	if _, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("eu-west")
 	w.awaitRegions("eu-west", "eu-west")
 	w.stop("us-east")
 	if err := os.Remove(filepath.Join(w.cfgs["us-east"].Data, "regions")); err != nil {
@@ -69,8 +68,6 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	if _, err := w.nodes["eu-west"].Backend().AddRegion(t.Context(), admin.AddRegionRequest{Region: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("us-east")
-	w.awaitRestart("eu-west")
 	for region := range w.nodes {
 		w.awaitRegions(region, "eu-west", "us-east")
 		w.awaitState(region, states.Up, region)
@@ -100,9 +97,6 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
-	w.awaitRestart("office")
-	w.awaitRestart("us-east")
-	w.awaitRestart("eu-west")
 	for _, region := range []geo.Region{"eu-west", "us-east", "tokyo"} {
 		w.awaitState(region, states.Up, region)
 	}
@@ -124,9 +118,6 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	if _, err := orders.RemoveRegion(t.Context(), op, logStep); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("office")
-	w.awaitRestart("tokyo")
-	w.awaitRestart("eu-west")
 	for _, region := range []geo.Region{"eu-west", "tokyo"} {
 		w.awaitRegions(region, "eu-west", "office", "tokyo")
 		w.awaitState(region, states.Up, region)

@@ -6,14 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/mirror"
 )
 
 // awaitRegions waits until a node lists exactly these regions.
@@ -41,8 +48,8 @@ func withoutTokyo(c *configs.Config) {
 	}
 }
 
-// removeSelfInterrupted makes a region remove itself, and cancels the operation once it is recorded. Completing it from
-// another region must not block that region's own restart.
+// removeSelfInterrupted makes a region remove itself, and cancels the operation once it is recorded. Another region
+// then completes it.
 func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
@@ -54,21 +61,52 @@ func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 	if !errors.Is(err, context.Canceled) {
 		w.t.Fatalf("the operation was not cancelled: %v", err)
 	}
-	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		if w.runners[other].State().Starts > w.starts[other] {
-			return nil
-		}
-		ctx, cancel := context.WithTimeout(ctx, startTimeout/2)
-		defer cancel()
-		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: other}, func(admin.Step) {})
-		if errors.Is(err, context.DeadlineExceeded) {
-			w.t.Fatalf("%s and the other regions wait for each other: %v", other, err)
-		}
-		return fmt.Errorf("%s has not restarted: %w", other, err)
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error { // until the other region has read the record
+		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: other}, ignoreSteps)
+		return err
 	})
 }
 
-// A region is added and removed while the others keep running. Outdated configuration files do not undo this.
+// publishWithoutFailure publishes to each node over one connection, without retries, until stop is called. stop fails the
+// test if a publish has failed or a node has restarted, and returns the number of messages of each node.
+func (w *deployment) publishWithoutFailure(nodes ...geo.Region) (stop func() map[geo.Region]uint64) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var publishers sync.WaitGroup
+	counts := make([]uint64, len(nodes))
+	for i, name := range nodes {
+		js := dial(w.t, "nats://"+w.cfgs[name].Listen.NATS, nats.NoReconnect())
+		publishers.Go(func() {
+			for sys.Sleep(ctx, 20*time.Millisecond) {
+				attempt, cancel := context.WithTimeout(context.Background(), startTimeout)
+				_, err := js.Publish(attempt, "orders.steady", nil, jetstream.WithRetryAttempts(0))
+				cancel()
+				if err != nil {
+					w.t.Errorf("a publish in %s failed: %v", name, err)
+					return
+				}
+				counts[i]++
+			}
+		})
+	}
+	w.t.Cleanup(func() {
+		cancel()
+		publishers.Wait()
+	})
+	return func() map[geo.Region]uint64 {
+		cancel()
+		publishers.Wait()
+		published := map[geo.Region]uint64{}
+		for i, name := range nodes {
+			published[name] = counts[i]
+			if starts := w.runners[name].State().Starts; starts != w.starts[name] {
+				w.t.Errorf("%s has restarted", name)
+			}
+		}
+		return published
+	}
+}
+
+// A region is added and removed while the others keep their connections and accept every publish.
 func TestAddAndRemoveRegion(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, withoutTokyo, "eu-west", "us-east", "tokyo")
@@ -78,6 +116,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	if err := errors.Join(w.tryPublish("us-east"), w.tryPublish("tokyo")); err != nil {
 		t.Fatal(err)
 	}
+	stopPublishing := w.publishWithoutFailure(originalRegions...)
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["us-east"].Backend()
 	if _, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
@@ -87,8 +126,6 @@ func TestAddAndRemoveRegion(t *testing.T) {
 		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
-	w.awaitRestart("eu-west")
-	w.awaitRestart("us-east")
 	for region := range w.nodes {
 		w.awaitRegions(region, "eu-west", "tokyo", "us-east")
 		w.awaitState(region, states.Up, region)
@@ -103,13 +140,14 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	if w.tryPublish("tokyo") == nil {
 		t.Error("a removed region accepts publishes")
 	}
-	w.awaitRestart("eu-west")
-	w.awaitRestart("us-east")
+	w.awaitLink("tokyo", func(l admin.Link) bool { return l.Cause == string(mirror.CauseDenied) }) // its open sessions end
+	published := stopPublishing()
 	w.stop("tokyo")
 	delete(w.nodes, "tokyo")
 	for region := range w.nodes {
 		w.awaitRegions(region, originalRegions...)
 		w.holds(region, "ORDERS@tokyo", 2)
+		w.holds(region, "ORDERS@eu-west", published["eu-west"])
 	}
 }
 
@@ -134,8 +172,6 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	if _, err := do(admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("eu-west")
-	w.awaitRestart("ap-south")
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
 	for _, op := range []admin.Operation{
 		admin.FailbackRequest{Region: "us-east"}, admin.RemoveRegionRequest{Region: "eu-west", By: "us-east"}, admin.RebuildRegionRequest{Region: "us-east"},
@@ -148,28 +184,18 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	if _, err := do(admin.RemoveRegionRequest{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("eu-west")
 	if out, err := do(admin.AddRegionRequest{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
 		t.Fatalf("not added, by %q: %v", out.Region, err)
 	}
-	if _, err := do(admin.AddRegionRequest{Region: "ap-south"}, "eu-west"); !errors.Is(err, admin.ErrNotReady) {
-		t.Errorf("a second region was added before the first one's votes were read: %v", err)
-	}
-	w.awaitRestart("us-east")
-	w.awaitRestart("eu-west")
 	testkit.Await(t, startTimeout, func(context.Context) error { // until us-east serves
 		_, err := do(admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, "eu-west")
 		return err
 	})
-	w.awaitRestart("us-east")
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
 	if _, err := do(admin.AddRegionRequest{Region: "ap-south"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitRestart("us-east")
-	w.awaitRestart("ap-south") // with us-east
-	w.awaitRestart("ap-south") // and without eu-west
 	for region := range w.nodes {
 		w.awaitRegions(region, "ap-south", "us-east")
 		w.awaitState(region, states.Up, region)

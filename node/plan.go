@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"slices"
 
 	"geomq/broker"
@@ -14,11 +13,12 @@ import (
 )
 
 // plan creates the node's workers: first for the control logs, then for the configured logs and their stored former
-// queues.
+// queues, and last for the stored logs without an origin.
 func (n *Node) plan(held []broker.Held) []*worker {
 	workers := []*worker{}
-	for _, region := range n.cfg.Sites() {
-		workers = append(workers, n.newWorker(geo.ControlLog(region), controllog.Settings(n.cfg, region)))
+	now := n.config()
+	for _, region := range now.Sites() {
+		workers = append(workers, n.newWorker(geo.ControlLog(region), controllog.Settings(now, region)))
 	}
 	for _, log := range n.logs.All() {
 		if !slices.Contains(log.Regions, n.cfg.Region) {
@@ -26,6 +26,12 @@ func (n *Node) plan(held []broker.Held) []*worker {
 		}
 		for _, id := range n.queuesOf(&log, held) {
 			workers = append(workers, n.newWorker(id, log))
+		}
+	}
+	for _, h := range held {
+		if n.formerOrigins.Includes(h.ID) {
+			log, _ := n.logs.Named(h.ID.Log)
+			workers = append(workers, n.newWorker(h.ID, log))
 		}
 	}
 	return workers
@@ -68,7 +74,6 @@ func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
 	w := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), lagLimiter: replication.NewLagLimiter(log, queue)}
-	w.lifetime, w.cancel = context.WithCancel(context.Background())
 	w.statusLog = &status.Log{Log: log, Queue: queue, Copy: w.copy, Tuner: w.copy.Tuner(), Worker: w}
 	return w
 }
@@ -76,6 +81,8 @@ func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 // newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.dataDir, Querier: n.dialer}
+	l.Config.Regions = nil
+	l.Reconfigure(log)
 	l.Leads.Store(!n.cfg.Broker.Clustered())
 	l.Pinned = n.cfg.Broker.Clustered() && log.Mode != configs.ModeSync
 	return l

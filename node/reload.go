@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/users"
-	"geomq/internal/logs"
 )
 
 // restartWarningInterval is how often the consequences of a pending restart are assessed.
@@ -22,20 +23,20 @@ type reloader struct{ *Node }
 
 // follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
 func (n reloader) follow(ctx context.Context) {
-	for prev := n.cfg; ; {
+	for prev := n.initial; ; {
 		now, changed := n.settings.Now()
 		err := n.apply(ctx, prev, now)
 		if ctx.Err() != nil {
 			return
 		}
-		n.settings.Applied(err)
+		n.settings.Applied(now, err)
 		var retry <-chan time.Time
 		if next := n.settings.Next(); next != nil {
-			n.settings.SetRestartWarnings(n.restartWarnings(ctx, next))
+			n.settings.SetRestartWarnings(n.abandoned(ctx, now, next))
 			retry = time.After(restartWarningInterval)
 		}
 		if prev = now; err != nil {
-			prev, retry = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
+			prev, retry = n.initial, time.After(time.Second) // retry everything; apply is idempotent
 		}
 		select {
 		case <-changed:
@@ -64,20 +65,16 @@ func (n reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	if n.gateway != nil {
 		n.gateway.Follow(newDirectory(n.Node), gatewayOptions(now))
 	}
-	var errs []error
+	n.reportAbandoned(ctx, prev, now)
+	known, _ := n.positions.Definitions()
+	n.deadLetterLogs.Ensure(known)
+	errs := []error{n.syncWorkers(ctx)}
 	before := append(prev.DelayedLogs(), prev.Logs...)
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
-		switch {
-		case at < 0:
-			errs = append(errs, n.startLog(ctx, log))
-		case before[at].Retention != log.Retention, before[at].DedupeWindow != log.DedupeWindow:
+		if at >= 0 && (before[at].Retention != log.Retention || before[at].DedupeWindow != log.DedupeWindow) {
 			errs = append(errs, n.changeLog(ctx, log.Name))
 		}
-	}
-	known, _ := n.positions.Definitions()
-	for _, dead := range n.deadLetterLogs.Ensure(known) {
-		groupNode(n).StartLog(dead)
 	}
 	for _, dead := range n.deadLetterLogs.All() { // these follow their source log, or a configuration that names them now
 		errs = append(errs, n.changeLog(ctx, dead.Name))
@@ -85,40 +82,21 @@ func (n reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	return errors.Join(errs...)
 }
 
+// reportAbandoned records the unfinished work in the logs that a reload takes away from the region. A reload cannot be
+// refused, but deletes nothing.
+func (n reloader) reportAbandoned(ctx context.Context, prev, now *configs.Config) {
+	abandoned := strings.Join(n.abandoned(ctx, prev, now), "; ")
+	if abandoned == "" {
+		return
+	}
+	text := fmt.Sprintf("node %s no longer holds some logs, and abandons %s; to resume, add %s to their regions again", n.cfg.Node, abandoned, n.cfg.Region)
+	n.log.Warn(text)
+	n.events.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + n.cfg.Node + "/abandoned", Text: text})
+}
+
 // setUsers applies a changed users file.
 func (n reloader) setUsers(directory *users.Directory) error {
 	return errors.Join(n.broker.SetUsers(directory), n.broadcast.SyncTeams())
-}
-
-// startLog starts the workers of a log that was added at runtime. Some origins may have workers already, because a
-// control record about their queues also starts them.
-func (n reloader) startLog(ctx context.Context, log configs.Log) error {
-	missing := slices.DeleteFunc(slices.Clone(log.Origins()), func(origin geo.Region) bool {
-		return slices.ContainsFunc(n.workers.all(), func(w *worker) bool { return w.ID.Log == log.Name && w.ID.Origin == origin })
-	})
-	if !slices.Contains(log.Regions, n.cfg.Region) || len(missing) == 0 {
-		return nil
-	}
-	if why := n.role.Full(1); why != "" {
-		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
-	}
-	if slices.Contains(missing, n.cfg.Region) {
-		if err := n.broker.Block(log.Topics); err != nil { // until it is open
-			return fmt.Errorf("block publishes to log %s until it is open: %w", log.Name, err)
-		}
-	}
-	held, err := n.queues.Start(ctx)
-	if err != nil {
-		return fmt.Errorf("load the queue layout of log %s: %w", log.Name, err)
-	}
-	for _, id := range n.queuesOf(&log, held) {
-		generation, known := n.queues.Known(log.Name, id.Origin)
-		if !known {
-			generation = logs.Generation{Log: log.Name, Spread: log.Spread()}
-		}
-		n.queues.StartGeneration(id.Origin, generation)
-	}
-	return nil
 }
 
 // changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.

@@ -36,6 +36,14 @@ func (r retiredNode) Retired(id geo.CommitLog) *logs.Log {
 	return r.node.retiredWorkers.of(r.node, id).Log
 }
 
+func (r retiredNode) StartReplica(id geo.CommitLog) {
+	if log, named := r.node.logs.Named(id.Log); named {
+		queueNode{node: r.node}.Start(log, []geo.CommitLog{id})
+	}
+}
+
+func (r retiredNode) StopReplica(id geo.CommitLog) { r.node.dropWorker(id) }
+
 func (r retiredNode) DropView(ctx context.Context, log geo.LogName) { r.node.views.Drop(ctx, log) }
 
 func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {

@@ -77,7 +77,7 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	}
 	w.awaitRetired("ap-south", "ORDERS@us-east", 2)
 	w.awaitRetired("ap-south", "ORDERS@ap-south", 2)
-	w.awaitRetired("us-east", "ORDERS@ap-south", 2)
+	w.awaitCount("ORDERS", "orders.>", 4, "us-east")
 	if _, err := w.delete(geo.Range{First: 1, Last: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 		t.Errorf("a retired log can't be purged: %v", err)
 	}
 	w.awaitRetired("ap-south", "ORDERS@us-east", 1)
-	w.awaitRetired("us-east", "ORDERS@ap-south", 1)
+	w.awaitCount("ORDERS@ap-south", "orders.>", 1, "us-east")
 	if _, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("a log that the configuration names is removed: %v", err)
 	}

@@ -31,10 +31,6 @@ type worker struct {
 
 	lagLimiter *replication.LagLimiter
 	statusLog  *status.Log
-
-	lifetime context.Context // cancelled when the worker is dropped
-	cancel   func()
-	running  sync.WaitGroup
 }
 
 // Problem returns why the log is not open or is stalled, or "".
@@ -73,9 +69,6 @@ func (w *worker) AddedAtRuntime() bool    { return w.origin.AddedAtRuntime.Load(
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
 func (w *worker) run(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(w.lifetime, cancel)()
 	if w.node.cfg.Broker.Elects() && w.IsOwn() {
 		w.node.master.Work(ctx, w.Log)
 		return
@@ -165,6 +158,7 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
+	wg.Go(func() { w.node.purgeApplier().Work(ctx, w.Log) })
 	wg.Go(func() {
 		w.copy.AwaitBlocks(ctx)
 		w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })
@@ -177,9 +171,7 @@ func (w *worker) work(ctx context.Context) {
 		w.copy.Follow(ctx)
 		return
 	}
-	if w.Config.MaxUnreplicated.Entries > 0 {
-		wg.Go(func() { w.lagLimiter.Watch(ctx) })
-	}
+	wg.Go(func() { w.lagLimiter.Watch(ctx) })
 	wg.Go(func() { w.node.migration.Work(ctx, w.Log) })
 	wg.Go(func() { w.node.delayed.Work(ctx, w.Log) })
 	if err := w.queue.TakeOver(ctx); err != nil {

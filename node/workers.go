@@ -15,15 +15,15 @@ import (
 	"geomq/internal/recovery"
 	"geomq/internal/replication"
 	"geomq/internal/status"
+	"geomq/internal/sys"
 )
 
-// workerSet holds the worker of each CommitLog. New queues are added at runtime. Only the logs of buckets are ever
-// removed.
+// workerSet holds the worker of each CommitLog. Workers are added and dropped as regions, logs, queues and buckets change.
 type workerSet struct {
-	mu     sync.Mutex // guards the fields below
-	list   []*worker  // copy on write
-	byID   map[geo.CommitLog]*worker
-	launch func(w *worker) // starts a worker; nil while the set is stopped
+	mu      sync.Mutex // guards the fields below
+	list    []*worker  // copy on write
+	byID    map[geo.CommitLog]*worker
+	running *sys.Supervisor[*worker] // nil while the set is stopped
 }
 
 func (s *workerSet) all() []*worker {
@@ -52,8 +52,8 @@ func (s *workerSet) add(more ...*worker) {
 			continue
 		}
 		s.list, s.byID[w.ID] = append(s.list, w), w
-		if s.launch != nil {
-			s.launch(w)
+		if s.running != nil {
+			s.running.Start(w)
 		}
 	}
 }
@@ -62,38 +62,39 @@ func (s *workerSet) add(more ...*worker) {
 func (s *workerSet) drop(id geo.CommitLog) {
 	s.mu.Lock()
 	w := s.byID[id]
-	if w != nil {
-		w.cancel()
-	}
+	running := s.running
 	delete(s.byID, id)
 	s.list = slices.DeleteFunc(slices.Clone(s.list), func(o *worker) bool { return o == w })
 	s.mu.Unlock()
-	if w != nil {
-		w.running.Wait()
+	if running != nil {
+		running.Stop(w)
 	}
 }
 
-// start starts all workers, including those added later, until stop is called.
-func (s *workerSet) start(begin func(w *worker)) {
+// start runs all workers, including those added later, until ctx is cancelled.
+func (s *workerSet) start(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.launch = begin
+	s.running = sys.NewSupervisor(ctx, func(ctx context.Context, w *worker) { w.run(ctx) })
 	for _, w := range s.list {
-		begin(w)
+		s.running.Start(w)
 	}
 }
 
+// stop waits for the workers. The context of start must have been cancelled.
 func (s *workerSet) stop() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.launch = nil
+	running := s.running
+	s.running = nil
+	s.mu.Unlock()
+	running.Wait()
 }
 
 // The remaining methods implement the features' Workers interfaces. A caller may have a log whose worker was dropped
 // since, so each of them handles a missing worker.
 
 // droppedReason explains why a log has no worker.
-const droppedReason = "its bucket was deleted or moved"
+const droppedReason = "its regions have changed, or its bucket was deleted or moved"
 
 func errDropped(id geo.CommitLog) error {
 	return fmt.Errorf("%w: %s no longer runs on this node: %s", admin.ErrNotFound, id, droppedReason)

@@ -12,7 +12,7 @@ import (
 func TestAccessorsTolerateDroppedWorker(t *testing.T) {
 	log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}
 	var workers workerSet
-	workers.add(&worker{Log: log, cancel: func() {}})
+	workers.add(&worker{Log: log})
 	workers.drop(log.ID)
 
 	workers.Lead(t.Context(), log)

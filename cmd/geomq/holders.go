@@ -23,6 +23,10 @@ type heldLog struct {
 // heldLogs groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
 // independently.
 func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
+	nodes, err := adminNodes(st, as)
+	if err != nil {
+		return nil, err
+	}
 	var op []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
 	copies := map[geo.CommitLog][]admin.Log{}
@@ -35,12 +39,13 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 		if !slices.Contains(op, c) {
 			op = append(op, c)
 		}
-		regions[c] = append(append(regions[c], l.Region), l.Regions...)
+		regions[c] = append(regions[c], l.Region)
+		for _, region := range l.Regions {
+			if !l.NoOrigin || nodes[region] == nil { // a region may have removed its replica of a log without an origin
+				regions[c] = append(regions[c], region)
+			}
+		}
 		copies[c] = append(copies[c], l)
-	}
-	nodes, err := adminNodes(st, as)
-	if err != nil {
-		return nil, err
 	}
 	var held []heldLog
 	for _, c := range op {

@@ -24,7 +24,7 @@ voter.
 
 Start its nodes first, with a configuration that lists all regions including
 itself, and the gossip address of any other node. The nodes of the other regions
-then restart in-process, one at a time, which takes a second or two each.
+keep running, and their clients stay connected.
 
 The new membership overrides "regions" in the configuration files, even after a
 restart, so you can update the files later.` + operationHelp,
@@ -68,7 +68,8 @@ func newRemove(a *app) *cobra.Command {
 		Short: "Permanently remove a region from the deployment",
 		Long: `remove drains REGION as "geomq region drain" does, waits until consumer groups
 have finished its logs, and removes it from the deployment and from the voters.
-Stop its nodes afterwards. The other regions keep their replicas of its logs.
+Stop its nodes afterwards. Its messages stay readable in the other regions until
+retention removes them.
 
 It is refused while REGION has delayed messages that are not due within 30 s,
 open transactions, dead letters, buckets or clients' streams, unless
@@ -108,8 +109,8 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 	return cmd
 }
 
-// changeMembership executes an operation that restarts nodes, possibly including the one that it was sent to. If the
-// connection is lost, it sends the operation again to finish it. order builds the operation from that node's status.
+// changeMembership executes an operation that adds or removes a region. A node of an older version restarts to apply it.
+// If the connection is lost, the operation is therefore sent again to finish it. op builds the operation from that node's status.
 func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*admin.Status) (admin.Operation, operationFunc)) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)

@@ -119,6 +119,17 @@ func (m *Members) SetRocketMQ(address string) {
 	}
 }
 
+// SetChanges changes the announced number of membership changes.
+func (m *Members) SetChanges(count uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.view.self.Changes != count {
+		m.view.self.Changes = count
+		m.dirty = true
+		m.publish()
+	}
+}
+
 // Addr returns the host:port on which gossip listens.
 func (m *Members) Addr() string { return m.wire.own }
 

@@ -27,13 +27,16 @@ type (
 	// Tick reports the local region's health. It must be sent at least twice a second; a longer gap is treated as a
 	// stall of this process.
 	Tick struct{ Own Own }
+	// RegionsChanged replaces Config.Regions after regions were added or removed.
+	RegionsChanged struct{ Regions []geo.Region }
 )
 
-func (Seen) event()     {}
-func (Reported) event() {}
-func (Decided) event()  {}
-func (Ended) event()    {}
-func (Tick) event()     {}
+func (Seen) event()           {}
+func (Reported) event()       {}
+func (Decided) event()        {}
+func (Ended) event()          {}
+func (Tick) event()           {}
+func (RegionsChanged) event() {}
 
 // Own is the health of the local region.
 type Own struct {

@@ -78,6 +78,8 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	case Tick:
 		m.own = e.Own
 		m.report(m.cfg.Self, e.Own.Fault)
+	case RegionsChanged:
+		m.setRegions(e.Regions)
 	}
 	m.updateHealth()
 	for _, region := range m.cfg.Regions {
@@ -85,6 +87,26 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	}
 	m.join()
 	return m.actions
+}
+
+// setRegions withdraws the claims for removed regions. A new region has DownAfter to make contact.
+func (m *Machine) setRegions(regions []geo.Region) {
+	for _, region := range m.cfg.Regions {
+		if slices.Contains(regions, region) {
+			continue
+		}
+		if m.claims[region] {
+			m.actions = append(m.actions, Withdraw{Region: region})
+		}
+		delete(m.claims, region)
+		delete(m.needed, region)
+	}
+	for _, region := range regions {
+		if !slices.Contains(m.cfg.Regions, region) {
+			m.lastSeen[region] = m.now
+		}
+	}
+	m.cfg.Regions = regions
 }
 
 // onReport records a node's report. A node with a fault does not replace the report of a working node of its region.

@@ -1,7 +1,6 @@
 package states
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -69,33 +68,10 @@ func (ps Memberships) Spares(log geo.LogName, r geo.Region) bool {
 	return slices.Contains(ps[r].Spared, log)
 }
 
-// Next returns the region that should apply a membership change next, or "" if all are done. Regions apply it one at a
-// time, so that clients always have one available, and the region that executed the operation goes last. Regions for
-// which done returns true are skipped.
-func (ps Memberships) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
-	latest := ps.Latest()
-	for _, r := range append(slices.DeleteFunc(slices.Clone(all), func(r geo.Region) bool { return r == latest.By }), latest.By) {
-		if r != "" && slices.Contains(all, r) && !done(r) {
-			return r
-		}
-	}
-	return ""
-}
-
 // Count returns the number of operations so far.
 func (ps Memberships) Count() (n uint64) {
 	for _, p := range ps {
 		n += p.Number
 	}
 	return n
-}
-
-// Latest returns the most recent operation.
-func (ps Memberships) Latest() (latest Membership) {
-	for _, p := range ps {
-		if c := cmp.Or(p.Since.Compare(latest.Since), cmp.Compare(p.Region, latest.Region)); c > 0 {
-			latest = p
-		}
-	}
-	return latest
 }

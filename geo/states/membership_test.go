@@ -3,7 +3,6 @@ package states
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"geomq/geo"
 )
@@ -38,21 +37,5 @@ func TestMembership(t *testing.T) {
 	}
 	if got := (Memberships)(nil).Regions(all[:2]); !slices.Equal(got, all[:2]) {
 		t.Errorf("without operations: %v", got)
-	}
-}
-
-// TestMembershipChangeRollsOutInOrder expects the executing region to go last.
-func TestMembershipChangeRollsOutInOrder(t *testing.T) {
-	ps, _ := Memberships{}.With(Membership{Region: "tokyo", Number: 1, By: "us-east", Since: time.Unix(2, 0)})
-	ps, _ = ps.With(Membership{Region: "paris", Number: 7, By: "eu-west", Since: time.Unix(1, 0)})
-	done := map[geo.Region]bool{"tokyo": true}
-	var turns []geo.Region
-	for next := ps.Next([]geo.Region{"us-east", "eu-west", "ap-south", "tokyo"}, func(r geo.Region) bool { return done[r] }); next != ""; {
-		turns = append(turns, next)
-		done[next] = true
-		next = ps.Next([]geo.Region{"us-east", "eu-west", "ap-south", "tokyo"}, func(r geo.Region) bool { return done[r] })
-	}
-	if !slices.Equal(turns, []geo.Region{"eu-west", "ap-south", "us-east"}) {
-		t.Errorf("%v", turns)
 	}
 }

@@ -14,16 +14,16 @@ import (
 
 // Copies provides a node's copies of all control logs, its own region's included.
 type Copies struct {
-	Store *logs.Store
-	// Regions are the current regions and witnesses. Removed returns the former ones, whose copies no longer change.
-	Regions []geo.Region
+	Store    *logs.Store
+	Settings logs.Settings
+	// Removed returns the former regions, whose copies no longer change.
 	Removed func() []geo.Region
 }
 
 // Ends returns the last offset of the copy of each current region's log.
 func (c Copies) Ends(ctx context.Context) (map[geo.Region]geo.Offset, error) {
 	ends := map[geo.Region]geo.Offset{}
-	for _, region := range c.Regions {
+	for _, region := range c.Settings.Current().Sites() {
 		_, extent, err := c.lookup(ctx, region)
 		if err != nil {
 			return nil, fmt.Errorf("look up the control log of %s: %w", region, err)
@@ -45,7 +45,7 @@ func (c Copies) lookup(ctx context.Context, region geo.Region) (logs.Stored, geo
 // Prune deletes the records of these kinds that are expired, or that a later record with the same key has replaced. Links
 // do not replicate the compaction of a control log, so each node prunes its own copies.
 func (c Copies) Prune(ctx context.Context, kinds []control.Kind, expired func(control.Record) bool) error {
-	for _, region := range slices.Concat(c.Regions, c.Removed()) {
+	for _, region := range slices.Concat(c.Settings.Current().Sites(), c.Removed()) {
 		err := c.prune(ctx, region, kinds, expired)
 		if err != nil && !errors.Is(err, mirror.ErrNoLog) {
 			return fmt.Errorf("prune the control log of %s: %w", region, err)
@@ -74,7 +74,7 @@ func (c Copies) prune(ctx context.Context, region geo.Region, kinds []control.Ki
 		}
 		latest[r.Key] = e.Offset
 		// A link resumes from the digest of the last entry.
-		resumePoint := e.Offset == extent.Last && slices.Contains(c.Regions, region)
+		resumePoint := e.Offset == extent.Last && slices.Contains(c.Settings.Current().Sites(), region)
 		if expired(r.StoredAt(region, e.Offset)) && !resumePoint {
 			obsolete = append(obsolete, e.Offset)
 		}

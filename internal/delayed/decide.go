@@ -21,7 +21,7 @@ const decideTimeout = 2500 * time.Millisecond
 // region by a link.
 func (w *logWorker) submit(ctx context.Context, decision schedule.Kind, p schedule.Position, subject string) schedule.Answer {
 	request := peerRequest{Decision: decision, Position: p, Subject: subject}
-	if !slices.Contains(w.Config.Regions, p.Origin) {
+	if !slices.Contains(w.Regions(), p.Origin) {
 		return refusal(schedule.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
 	}
 	table, _ := w.scheduler.Regions.States()

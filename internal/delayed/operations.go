@@ -61,7 +61,7 @@ func (s *Scheduler) Problem(log *logs.Log) string {
 }
 
 func (w *logWorker) problem() string {
-	for _, origin := range w.Config.Regions {
+	for _, origin := range w.Regions() {
 		if now := w.status(origin); now.LateSeconds > lateAfter.Seconds() {
 			return fmt.Sprintf("delayed messages are up to %s late: %s", time.Duration(now.LateSeconds)*time.Second, cmp.Or(now.Problem, "the region is catching up"))
 		}
@@ -86,7 +86,7 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 		if !holdsPending || !log.IsOwn() {
 			continue
 		}
-		origins := slices.DeleteFunc(slices.Clone(log.Config.Regions), func(origin geo.Region) bool {
+		origins := slices.DeleteFunc(slices.Clone(log.Regions()), func(origin geo.Region) bool {
 			return !selects(name, target, geo.CommitLog{Log: log.ID.Log, Origin: origin})
 		})
 		if len(origins) == 0 {

@@ -80,7 +80,7 @@ func (w *logWorker) reachable() []geo.Region {
 
 func (w *logWorker) quorum() schedule.Quorum {
 	table, _ := w.scheduler.Regions.States()
-	q := schedule.Quorum{Regions: w.Config.Regions, Manual: w.scheduler.ManualFailover}
+	q := schedule.Quorum{Regions: w.Regions(), Manual: w.scheduler.manualFailover()}
 	for _, r := range q.Regions {
 		// A forced region may send heartbeats and answer nothing else, for example because its disk hangs.
 		if s := table.Of(r); s.Forced || s.Stopped && slices.Contains(w.scheduler.Regions.Silent(), r) {
@@ -162,7 +162,7 @@ func (w *logWorker) cancel(ctx context.Context, request peerRequest) (schedule.R
 func (w *logWorker) witness(ctx context.Context, claim schedule.Position) (map[geo.Region]geo.Offset, error) {
 	err := w.persist(ctx, schedule.NewRecord(schedule.Claim, claim), func(m *schedule.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
 	read := map[geo.Region]geo.Offset{}
-	for _, region := range w.Config.Regions {
+	for _, region := range w.Regions() {
 		read[region] = w.known(region)
 	}
 	return read, err

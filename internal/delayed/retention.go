@@ -24,7 +24,7 @@ func (r *retention) trim(ctx context.Context) error {
 		return nil
 	}
 	cutoff := time.Now().Add(-config.Retention.MaxAge)
-	for _, region := range r.Config.Regions {
+	for _, region := range r.Regions() {
 		oldest, err := r.oldestNeeded(ctx, region)
 		if err != nil {
 			return err

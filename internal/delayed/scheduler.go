@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/lifecycle"
@@ -20,16 +21,15 @@ var MaxPending = 4_000_000
 
 // Deps are the dependencies of a Scheduler.
 type Deps struct {
-	Region  geo.Region
-	Broker  *broker.Broker
-	Regions Regions
-	Peers   Peers
-	// ManualFailover is set if no region takes over without an operator.
-	ManualFailover bool
-	Membership     lifecycle.Membership
-	Configured     logs.Configured
-	Workers        logs.Set
-	DeadLetters    DeadLetters
+	Region      geo.Region
+	Broker      *broker.Broker
+	Regions     Regions
+	Peers       Peers
+	Settings    logs.Settings
+	Membership  lifecycle.Membership
+	Configured  logs.Configured
+	Workers     logs.Set
+	DeadLetters DeadLetters
 }
 
 // DeadLetters stores transactional messages that their producers neither committed nor rolled back.
@@ -72,6 +72,13 @@ func (s *Scheduler) Work(ctx context.Context, log *logs.Log) {
 			return slices.DeleteFunc(slices.Clone(workers), func(o *logWorker) bool { return o == w })
 		})
 	}
+}
+
+// manualFailover reports whether no region takes over without an operator.
+func (s *Scheduler) manualFailover() bool {
+	cfg := s.Settings.Current()
+	noMajority := len(cfg.Sites()) == 2 && cfg.Failover.OnSilence == configs.SilenceWait
+	return noMajority || cfg.Failover.Takeover == configs.TakeoverManual
 }
 
 func (s *Scheduler) change(to func([]*logWorker) []*logWorker) {

@@ -75,7 +75,7 @@ func (s *sender) run(ctx context.Context) {
 
 // assigned returns the origins whose messages this region must publish.
 func (s *sender) assigned(table states.Table) []geo.Region {
-	return slices.DeleteFunc(slices.Clone(s.Config.Regions), func(origin geo.Region) bool { return s.worker(table, origin) != s.Region })
+	return slices.DeleteFunc(slices.Clone(s.Regions()), func(origin geo.Region) bool { return s.worker(table, origin) != s.Region })
 }
 
 // due returns the due tasks, the oldest of each origin first.

@@ -187,7 +187,7 @@ func whyClosed(log *logs.Log) string {
 func (s *server) count() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.Config.Regions {
+	for _, r := range s.Regions() {
 		n += s.machine.Count(r)
 	}
 	return n

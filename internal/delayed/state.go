@@ -158,7 +158,7 @@ func (w *logWorker) openClaim(region geo.Region) geo.Offset {
 
 // worker returns the region that publishes an origin's messages.
 func (w *logWorker) worker(table states.Table, origin geo.Region) geo.Region {
-	return table.ServingRegion(origin, w.Config.Regions)
+	return table.ServingRegion(origin, w.Regions())
 }
 
 // reportError records why due work failed, and logs new errors.

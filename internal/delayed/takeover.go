@@ -77,7 +77,7 @@ func (s *sender) acquireClaim(ctx context.Context) (err error) {
 	witnesses := append(slices.Sorted(maps.Keys(replies)), s.Region)
 	if !s.quorum().Claimed(witnesses) {
 		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or declare them down with geomq failover --force",
-			s.Region, geo.Names(s.Config.Regions), geo.Names(witnesses))
+			s.Region, geo.Names(s.Regions()), geo.Names(witnesses))
 	}
 	for _, reply := range replies {
 		if err := s.catchUp(ctx, reply.Read); err != nil {
@@ -115,7 +115,7 @@ func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset
 				ends[log.ID.Origin] = max(ends[log.ID.Origin], regionState.Extent.Last)
 			}
 			for _, region := range s.reachable() {
-				if failed[region] != nil && !slices.Contains(s.quorum().Abandoned, region) && 2*(len(answers)+1) <= len(s.Config.Regions) {
+				if failed[region] != nil && !slices.Contains(s.quorum().Abandoned, region) && 2*(len(answers)+1) <= len(s.Regions()) {
 					err = fmt.Errorf("%s has not reported the end of %s: %w", region, log.ID, failed[region])
 				}
 			}
@@ -127,7 +127,7 @@ func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset
 
 // catchUp blocks until the logs are read up to ends. It fails if one makes no progress.
 func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) error {
-	for _, region := range s.Config.Regions {
+	for _, region := range s.Regions() {
 		for before := s.known(region); before < ends[region]; before = s.known(region) {
 			attempt, cancel := context.WithTimeout(ctx, catchUpTimeout)
 			done := s.awaitOffset(attempt, region, ends[region])

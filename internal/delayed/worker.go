@@ -51,12 +51,14 @@ func (w *logWorker) run(ctx context.Context) {
 	defer w.wg.Wait()
 	ctx, rebuild := context.WithCancel(ctx)
 	defer rebuild()
-	for _, region := range w.sources() {
-		w.wg.Go(func() {
+	w.wg.Go(func() {
+		sys.Supervise(ctx, w.watchSources, func(ctx context.Context, region geo.Region) {
 			w.follow(ctx, w.of(region))
-			rebuild()
+			if ctx.Err() == nil {
+				rebuild()
+			}
 		})
-	}
+	})
 	w.wg.Go(func() { (&server{logWorker: w}).serve(ctx) })
 	w.wg.Go(func() { w.upkeep(ctx) })
 	for {
@@ -75,10 +77,17 @@ func (w *logWorker) run(ctx context.Context) {
 	(&sender{logWorker: w}).run(ctx)
 }
 
-// sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a
-// failover region.
+// sources returns the regions whose logs are read. A log without an origin has the outcomes that its region recorded as
+// a failover region.
 func (w *logWorker) sources() []geo.Region {
-	return slices.Compact(slices.Sorted(slices.Values(append(w.scheduler.Membership.Gone(), w.Config.Regions...))))
+	regions := slices.Concat(w.scheduler.Membership.Gone(), w.scheduler.Settings.Current().Regions, w.Regions())
+	slices.Sort(regions)
+	return slices.Compact(regions)
+}
+
+func (w *logWorker) watchSources() ([]geo.Region, <-chan struct{}) {
+	changed := w.Reconfigured()
+	return w.sources(), changed
 }
 
 // upkeep applies retention, and records an event whenever a problem begins or ends.
@@ -111,8 +120,8 @@ func (w *logWorker) follow(ctx context.Context, id geo.CommitLog) {
 		case errors.Is(err, errReplaced):
 			w.Logger.Info("rebuilding the state of delayed messages", "replaced", id.Stream())
 			return
-		case errors.Is(err, mirror.ErrNoLog) && !slices.Contains(w.Config.Regions, id.Origin):
-			<-ctx.Done()
+		case errors.Is(err, mirror.ErrNoLog) && !slices.Contains(w.Regions(), id.Origin):
+			sys.Sleep(ctx, upkeepInterval/5) // a replica may still arrive, or the region may be added
 		case ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog):
 			w.Logger.Debug("could not read delayed messages, retrying", "in", id.Stream(), "error", err)
 		}
@@ -185,7 +194,7 @@ func (w *logWorker) hold(e *entry.Entry, subject string) schedule.Record {
 		terms = schedule.Options{At: e.When()}
 	}
 	r := terms.Hold(e.When())
-	if len(w.Config.Regions) > 1 {
+	if len(w.Regions()) > 1 {
 		r.Fingerprint = terms.Fingerprint(string(entry.Value(e.Header, entry.MessageID)), subject, e.Body)
 	}
 	return r

@@ -55,12 +55,12 @@ func (t copyTakeover) takeOverFrom(ctx context.Context, absent []geo.Region) err
 	if t.ctrl.checkVoter(ctx) != nil {
 		return nil // the control log is not open yet
 	}
-	override, err := overrule(len(t.ctrl.Config.Sites()), absent, true, absentReason)
+	override, err := overrule(len(t.ctrl.sites()), absent, true, absentReason)
 	if err != nil {
 		return err
 	}
 	self := t.ctrl.Config.Region
-	for _, region := range t.ctrl.Config.Regions {
+	for _, region := range t.ctrl.regions() {
 		before := t.ctrl.Decisions.Of(region)
 		next := states.Decision{Region: region, State: states.Down, StandIn: self, Stopped: override != nil, Reason: "it was not restored into this copy"}
 		switch {

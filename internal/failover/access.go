@@ -17,7 +17,7 @@ func (c *Controller) Denies(id geo.CommitLog, to geo.Region) string {
 	switch {
 	case id.Control() || to == id.Origin || c.isSlaveOf(id.Origin, to) || named && slices.Contains(log.Regions, to):
 		return ""
-	case !slices.Contains(c.Config.Regions, to):
+	case !slices.Contains(c.regions(), to):
 		return fmt.Sprintf("%s replicates %s only to regions of the deployment, and %s is not one: geomq region add %s", own, id, to, to)
 	case !named:
 		return fmt.Sprintf("%s does not replicate %s, because its configuration has no log %s: add it there, or remove it from the configuration of %s", own, id, id.Log, to)
@@ -31,7 +31,7 @@ func (c *Controller) isSlaveOf(region, name geo.Region) bool {
 	if region == c.Config.Region && slices.Contains(c.Config.Broker.Nodes, string(name)) {
 		return true
 	}
-	return !slices.Contains(c.Config.Regions, name) &&
+	return !slices.Contains(c.regions(), name) &&
 		slices.ContainsFunc(c.nodesOf(region), func(m gossip.Node) bool { return m.Name == string(name) })
 }
 

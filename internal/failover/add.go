@@ -20,7 +20,9 @@ func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest,
 	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	defer ctrl.Registry.Hold()()
+	if err := cmds.awaitAdditions(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
 	now := ctrl.Registry.Of(req.Region)
 	c := &change{Commands: cmds, steps: lifecycle.NewSteps(report, req.DryRun), membership: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Spared: req.Spared, Reason: req.Reason,
@@ -29,15 +31,13 @@ func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest,
 		if c.membership = now; now.Number == 0 {
 			return admin.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", admin.ErrRefused, req.Region)
 		}
-	} else if err := c.checkRestarted(); err != nil {
-		return admin.Outcome{}, err
 	} else if err := c.mayAdd(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
 	if err := c.run(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is part of the deployment and receives %s; %s applies the change within seconds. Check its progress with: geomq link ls", req.Region, c.logs(), ctrl.Config.Region)
+	text := fmt.Sprintf("%s is part of the deployment and receives %s. Check its progress with: geomq link ls", req.Region, c.logs())
 	if req.DryRun {
 		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, c.logs())
 	}
@@ -47,9 +47,8 @@ func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest,
 // mayAdd returns an error if the region cannot be added.
 func (c *change) mayAdd(ctx context.Context) error {
 	ctrl, region := c.ctrl, c.membership.Region
-	known, _ := ctrl.Registry.Now()
-	known, _ = known.With(c.membership)
-	next := ctrl.Registry.Config(known)
+	known, _ := ctrl.Registry.Changes().With(c.membership)
+	next := with(ctrl.Settings.Running(), known)
 	if problems := next.Validate(); len(problems) > 0 {
 		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", admin.ErrRefused, ctrl.Config.Node, problems)
 	}
@@ -101,12 +100,8 @@ func (c *change) configuredRegions(ctx context.Context) (configuredRegions []geo
 
 // logs lists the logs that a new region receives.
 func (c *change) logs() string {
-	_, next := c.ctrl.Registry.Now()
-	if c.steps.Dry {
-		known, _ := c.ctrl.Registry.Now()
-		known, _ = known.With(c.membership)
-		next = c.ctrl.Registry.Config(known)
-	}
+	known, _ := c.ctrl.Registry.Changes().With(c.membership)
+	next := with(c.ctrl.Settings.Running(), known)
 	var names []string
 	for _, log := range next.Logs {
 		if slices.Contains(log.Regions, c.membership.Region) {

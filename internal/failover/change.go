@@ -21,15 +21,15 @@ type change struct {
 	without    []geo.Region // regions that need not have all entries of the removed one
 }
 
-// others returns the other reachable parties that must apply the change.
-func (c *change) others() []geo.Region {
+// parties returns the reachable regions and witnesses that must apply the change.
+func (c *change) parties() []geo.Region {
 	silent := c.ctrl.Silent()
-	return slices.DeleteFunc(c.ctrl.Config.Sites(), func(r geo.Region) bool {
-		return r == c.ctrl.Config.Region || r == c.membership.Region || slices.Contains(silent, r)
+	return slices.DeleteFunc(c.ctrl.sites(), func(r geo.Region) bool {
+		return r == c.membership.Region || slices.Contains(silent, r)
 	})
 }
 
-// run records the change and waits until the others have applied it.
+// run records the change and waits until all reachable regions have applied it.
 func (c *change) run(ctx context.Context) error {
 	ctrl, verb := c.ctrl, "add "+string(c.membership.Region)
 	if c.membership.Gone {
@@ -45,40 +45,37 @@ func (c *change) run(ctx context.Context) error {
 		c.membership.By, c.membership.Since, c.membership.Voters = ctrl.Config.Region, time.Now().UTC(), ctrl.Registry.Parties()
 		return c.write(ctx)
 	})
-	if err == nil && !c.steps.Dry && c.blocksRestarts() {
-		return fmt.Errorf("%w: the change is recorded, and %s must apply it before other regions do: repeat the command once its node has restarted", admin.ErrNotReady, ctrl.Config.Region)
-	}
-	for _, other := range c.others() {
+	for _, party := range c.parties() {
 		if err != nil {
 			return err
 		}
-		err = c.steps.Do(ctx, "apply the change in "+string(other), 0, "its node restarts; its clients are disconnected for a second or two", func(ctx context.Context, _ func(uint64)) error {
-			return lifecycle.Until(ctx, func() bool { return ctrl.Registry.HasApplied(other) || slices.Contains(ctrl.Silent(), other) })
+		err = c.steps.Do(ctx, "apply the change in "+string(party), 0, "", func(ctx context.Context, _ func(uint64)) error {
+			return lifecycle.Until(ctx, func() bool { return ctrl.Registry.HasApplied(party) || slices.Contains(ctrl.Silent(), party) })
 		})
 	}
 	return err
 }
 
-// checkRestarted rejects a new change until this node has restarted with a previously added region. Until then it does
-// not read that region's votes, which the next voter change would need, so it would wait forever.
-func (c *change) checkRestarted() error {
-	_, next := c.ctrl.Registry.Now()
-	for _, region := range next.Regions {
-		if !c.steps.Dry && !slices.Contains(c.ctrl.Config.Regions, region) {
-			return fmt.Errorf("%w: %s has not applied the addition of %s yet: repeat the command once its node has restarted", admin.ErrNotReady, c.ctrl.Config.Region, region)
-		}
+// awaitAdditions waits until this node runs with the regions that another node has just added.
+func (cmds *Commands) awaitAdditions(ctx context.Context) error {
+	ctrl := cmds.ctrl
+	if ctrl.removed() != "" {
+		return nil // it applies no changes
 	}
-	return nil
+	return lifecycle.Until(ctx, func() bool {
+		running := ctrl.sites()
+		return !slices.ContainsFunc(ctrl.Registry.Parties(), func(r geo.Region) bool { return !slices.Contains(running, r) })
+	})
 }
 
 // awaitLast waits until earlier changes of the voters are complete. Two concurrent changes can split the voters until
 // all of them are reachable.
 func (c *change) awaitLast(ctx context.Context) error {
-	if c.membership.By != "" || c.ctrl.votersSettled(ctx) {
+	if c.membership.By != "" || c.ctrl.votersSettled() {
 		return nil
 	}
 	return c.steps.Do(ctx, "complete the previous change of voters", 0, "waiting for a majority", func(ctx context.Context, _ func(uint64)) error {
-		return lifecycle.Until(ctx, func() bool { return c.ctrl.votersSettled(ctx) })
+		return lifecycle.Until(ctx, func() bool { return c.ctrl.votersSettled() })
 	})
 }
 
@@ -107,7 +104,7 @@ func (c *change) keepsMajority() error {
 	if !c.membership.Gone {
 		after = append(after, region)
 	}
-	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(ctrl.Config.Regions, r) }) {
+	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(ctrl.regions(), r) }) {
 		return fmt.Errorf("%w: %s is the only region", admin.ErrRefused, region)
 	}
 	for _, voters := range [][]geo.Region{before, after} {

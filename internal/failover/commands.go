@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"time"
 
@@ -36,7 +35,7 @@ func (cmds *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegion
 func (cmds *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", admin.ErrNotReady, voteTimeout))
 	defer cancel()
-	return cmds.ctrl.deciders[region].want(ctx, &intent{decide: decide, override: by})
+	return cmds.ctrl.decider(region).want(ctx, &intent{decide: decide, override: by})
 }
 
 // may returns an error if this node cannot propose decisions, for example because its region was removed.
@@ -57,7 +56,7 @@ func (cmds *Commands) may(ctx context.Context) error {
 // check rejects regions that are not part of the deployment.
 func (cmds *Commands) check(named ...geo.Region) error {
 	for _, region := range named {
-		if all := cmds.ctrl.Config.Regions; !slices.Contains(all, region) {
+		if all := cmds.ctrl.regions(); !slices.Contains(all, region) {
 			return admin.NoRegion(region, all)
 		}
 	}
@@ -102,14 +101,6 @@ func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
 	}
 	fenced, err := held.Fenced(ctx)
 	return !fenced, err
-}
-
-// blocksRestarts reports whether other regions are waiting for this node to restart. A node does not restart during an
-// operation, which only suits the region that restarts last: the one that made the change.
-func (cmds *Commands) blocksRestarts() bool {
-	ctrl := cmds.ctrl
-	known, next := ctrl.Registry.Now()
-	return !known[ctrl.Config.Region].Gone && known.Latest().By != ctrl.Config.Region && !reflect.DeepEqual(next, ctrl.Config)
 }
 
 // checkReplicated returns an error if the region's disks hold entries that no other region has. A drain ensures that

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -41,11 +40,12 @@ const (
 // Deps are the dependencies of a Controller.
 type Deps struct {
 	Config     *configs.Config
-	Settings   logs.Settings
+	Settings   Settings
 	Configured logs.Configured
 	Workers    Workers
 	Events     logs.Recorder
 	Gossip     peers.Membership
+	Announcer  Announcer
 	Peers      *peers.Peers
 	Readiness  logs.Readiness
 	Ledger     Ledger
@@ -65,6 +65,23 @@ type Deps struct {
 	Log        *slog.Logger
 }
 
+// Settings provides the node's running configuration.
+type Settings interface {
+	logs.SettingsWatcher
+	// Running returns it without the membership changes.
+	Running() *configs.Config
+	// ApplyMembership updates it after other membership changes were put in force.
+	ApplyMembership()
+	// InEffect reports whether the node has started and stopped its logs accordingly.
+	InEffect() bool
+}
+
+// Announcer announces the number of membership changes over gossip. Nodes of older versions restart to apply a change,
+// and first wait for the other nodes of their region to announce it.
+type Announcer interface {
+	SetChanges(count uint64)
+}
+
 // Workers provides the node's running logs.
 type Workers interface {
 	logs.Set
@@ -81,7 +98,7 @@ type Ledger interface {
 	Counted() map[geo.CommitLog]ledger.Sum
 }
 
-// Restarter restarts the node with the current membership.
+// Restarter restarts the node.
 type Restarter interface {
 	Request()
 	Requested() bool
@@ -119,7 +136,6 @@ type Features interface {
 type Controller struct {
 	Deps
 	evaluator *evaluator
-	deciders  map[geo.Region]*decider
 	records   *records
 	voter     *voter
 	stalls    stallRecorder
@@ -127,8 +143,9 @@ type Controller struct {
 
 	draining sync.Mutex // held during a drain of the local region
 
-	mu   sync.Mutex                // guards read
-	read map[geo.Region]geo.Offset // how far each region's control log has been read
+	mu       sync.Mutex // guards the fields below
+	deciders map[geo.Region]*decider
+	read     map[geo.Region]geo.Offset // how far each region's control log has been read
 }
 
 // New returns a Controller. It is called before the node's logs are opened.
@@ -140,12 +157,29 @@ func New(deps Deps) *Controller {
 	ctrl.evaluator.publish() // otherwise all regions count as up until the first tick
 	ctrl.records = &records{ctrl: ctrl, read: map[vote.Target]geo.Offset{}}
 	ctrl.voter = newVoter(vote.PeerID(ctrl.Config.Region), ctrl.records, boot, ctrl.Log)
-	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
-	// voters are gone.
-	for _, region := range append(ctrl.Registry.Gone(), ctrl.Config.Regions...) {
-		ctrl.deciders[region] = &decider{ctrl: ctrl, region: region, target: vote.Target("region/" + region)}
-	}
 	return ctrl
+}
+
+// regions returns the current regions, and sites the regions and witnesses.
+func (c *Controller) regions() []geo.Region { return c.Settings.Current().Regions }
+func (c *Controller) sites() []geo.Region   { return c.Settings.Current().Sites() }
+
+// decidedRegions returns the regions about which this node votes. The voters for a removed region are kept up to date
+// too, because it may be added again after all its earlier voters are gone.
+func (c *Controller) decidedRegions() []geo.Region {
+	regions := append(c.Registry.Gone(), c.regions()...)
+	slices.Sort(regions)
+	return slices.Compact(regions)
+}
+
+// decider returns the decider for a region.
+func (c *Controller) decider(region geo.Region) *decider {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.deciders[region] == nil {
+		c.deciders[region] = &decider{ctrl: c, region: region, target: vote.Target("region/" + region)}
+	}
+	return c.deciders[region]
 }
 
 // Commands returns the admin operations on regions.
@@ -158,11 +192,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer c.records.sending.Wait()
 	var group sync.WaitGroup
 	defer group.Wait()
-	for _, region := range c.Config.Sites() {
-		if region != c.Config.Region {
-			group.Go(func() { c.heartbeat(ctx, region) })
-		}
-	}
+	group.Go(func() { sys.Supervise(ctx, c.otherSites, c.heartbeat) })
 	group.Go(func() { c.vote(ctx) })
 	group.Go(func() { c.followMembership(ctx) })
 	group.Go(func() { copyTakeover{c}.run(ctx) })
@@ -181,6 +211,12 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
+// otherSites returns the other regions and witnesses, and a channel that is closed when they may have changed.
+func (c *Controller) otherSites() ([]geo.Region, <-chan struct{}) {
+	now, changed := c.Settings.Now()
+	return slices.DeleteFunc(now.Sites(), func(r geo.Region) bool { return r == c.Config.Region }), changed
+}
+
 // vote takes part in all decisions about regions while this node represents its region.
 func (c *Controller) vote(ctx context.Context) {
 	for ctx.Err() == nil {
@@ -190,17 +226,23 @@ func (c *Controller) vote(ctx context.Context) {
 		}
 		voting, leave := context.WithCancel(ctx)
 		c.records.onOverrun(leave)
-		var group sync.WaitGroup
-		for _, d := range c.deciders {
-			group.Go(func() { d.run(voting) })
-		}
-		for sys.Sleep(voting, time.Second) && (!c.Config.Broker.Clustered() && !c.Config.Broker.Elects() || c.leads(ctx)) {
-			for _, d := range c.deciders {
-				d.changeVoters()
+		deciders := sys.NewSupervisor(voting, func(ctx context.Context, region geo.Region) { c.decider(region).run(ctx) })
+		for leads := true; leads; {
+			for _, region := range c.decidedRegions() {
+				deciders.Start(region)
+				c.decider(region).changeVoters()
 			}
+			_, changed := c.Settings.Now()
+			select {
+			case <-changed:
+			case <-time.After(time.Second):
+			case <-voting.Done():
+			}
+			soleNode := !c.Config.Broker.Clustered() && !c.Config.Broker.Elects()
+			leads = voting.Err() == nil && (soleNode || c.leads(ctx))
 		}
 		leave()
-		group.Wait()
+		deciders.Wait()
 	}
 }
 
@@ -216,7 +258,7 @@ func (c *Controller) observe() {
 	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	lastSeen := map[geo.Region]time.Time{}
 	for _, log := range c.Workers.Logs() {
-		if log.Link == nil || !log.Leads.Load() {
+		if log.Link == nil || log.NoOrigin() || !log.Leads.Load() {
 			continue
 		}
 		s := log.Link.Status()
@@ -276,11 +318,10 @@ func (c *Controller) checkVoter(ctx context.Context) error {
 }
 
 // votersSettled reports whether all deciders on this node have the desired voters. It is false until the node votes, a
-// second or two after startup, unless another node votes for the region.
-func (c *Controller) votersSettled(ctx context.Context) bool {
-	elsewhere := errors.Is(c.checkVoter(ctx), admin.ErrElsewhere)
-	for _, d := range c.deciders {
-		if settled, votes := d.settled(); !settled && (votes || !elsewhere) {
+// second or two after startup.
+func (c *Controller) votersSettled() bool {
+	for _, region := range c.decidedRegions() {
+		if !c.decider(region).settled() {
 			return false
 		}
 	}

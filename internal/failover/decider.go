@@ -130,16 +130,16 @@ func (d *decider) changeVoters() {
 	}
 }
 
-// settled reports whether the voters are the desired ones. votes is false while this node does not vote.
-func (d *decider) settled() (settled, votes bool) {
+// settled reports whether this node votes, and the voters are the desired ones.
+func (d *decider) settled() bool {
 	d.mu.Lock()
 	poll := d.poll
 	d.mu.Unlock()
 	if poll == nil {
-		return false, false
+		return false
 	}
 	status, ok := poll.Status()
-	return ok && status.Settled && slices.Equal(status.Voters.Members, d.voters().Members), true
+	return ok && status.Settled && slices.Equal(status.Voters.Members, d.voters().Members)
 }
 
 // claim starts a claim for the evaluator.

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"geomq/geo"
@@ -44,6 +45,20 @@ func (d *Decisions) Apply(decision states.Decision) {
 		next = states.Table{}
 	}
 	next[decision.Region] = decision
+	d.replace(next)
+}
+
+// retain drops the states of all other regions. All nodes then agree about a removed region, whenever they started.
+func (d *Decisions) retain(regions []geo.Region) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	next := maps.Clone(d.table)
+	maps.DeleteFunc(next, func(region geo.Region, _ states.Decision) bool { return !slices.Contains(regions, region) })
+	d.replace(next)
+}
+
+// replace requires mu to be held.
+func (d *Decisions) replace(next states.Table) {
 	d.table = next
 	if d.changed != nil {
 		close(d.changed)

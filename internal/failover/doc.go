@@ -14,8 +14,8 @@
 //   - A decider takes part in the votes about one region. Takeover, drain, failover and failback are claims on the same
 //     target, so concurrent ones are serialised, and the later one replaces the earlier or becomes unnecessary.
 //   - Commands are an operator's requests. They wait for a majority and report their progress.
-//   - Adding or removing a region is recorded, and then causes a rolling restart with the new configuration. Every
-//     voter learns the new set of voters first.
+//   - Adding or removing a region is recorded, and then changes the running configuration of every node. A removal
+//     takes effect once the voters have changed.
 //
 // The Registry stores membership changes on disk, because a node needs them before it reads any log.
 //
@@ -35,9 +35,9 @@
 // never dropped during the life of the process, even across polls. A cancelled Decide returns before the next one
 // starts.
 //
-// A membership change that Registry.Add has accepted survives a crash. It takes effect at the first start after
-// Enforce. Until then the voters may not have changed, so a node that crashes restarts with the old membership. The
-// latest change of each region wins.
+// A membership change that Registry.Add has accepted survives a crash. It takes effect with Enforce. Until then
+// the voters may not have changed, so a node that crashes restarts with the old membership. The latest change of each
+// region wins.
 //
 // # Concurrency and failure
 //

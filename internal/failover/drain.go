@@ -84,7 +84,7 @@ func (d *drain) check() error {
 		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", admin.ErrRefused, region)
 	}
 	for _, silent := range silent {
-		if slices.Contains(ctrl.Config.Regions, silent) && !slices.Contains(d.req.Without, silent) {
+		if slices.Contains(ctrl.regions(), silent) && !slices.Contains(d.req.Without, silent) {
 			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
 		}
 	}
@@ -223,7 +223,7 @@ func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who str
 		return 1, ""
 	}
 	var behind []geo.Region
-	for _, region := range own.Config.Regions {
+	for _, region := range own.Regions() {
 		if region == d.req.Region || slices.Contains(d.req.Without, region) {
 			continue
 		}

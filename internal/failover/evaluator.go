@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ type evaluator struct {
 
 	mu      sync.Mutex // guards the fields below
 	machine *states.Machine
+	regions []geo.Region // those of machine
 	own     states.Own
 	fault   string // the last result of Health.Fault
 	// ordered is set during and after a drain. The region does not reclaim its work until an operator fails it back.
@@ -30,8 +32,9 @@ type evaluator struct {
 
 func newEvaluator(ctrl *Controller, c lease.Clock) *evaluator {
 	f := ctrl.Config.Failover
-	return &evaluator{ctrl: ctrl, clock: c, machine: states.New(states.Config{
-		Self: ctrl.Config.Region, Regions: ctrl.Config.Regions, Witnesses: ctrl.Config.Witnesses,
+	regions := ctrl.regions()
+	return &evaluator{ctrl: ctrl, clock: c, regions: regions, machine: states.New(states.Config{
+		Self: ctrl.Config.Region, Regions: regions, Witnesses: ctrl.Config.Witnesses,
 		Terms: states.Options{
 			SuspectAfter: f.DownAfter * 2 / 3, DownAfter: f.DownAfter, HomeAfter: f.HomeAfter,
 			Manual: f.Takeover == configs.TakeoverManual, Stay: f.Failback == configs.FailbackManual,
@@ -44,26 +47,38 @@ func newEvaluator(ctrl *Controller, c lease.Clock) *evaluator {
 func (ev *evaluator) step(e states.Event) {
 	ctrl := ev.ctrl
 	ev.mu.Lock()
-	actions := ev.machine.Step(ev.clock.Now(), e)
+	actions := ev.updateRegions()
+	actions = append(actions, ev.machine.Step(ev.clock.Now(), e)...)
 	ev.publish()
 	ev.mu.Unlock()
 	ctrl.updateGate()
 	for _, a := range actions {
 		switch a := a.(type) {
 		case states.Claim:
-			ctrl.deciders[a.Region].claim(a.Alone)
+			ctrl.decider(a.Region).claim(a.Alone)
 		case states.Withdraw:
-			ctrl.deciders[a.Region].withdraw()
+			ctrl.decider(a.Region).withdraw()
 		case states.Join:
 			go ctrl.join(a.Standing) // it may query the broker
 		}
 	}
 }
 
+// updateRegions passes a change of the regions to the machine. mu must be held.
+func (ev *evaluator) updateRegions() []states.Action {
+	regions := ev.ctrl.regions()
+	if slices.Equal(regions, ev.regions) {
+		return nil
+	}
+	ev.regions = regions
+	ev.ctrl.Decisions.retain(regions)
+	return ev.machine.Step(ev.clock.Now(), states.RegionsChanged{Regions: regions})
+}
+
 // publish copies the machine's table to Decisions. mu must be held.
 func (ev *evaluator) publish() {
 	table := ev.machine.Table()
-	for _, region := range ev.ctrl.Config.Regions {
+	for _, region := range ev.regions {
 		ev.ctrl.Decisions.Apply(table[region])
 	}
 }
@@ -115,7 +130,7 @@ func (ev *evaluator) successor() (next geo.Region, err error) {
 	return next, nil
 }
 
-// abandon reopens the local logs after a failed drain, even without a majority. The region then reclaims its work.
+// abandon ends a drain and reopens the local logs, even without a majority. The region then reclaims its work.
 func (ev *evaluator) abandon() {
 	ev.mu.Lock()
 	ev.abandoned = time.Now()

@@ -32,7 +32,7 @@ func twoRegionRegistry(t *testing.T) *Registry {
 func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	registry := twoRegionRegistry(t)
 	ctrl := &Controller{
-		Deps:     Deps{Config: registry.StartupConfig(), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
+		Deps:     Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
 	ctrl.evaluator = newEvaluator(ctrl, lease.BootClock())
@@ -50,10 +50,6 @@ func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	}
 }
 
-type emptySettings struct{}
-
-func (emptySettings) Current() *configs.Config { return new(configs.Config) }
-
 // Other regions do not wait for a paused replica.
 func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	copyOf := func(name geo.LogName, origin geo.Region) *logs.Log {
@@ -64,7 +60,7 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	}
 	all := []*logs.Log{copyOf("ORDERS", "us-east"), copyOf("AUDIT", "us-east"), copyOf("ORDERS", "eu-west"), copyOf("AUDIT", "eu-west")}
 	ctrl := &Controller{evaluator: new(evaluator), Deps: Deps{
-		Settings:  emptySettings{},
+		Settings:  fixedSettings{&configs.Config{}},
 		Readiness: alwaysReady{},
 		Workers:   fakeWorkers{logs: all, paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" }},
 	}}
@@ -77,7 +73,7 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 // This holds from a node's first moment. A region that has not joined would get no failover.
 func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
 	registry := twoRegionRegistry(t)
-	ctrl := New(Deps{Config: registry.StartupConfig(), Decisions: &Decisions{}, Registry: registry})
+	ctrl := New(Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry})
 	for _, region := range ctrl.Config.Regions {
 		if s := ctrl.Decisions.Of(region); s.State != states.Joining {
 			t.Error(s)

@@ -74,7 +74,7 @@ func (cmds *Commands) mayTakeOver(now states.Decision, req admin.FailoverRequest
 	}
 	// The operator need not declare a region stopped that is known to be running: it learns of the decision.
 	running := len(silent) == 1 && silent[0] == req.From && (answers || now.Impairment != "")
-	return overrule(len(ctrl.Config.Sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
+	return overrule(len(ctrl.sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
 }
 
 // overrule returns an operator's override for the unreachable voters if the others are no majority, or nil. Even with
@@ -106,7 +106,7 @@ func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackRequest, r
 	var unfit string
 	var silent []geo.Region
 	ctrl.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
-	override, err := overrule(len(ctrl.Config.Sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
+	override, err := overrule(len(ctrl.sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
 	if err != nil {
 		return admin.Outcome{}, err
 	}

@@ -15,7 +15,6 @@ type Operations struct {
 
 // AddRegion implements admin.Operator.
 func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
-	defer o.ctrl.Registry.Hold()()
 	out, err := o.Commands.AddRegion(ctx, req, report)
 	if err == nil {
 		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})

@@ -3,12 +3,11 @@ package failover
 import (
 	"context"
 	"encoding/json"
-	"reflect"
+	"errors"
 	"slices"
 	"time"
 
-	"geomq/configs"
-	"geomq/geo"
+	"geomq/admin"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/logs"
@@ -17,22 +16,18 @@ import (
 
 const (
 	// membershipInterval is the interval between checks for membership changes.
-	membershipInterval = 500 * time.Millisecond
+	membershipInterval = 250 * time.Millisecond
 	// startupCheckTimeout is how long a starting node waits for reachable regions to say whether its region was
 	// removed.
 	startupCheckTimeout = 5 * time.Second
 	startupPollInterval = 50 * time.Millisecond
-	// restartTimeout is how long a node waits for its turn to restart.
-	restartTimeout = 2 * time.Minute
-	// restartSpacing is how long a restarted node may settle before the next node of its region restarts.
-	restartSpacing = 10 * time.Second
 )
 
 // AwaitAnswer lets other regions report that this one was removed while it was down, before producers are admitted. It
 // waits longer if gossip sees other regions.
 func (c *Controller) AwaitAnswer(ctx context.Context) {
 	defer c.updateGate()
-	for len(c.Config.Sites()) > 1 {
+	for len(c.sites()) > 1 {
 		limit := logs.StartupWait
 		if slices.ContainsFunc(c.Gossip.Nodes(), func(m gossip.Node) bool { return m.Region != c.Config.Region }) {
 			limit = startupCheckTimeout
@@ -50,44 +45,67 @@ func (c *Controller) AwaitAnswer(ctx context.Context) {
 	}
 }
 
-// followMembership applies membership changes until ctx is cancelled, by restarting the node when it is its turn.
+// followMembership applies membership changes until ctx is cancelled.
 func (c *Controller) followMembership(ctx context.Context) {
-	wasGone := false
+	wasRemoved := false
 	for sys.Tick(ctx, membershipInterval) {
-		known, next := c.Registry.Now()
+		known := c.Registry.Changes()
+		c.Announcer.SetChanges(known.Count())
 		if known[c.Config.Region].Gone {
-			wasGone = true
+			wasRemoved = true
 			continue
 		}
-		if reflect.DeepEqual(next, c.Config) && !wasGone {
+		if err := c.applyMembership(ctx, known); err != nil {
+			c.Log.Error("could not apply a membership change, retrying", "error", err)
+			continue
+		}
+		if wasRemoved { // the removal drained the region
+			wasRemoved = false
+			c.evaluator.abandon()
+		}
+		if len(known) > 0 && c.applied() && sameChanges(known, c.Registry.Changes()) {
 			c.reportApplied(ctx, known)
-			continue
-		}
-		first, grows := c.Registry.First(c.Config.Regions)
-		if !c.mayRestart(ctx, known, first, grows) {
-			continue
-		}
-		if err := c.Registry.Enforce(first); err != nil {
-			c.Log.Error("could not apply a membership change yet", "error", err)
-		} else {
-			c.Log.Info("an operator added or removed regions", "regions", next.Regions)
-			c.Restart.Request()
-			return
 		}
 	}
 }
 
-// reportApplied records the membership changes that the region has applied, once its logs are open. The next region
-// then restarts.
+// applyMembership puts the known changes in force. A removal waits until the voters have changed, because votes are read
+// from control logs, and a removed region's log is not replicated afterwards. An addition does not wait, because the
+// change of voters may need the new region's votes.
+func (c *Controller) applyMembership(ctx context.Context, known states.Memberships) error {
+	if c.Registry.AllInForce() {
+		return nil
+	}
+	changes := known
+	if !c.mayRemove(ctx) {
+		changes = c.Registry.WithoutRemovalOf(c.regions())
+	}
+	changed, err := c.Registry.Enforce(changes)
+	if !changed {
+		return err
+	}
+	c.Settings.ApplyMembership()
+	c.evaluator.tick()
+	c.Log.Info("an operator added or removed regions", "regions", c.regions())
+	return nil
+}
+
+// mayRemove reports whether the voters are the desired ones. A node that does not vote follows the one that does.
+func (c *Controller) mayRemove(ctx context.Context) bool {
+	if errors.Is(c.checkVoter(ctx), admin.ErrElsewhere) {
+		return c.Registry.HasApplied(c.Config.Region)
+	}
+	return c.votersSettled()
+}
+
+// applied reports whether this node runs with all known changes.
+func (c *Controller) applied() bool {
+	return c.Registry.AllInForce() && slices.Equal(c.Registry.With(c.Settings.Running()).Regions, c.regions()) && c.Settings.InEffect()
+}
+
+// reportApplied records that the region has applied the changes. Operations wait for these records, and so do nodes of
+// older versions, which restart one region at a time.
 func (c *Controller) reportApplied(ctx context.Context, known states.Memberships) {
-	if c.Readiness.Unready() != nil {
-		return
-	}
-	if c.Registry.Settled() {
-		if err := c.Registry.Enforce(known); err != nil {
-			c.Log.Warn("could not record the applied membership changes", "error", err)
-		}
-	}
 	for _, membership := range known {
 		record := MembershipRecord{Membership: membership, Applied: true}.Control()
 		last, read := c.Records.Last(record.Key)
@@ -116,33 +134,4 @@ func (c *Controller) keepDecisions() {
 		}
 		c.Events.Record(record)
 	}
-}
-
-// mayRestart reports whether it is this node's turn to restart. The voters must be settled first, because votes are
-// read from control logs, and a removed region's log is not read afterwards. A node that adds regions still reads all
-// logs, and may need the new ones to settle the voters.
-func (c *Controller) mayRestart(ctx context.Context, known, first states.Memberships, grows bool) bool {
-	waited, held := c.Registry.RestartWait()
-	if held || !grows && !c.votersSettled(ctx) {
-		return false
-	}
-	silent := c.Silent()
-	turn := known.Next(c.Config.Sites(), func(r geo.Region) bool {
-		return r != c.Config.Region && (c.Registry.HasApplied(r) || slices.Contains(silent, r))
-	})
-	return waited > restartTimeout || turn == c.Config.Region && firstOfRegion(c.Config, c.nodesOf(c.Config.Region), first, waited)
-}
-
-// firstOfRegion reports whether this node is next to restart in its region: all nodes are up, and those that sort
-// before it have restarted with the changes and had time to catch up.
-func firstOfRegion(cfg *configs.Config, nodes []gossip.Node, changes states.Memberships, waited time.Duration) bool {
-	for _, node := range nodes {
-		running := time.Since(node.Started)
-		// A node may restart before this one learns of the changes. Older versions announce only their start time.
-		restarted := node.Changes >= changes.Count() || running <= waited
-		if node.Name < cfg.Node && (!restarted || running < restartSpacing) {
-			return false
-		}
-	}
-	return len(nodes) >= max(cfg.Broker.Brokers, len(cfg.Broker.Nodes))
 }

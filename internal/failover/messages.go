@@ -57,7 +57,7 @@ func (c *Controller) observation() *states.HealthReport {
 func (c *Controller) send(ctx context.Context, to geo.Region, m Message) {
 	m.Region, m.Node, m.Gone, m.Decisions = c.Config.Region, c.Config.Node, c.gone(to), c.NewMessage().Decisions
 	if !c.Registry.HasApplied(to) {
-		m.Places, _ = c.Registry.Now()
+		m.Places = c.Registry.Changes()
 	}
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -127,13 +127,13 @@ func (c *Controller) NewMessage() Message {
 
 // Adopt applies the decisions in a message. Call it before acting on the payload.
 func (c *Controller) Adopt(m Message) {
-	if len(m.Decisions) == 0 || !slices.Contains(c.Config.Sites(), m.Region) || c.gone(m.Region) != nil {
+	if len(m.Decisions) == 0 || !slices.Contains(c.sites(), m.Region) || c.gone(m.Region) != nil {
 		return
 	}
 	var known states.Table
 	c.evaluator.query(func(machine *states.Machine) { known = machine.Decided() })
 	for _, s := range m.Decisions {
-		if c.deciders[s.Region] != nil && s.After(known.Of(s.Region)) {
+		if slices.Contains(c.decidedRegions(), s.Region) && s.After(known.Of(s.Region)) {
 			c.evaluator.step(states.Decided{Standing: s})
 		}
 	}

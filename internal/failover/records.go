@@ -129,7 +129,7 @@ func (c *Controller) readVote(from geo.Region, r control.Record) {
 func (c *Controller) readDecision(r control.Record) {
 	var s states.Decision
 	err := json.Unmarshal([]byte(r.Payload), &s)
-	if err != nil || c.deciders[s.Region] == nil {
+	if err != nil || s.Region == "" {
 		c.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
 		return
 	}
@@ -181,7 +181,7 @@ func (c *Controller) SyncDecisions(ctx context.Context) {
 	silent := c.Silent()
 	var queries sync.WaitGroup
 	var read atomic.Int64
-	for _, other := range c.Config.Sites() {
+	for _, other := range c.sites() {
 		if other != c.Config.Region && !slices.Contains(silent, other) {
 			queries.Go(func() {
 				if c.readAll(ctx, other) {
@@ -191,7 +191,7 @@ func (c *Controller) SyncDecisions(ctx context.Context) {
 		}
 	}
 	queries.Wait()
-	if int(read.Load()) == len(c.Config.Sites())-1 {
+	if int(read.Load()) == len(c.sites())-1 {
 		return
 	}
 	_ = lifecycle.Until(ctx, func() (current bool) { // the caller checks ctx

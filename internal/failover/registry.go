@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"sync"
-	"time"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -24,57 +22,50 @@ const fileName = "regions"
 // the changes that it has applied in its control log, so that others can follow the progress, and a region that loses
 // its disks can learn them from any other.
 type Registry struct {
-	file *configs.Config // the configuration without membership changes
+	file *configs.Config // the configuration at the node's start, without membership changes
 	path string
 
 	contacted chan struct{} // closed when another party has replied
 
 	mu sync.Mutex // guards the fields below
 	stored
-	next *configs.Config // file with Known applied
-	wait time.Time       // when next began to differ from the running configuration
-	held int             // operations in progress on this node
-	// applied holds the change numbers that other regions have applied.
+	// applied holds the change numbers that regions have applied.
 	applied map[geo.Region]map[geo.Region]uint64
 }
 
 // stored is the content of the file.
 type stored struct {
 	Known states.Memberships `json:"known"`
-	// InForce holds the changes that the node runs with, also after a crash before its turn to restart.
+	// InForce holds the changes that the node runs with. A removal is missing until the voters have changed.
 	InForce states.Memberships `json:"in_force"`
 }
 
 // OpenRegistry loads the saved membership changes.
 func OpenRegistry(file *configs.Config) (*Registry, error) {
-	p := &Registry{file: file, path: filepath.Join(file.Data, fileName), contacted: make(chan struct{}), applied: map[geo.Region]map[geo.Region]uint64{}}
-	body, err := checkpoint.Load(p.path)
+	reg := &Registry{file: file, path: filepath.Join(file.Data, fileName), contacted: make(chan struct{}), applied: map[geo.Region]map[geo.Region]uint64{}}
+	body, err := checkpoint.Load(reg.path)
 	if err == nil && body != nil {
-		err = json.Unmarshal(body, &p.stored)
+		err = json.Unmarshal(body, &reg.stored)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the membership changes: %w", err)
 	}
-	p.next = p.Config(p.Known)
-	return p, nil
+	return reg, nil
 }
 
-// Config returns the configuration with the changes applied. A removed region keeps running, closed to producers, until
-// it is stopped.
-func (reg *Registry) Config(known states.Memberships) *configs.Config { return with(reg.file, known) }
-
-func with(file *configs.Config, known states.Memberships) *configs.Config {
-	if len(known) == 0 {
+// with returns file with the changes applied. A removed region keeps running, closed to producers, until it is stopped.
+func with(file *configs.Config, changes states.Memberships) *configs.Config {
+	if len(changes) == 0 {
 		return file
 	}
-	regions := known.Regions(file.Regions)
-	if own := file.Region; known[own].Gone {
+	regions := changes.Regions(file.Regions)
+	if own := file.Region; changes[own].Gone {
 		regions = append(regions, own)
 	}
-	return file.WithRegions(regions, known.Spares)
+	return file.WithRegions(regions, changes.Spares)
 }
 
-// With applies the changes in force to a reloaded configuration.
+// With applies the changes in force to a configuration.
 func (reg *Registry) With(file *configs.Config) *configs.Config {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -101,49 +92,47 @@ func (reg *Registry) save(next stored) error {
 	if err != nil {
 		return fmt.Errorf("save the membership changes: %w", err)
 	}
-	reg.stored, reg.next = next, reg.Config(next.Known)
+	reg.stored = next
 	return nil
 }
 
-// Enforce makes these changes take effect at the next start. Newer ones need another restart.
-func (reg *Registry) Enforce(known states.Memberships) error {
+// Enforce durably puts changes in force. It reports whether they differ from those in force before.
+func (reg *Registry) Enforce(changes states.Memberships) (changed bool, err error) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	return reg.save(stored{reg.Known, known})
+	if sameChanges(changes, reg.InForce) {
+		return false, nil
+	}
+	err = reg.save(stored{reg.Known, changes})
+	return err == nil, err
 }
 
-// First returns the changes that a node with the running regions must enforce next. Additions come first (grows), so
-// that it can read all votes before it removes regions.
-func (reg *Registry) First(running []geo.Region) (first states.Memberships, grows bool) {
+func sameChanges(a, b states.Memberships) bool {
+	return maps.EqualFunc(a, b, func(p, q states.Membership) bool { return !p.After(q) && !q.After(p) })
+}
+
+// WithoutRemovalOf returns the known changes, except for those that remove one of the given regions.
+func (reg *Registry) WithoutRemovalOf(regions []geo.Region) states.Memberships {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if !slices.ContainsFunc(reg.next.Regions, func(r geo.Region) bool { return !slices.Contains(running, r) }) {
-		return reg.Known, false
-	}
-	first = maps.Clone(reg.Known)
-	for _, region := range running {
-		if first[region].Gone {
-			delete(first, region)
-			if old, ordered := reg.InForce[region]; ordered {
-				first[region] = old
-			}
+	changes := maps.Clone(reg.Known)
+	for _, region := range regions {
+		if !changes[region].Gone {
+			continue
+		}
+		delete(changes, region)
+		if earlier, found := reg.InForce[region]; found {
+			changes[region] = earlier
 		}
 	}
-	return first, true
+	return changes
 }
 
-// StartupConfig returns the configuration with which the node starts.
-func (reg *Registry) StartupConfig() *configs.Config {
+// AllInForce reports whether all known changes are in force.
+func (reg *Registry) AllInForce() bool {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	return reg.Config(reg.InForce)
-}
-
-// Enforced returns the number of changes in force.
-func (reg *Registry) Enforced() uint64 {
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	return reg.InForce.Count()
+	return sameChanges(reg.Known, reg.InForce)
 }
 
 // Merge stores the changes that another party reports, about the local region and about all. A change that cannot be
@@ -166,11 +155,11 @@ func (reg *Registry) Merge(own *states.Membership, all states.Memberships) {
 	}
 }
 
-// Now returns all known changes and the resulting configuration.
-func (reg *Registry) Now() (states.Memberships, *configs.Config) {
+// Changes returns all known changes.
+func (reg *Registry) Changes() states.Memberships {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	return reg.Known, reg.next
+	return reg.Known
 }
 
 // File returns the configuration without membership changes.
@@ -181,13 +170,12 @@ func (reg *Registry) Contacted() <-chan struct{} { return reg.contacted }
 
 // Of returns the last change of a region.
 func (reg *Registry) Of(region geo.Region) states.Membership {
-	known, _ := reg.Now()
-	return known[region]
+	return reg.Changes()[region]
 }
 
 // Gone returns the other regions that were removed.
 func (reg *Registry) Gone() (gone []geo.Region) {
-	known, _ := reg.Now()
+	known := reg.Changes()
 	for _, region := range slices.Sorted(maps.Keys(known)) {
 		if known[region].Gone && region != reg.file.Region {
 			gone = append(gone, region)
@@ -198,20 +186,8 @@ func (reg *Registry) Gone() (gone []geo.Region) {
 
 // Parties returns the voters.
 func (reg *Registry) Parties() []geo.Region {
-	known, _ := reg.Now()
+	known := reg.Changes()
 	return append(known.Regions(reg.file.Regions), reg.file.Witnesses...)
-}
-
-// Hold prevents a restart until release is called.
-func (reg *Registry) Hold() (release func()) {
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	reg.held++
-	return func() {
-		reg.mu.Lock()
-		defer reg.mu.Unlock()
-		reg.held--
-	}
 }
 
 // MembershipRecord is a membership change in a control log. Applied reports that the log's region has applied it.
@@ -242,26 +218,6 @@ func (reg *Registry) Read(from geo.Region, r MembershipRecord) error {
 	}
 	reg.applied[from][r.Region] = r.Number
 	return nil
-}
-
-// RestartWait returns the time since its first call, for which the node has waited to restart, and whether an operation
-// prevents the restart.
-func (reg *Registry) RestartWait() (waited time.Duration, held bool) {
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	if reg.wait.IsZero() {
-		reg.wait = time.Now()
-	}
-	return time.Since(reg.wait), reg.held > 0
-}
-
-// Settled records that no restart is pending. It reports whether known changes are not yet enforced, which happens if
-// they do not affect this node.
-func (reg *Registry) Settled() (late bool) {
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	reg.wait = time.Time{}
-	return !reflect.DeepEqual(reg.Known, reg.InForce)
 }
 
 // HasApplied reports whether a region has applied all known changes. It is true for a removed region, which applies

@@ -20,7 +20,7 @@ func TestCrashBeforeEnforceKeepsOldMembership(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := p.StartupConfig().Regions; !slices.Equal(got, running) {
+		if got := p.With(&file).Regions; !slices.Equal(got, running) {
 			t.Errorf("running regions are %v, want %v", got, running)
 		}
 		if got := p.Parties(); !slices.Equal(got, known) {
@@ -34,8 +34,7 @@ func TestCrashBeforeEnforceKeepsOldMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	p = open(both, alone)
-	known, _ := p.Now()
-	if err := p.Enforce(known); err != nil {
+	if _, err := p.Enforce(p.Changes()); err != nil {
 		t.Fatal(err)
 	}
 	open(alone, alone)
@@ -76,7 +75,7 @@ func TestHasApplied(t *testing.T) {
 	if !p.HasApplied("tokyo") {
 		t.Error("tokyo, which was removed at the same time as eu-west, is waited for")
 	}
-	if all := p.Gone(); !slices.Equal(all, []geo.Region{"eu-west", "tokyo"}) || !p.Of("tokyo").Gone || !p.Settled() {
+	if all := p.Gone(); !slices.Equal(all, []geo.Region{"eu-west", "tokyo"}) || !p.Of("tokyo").Gone || p.AllInForce() {
 		t.Errorf("removed regions: %v", all)
 	}
 }
@@ -90,14 +89,13 @@ func TestAdditionsAreEnforcedBeforeRemovals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	step := func(grows bool, want ...geo.Region) {
+	enforce := func(changes states.Memberships, want ...geo.Region) {
 		t.Helper()
-		first, got := p.First(p.StartupConfig().Regions)
-		if err := p.Enforce(first); err != nil {
+		if _, err := p.Enforce(changes); err != nil {
 			t.Fatal(err)
 		}
-		if regions := p.StartupConfig().Regions; got != grows || !slices.Equal(regions, want) {
-			t.Errorf("running regions are %v, grows: %v", regions, got)
+		if regions := p.With(&file).Regions; !slices.Equal(regions, want) {
+			t.Errorf("running regions are %v, want %v", regions, want)
 		}
 	}
 	take := func(membership states.Membership) {
@@ -107,9 +105,9 @@ func TestAdditionsAreEnforcedBeforeRemovals(t *testing.T) {
 		}
 	}
 	take(states.Membership{Region: "tokyo", Number: 1, Gone: true, By: "tokyo"})
-	step(false, "us-east", "eu-west")
+	enforce(p.Changes(), "us-east", "eu-west")
 	take(states.Membership{Region: "tokyo", Number: 2, By: "eu-west"})
 	take(states.Membership{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"})
-	step(true, "us-east", "eu-west", "tokyo")
-	step(false, "us-east", "tokyo")
+	enforce(p.WithoutRemovalOf(p.With(&file).Regions), "us-east", "eu-west", "tokyo")
+	enforce(p.Changes(), "us-east", "tokyo")
 }

@@ -25,7 +25,9 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequ
 	if err := may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	defer ctrl.Registry.Hold()()
+	if err := o.awaitAdditions(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
 	now := ctrl.Registry.Of(req.Region)
 	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, membership: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Gone: true, Reason: req.Reason,
@@ -35,12 +37,10 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequ
 	switch {
 	case now.Gone: // complete an interrupted removal
 		c.membership = now
-	case !slices.Contains(ctrl.Config.Regions, req.Region):
-		return admin.Outcome{}, admin.NoRegion(req.Region, ctrl.Config.Regions)
+	case !slices.Contains(ctrl.regions(), req.Region):
+		return admin.Outcome{}, admin.NoRegion(req.Region, ctrl.regions())
 	default:
-		if err = c.checkRestarted(); err == nil {
-			err = o.awaitReachability(ctx, report, ctrl.Config.Sites()...)
-		}
+		err = o.awaitReachability(ctx, report, ctrl.sites()...)
 		if err == nil {
 			err = c.keepsMajority()
 		}
@@ -54,7 +54,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequ
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is no longer part of the deployment: stop its nodes. The replicas of its logs stay on the other regions' disks. Remove its name from the configuration files when you next change them", req.Region)
+	text := fmt.Sprintf("%s is no longer part of the deployment: stop its nodes. Its messages stay readable in the other regions until retention removes them. Remove its name from the configuration files when you next change them", req.Region)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would be removed from the deployment", req.Region)
 	}

@@ -21,7 +21,7 @@ func (c *manualClock) CountsSuspension() bool { return true }
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	registry, c := twoRegionRegistry(t), &manualClock{}
-	ctrl := New(Deps{Config: registry.StartupConfig(), Stall: diskstall.New(diskstall.Config{}), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate()})
+	ctrl := New(Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Stall: diskstall.New(diskstall.Config{}), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate()})
 	ctrl.evaluator = newEvaluator(ctrl, c)
 	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
 	return ctrl, c

@@ -42,7 +42,7 @@ func (r *stallRecorder) observe(m Message) {
 // recorderFor returns the region or witness that records events on behalf of region: the first other one that is available.
 func (r *stallRecorder) recorderFor(region geo.Region) geo.Region {
 	silent := r.ctrl.Silent()
-	for _, site := range r.ctrl.Config.Sites() {
+	for _, site := range r.ctrl.sites() {
 		if site != region && !slices.Contains(silent, site) {
 			return site
 		}

@@ -99,7 +99,7 @@ func logOf(d admin.Durable) geo.CommitLog {
 
 // findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
 func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupRequest) (found []admin.Durable, log *logs.Log, err error) {
-	found, failed := ad.survey(ctx, ad.Config.Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
+	found, failed := ad.survey(ctx, ad.Settings.Current().Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
 	var names []string
 	for _, d := range found {
 		names = append(names, string(logOf(d).Log))
@@ -108,14 +108,14 @@ func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupRequest) 
 	if names = slices.Compact(names); len(names) > 1 {
 		return nil, nil, fmt.Errorf("%w: the logs %s each have a consumer %s; choose one with --log", admin.ErrBadRequest, strings.Join(names, ", "), op.Name)
 	}
-	holders := ad.Config.Regions
+	holders := ad.Settings.Current().Regions
 	if len(found) > 0 {
 		all := ad.Workers.Logs()
 		at := slices.IndexFunc(all, func(l *logs.Log) bool { return l.ID.Log == logOf(found[0]).Log })
 		if at < 0 {
 			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", admin.ErrRefused, ad.Config.Region, names[0], found[0].Region)
 		}
-		log, holders = all[at], all[at].Config.Regions
+		log, holders = all[at], all[at].Regions()
 	}
 	for _, region := range holders {
 		if err := failed[region]; err != nil {

@@ -23,6 +23,7 @@ import (
 // Deps are the dependencies of a Coordinator.
 type Deps struct {
 	Config    *configs.Config
+	Settings  logs.SettingsWatcher
 	Positions *Positions
 	Dead      *deadletters.Store
 	Lead      logs.Leadership

@@ -23,7 +23,7 @@ func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 	retry := func() bool { return time.Now().Before(deadline) && sys.Sleep(ctx, lifecycle.PollInterval) }
 	var end geo.Offset
 	for {
-		if log.IsOwn() || !slices.Contains(o.Config.Regions, origin) || slices.Contains(o.Regions.Silent(), origin) {
+		if log.IsOwn() || !slices.Contains(o.Settings.Current().Regions, origin) || slices.Contains(o.Regions.Silent(), origin) {
 			return nil
 		}
 		answers, failures := log.QueryAll(ctx, []geo.Region{origin})

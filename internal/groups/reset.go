@@ -136,7 +136,7 @@ func (o Operations) checkLike(g *group.Definition, region geo.Region) error {
 	switch {
 	case region == "":
 		return nil
-	case !slices.Contains(o.Config.Regions, region):
+	case !slices.Contains(o.Settings.Current().Regions, region):
 		return fmt.Errorf("%w: %s is neither a region nor a position; see geomq group reset --help", admin.ErrBadRequest, region)
 	case g.Scope == group.Once:
 		return fmt.Errorf("%w: group %s has one position in all regions, so it cannot be reset to that of %s; specify a time or an offset", admin.ErrBadRequest, g.Name, region)
@@ -147,7 +147,7 @@ func (o Operations) checkLike(g *group.Definition, region geo.Region) error {
 // parts returns a group's parts on the log, in one region or in all.
 func parts(log *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 	var parts []group.Part
-	for _, r := range log.Config.Regions {
+	for _, r := range log.Regions() {
 		if region == "" || r == region || g.Scope == group.Once {
 			parts = append(parts, g.PartOf(log.ID, r))
 		}

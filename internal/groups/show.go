@@ -50,14 +50,15 @@ func (c *Coordinator) Problems() (all []admin.Problem) {
 	return all
 }
 
-// shares returns the parts of a group's work, except those of removed regions. Their positions are kept in case the
-// region is added again, but no region updates them.
+// shares returns the parts of a group's work, except those in removed regions and those of logs that left with a removed
+// region. Their positions are kept in case the region is added again, but no region updates them.
 func (c *Coordinator) shares(name string) []Share {
-	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(c.Config.Regions, r) }
+	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(c.Settings.Current().Regions, r) }
 	return slices.DeleteFunc(c.Positions.Shares(name), func(s Share) bool {
 		stream, region, _ := strings.Cut(string(s.Part), "/")
 		id, err := geo.ParseCommitLog(stream)
-		return err == nil && removed(id.Origin) || removed(geo.Region(region))
+		logRemoved := err == nil && removed(id.Origin) && c.Workers.Find(id) == nil
+		return logRemoved || removed(geo.Region(region))
 	})
 }
 
@@ -102,7 +103,9 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.G
 	}
 	table, _ := c.Regions.States()
 	silent := c.Regions.Silent()
-	absent := func(r geo.Region) bool { return slices.Contains(silent, r) || !slices.Contains(c.Config.Regions, r) }
+	absent := func(r geo.Region) bool {
+		return slices.Contains(silent, r) || !slices.Contains(c.Settings.Current().Regions, r)
+	}
 	for _, s := range c.shares(g.Name) {
 		log, own, _ := strings.Cut(string(s.Part), "/")
 		part := admin.GroupPart{

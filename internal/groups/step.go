@@ -21,6 +21,8 @@ const (
 	pullLifetime = 35 * time.Second
 	// settleDelay is how long a consumer must be paused before its stored state is accurate.
 	settleDelay = 250 * time.Millisecond
+	// membershipDelay is how long a starting node may need to learn of the membership changes that it has missed.
+	membershipDelay = 3 * time.Second
 )
 
 // noTurn marks a consumer that has no assignment.
@@ -66,6 +68,11 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 			Members: members, Silent: coord.Regions.Silent(), States: table, Sticky: g.Client != nil,
 		}
 		view.Worker, view.Gone = team.Worker()
+		// A region that no longer holds the log cannot hand over. A node that has just started may not know yet that the
+		// region was added.
+		if !slices.Contains(w.Regions(), team.Holder) && time.Since(w.started) > membershipDelay {
+			view.Gone = true
+		}
 	}
 	return share, view
 }

@@ -79,42 +79,45 @@ func serves(log *logs.Log, g *group.Definition) bool {
 }
 
 // syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
-// master's slaves by name.
-func (c *Coordinator) syncTargets() (syncTargets []geo.Region) {
-	for _, region := range c.Config.Regions {
+// master's slaves by name. The channel is closed when they may have changed.
+func (c *Coordinator) syncTargets() (targets []geo.Region, changed <-chan struct{}) {
+	now, changed := c.Settings.Now()
+	for _, region := range now.Regions {
 		if region != c.Config.Region || c.Config.Broker.Clustered() {
-			syncTargets = append(syncTargets, region)
+			targets = append(targets, region)
 		}
 	}
-	return append(syncTargets, logs.Siblings(c.Config)...)
+	return append(targets, logs.Siblings(c.Config)...), changed
 }
 
 // Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
 // positions are stale.
 func (c *Coordinator) Run(ctx context.Context) {
-	var senders sync.WaitGroup
-	defer senders.Wait()
-	dirty := map[geo.Region]chan struct{}{}
-	var asking sync.WaitGroup
-	for _, target := range c.syncTargets() {
-		wake := make(chan struct{}, 1)
-		dirty[target] = wake
-		answered := make(chan struct{})
-		senders.Go(func() {
-			defer close(answered)
-			c.fetchPositions(ctx, target)
-		})
-		asking.Go(func() {
-			select {
-			case <-answered:
-			case <-time.After(initialSyncTimeout): // an outdated position repeats messages, but skips none
-			}
-		})
-		senders.Go(func() {
-			c.Lead.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
-		})
+	initial, _ := c.syncTargets()
+	answered := map[geo.Region]chan struct{}{}
+	for _, target := range initial {
+		answered[target] = make(chan struct{}, 1)
 	}
-	asking.Wait()
+	var wakers sync.Map // a chan struct{} for each target
+	var syncing sync.WaitGroup
+	defer syncing.Wait()
+	syncing.Go(func() {
+		sys.Supervise(ctx, c.syncTargets, func(ctx context.Context, target geo.Region) {
+			wake := make(chan struct{}, 1)
+			wakers.Store(target, wake)
+			defer wakers.Delete(target)
+			c.syncWith(ctx, target, answered[target], wake)
+		})
+	})
+
+	waiting, cancel := context.WithTimeout(ctx, initialSyncTimeout) // an outdated position repeats messages, but skips none
+	for _, done := range answered {
+		select {
+		case <-done:
+		case <-waiting.Done():
+		}
+	}
+	cancel()
 	c.knownOnce.Do(func() { close(c.known) })
 	c.save()
 	for {
@@ -124,15 +127,31 @@ func (c *Coordinator) Run(ctx context.Context) {
 			return
 		case <-c.Positions.Dirty():
 		}
-		for _, wake := range dirty {
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
+		for _, wake := range wakers.Range {
+			signal(wake.(chan struct{}))
 		}
 		if sys.Sleep(ctx, syncInterval) {
 			c.save()
 		}
+	}
+}
+
+// syncWith exchanges positions with one target until ctx is cancelled. It signals answered once it has fetched them.
+func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered chan<- struct{}, wake <-chan struct{}) {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		c.Lead.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
+	})
+	c.fetchPositions(ctx, target)
+	signal(answered)
+}
+
+// signal sends on a channel, unless that would block.
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
 	}
 }
 

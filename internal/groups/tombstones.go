@@ -277,7 +277,7 @@ func (t Tombstones) answers(round uint64) (reports map[geo.Region]group.Report, 
 	t.expiry.mu.Lock()
 	defer t.expiry.mu.Unlock()
 	reports = map[geo.Region]group.Report{}
-	for _, region := range t.Config.Sites() {
+	for _, region := range t.Settings.Current().Sites() {
 		switch report := t.expiry.reports[region]; {
 		case region == t.surveyor(): // it adds its own report last
 		case report.Round == round:
@@ -306,7 +306,7 @@ func (t Tombstones) overdueReports() []geo.Region {
 }
 
 // surveyor returns the region that starts and ends the rounds. It needs no failover, because a round needs all regions.
-func (t Tombstones) surveyor() geo.Region { return slices.Min(t.Config.Regions) }
+func (t Tombstones) surveyor() geo.Region { return slices.Min(t.Settings.Current().Regions) }
 
 // dueRecord returns the kind of record that this region has to write next, or "".
 func (t Tombstones) dueRecord() control.Kind {

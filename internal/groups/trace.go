@@ -44,7 +44,7 @@ func (t Traces) positionsOf(log geo.CommitLog, e *admin.TracedEntry) (all []admi
 		}
 		regions := []geo.Region{log.Origin}
 		if g.Scope == group.Everywhere {
-			regions = t.Config.Regions
+			regions = t.Settings.Current().Regions
 		}
 		for _, region := range regions {
 			part := g.PartOf(log, region)

@@ -35,6 +35,7 @@ const (
 type logWorker struct {
 	*groupLog
 	all, on    []*group.Definition // all known groups, and those that consume the log
+	started    time.Time
 	held       logs.Stored
 	end        geo.Offset
 	ended      time.Time // when end was last refreshed without a listing
@@ -51,7 +52,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	if l.ID.Control() {
 		return
 	}
-	w := &logWorker{groupLog: l, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
+	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	c.expiry.dirty.Store(true) // the log may have been unavailable when the consumers of expired groups were removed
 	defer w.pauseOnExit()
 	defer l.clearReports()

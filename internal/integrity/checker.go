@@ -21,8 +21,8 @@ type Config struct {
 	Region geo.Region
 	// Clustered indicates that the broker belongs to a cluster.
 	Clustered bool
-	// Replicated indicates that another region or a slave has a copy of the region's control log and buckets.
-	Replicated bool
+	// Replicated reports whether another region or a slave has a copy of the region's control log and buckets.
+	Replicated func() bool
 	// Writable reports whether the broker's storage accepts writes. Only Run calls it.
 	Writable func() bool
 	Marker   *checkpoint.Marker

@@ -72,7 +72,7 @@ func (c *Checker) remedyFor(stream datadir.Store) remedy {
 		return discard
 	case strings.HasPrefix(name, "GEOMQ-SEALS-"):
 		return truncate
-	case isLog && (log.Origin != c.cfg.Region || c.cfg.Replicated):
+	case isLog && (log.Origin != c.cfg.Region || c.cfg.Replicated()):
 		return truncate
 	}
 	return dropInvalid

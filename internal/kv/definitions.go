@@ -23,22 +23,22 @@ const file = "buckets.json"
 
 // Definitions holds the bucket definitions that a node knows.
 type Definitions struct {
-	cfg *configs.Config
-	log *slog.Logger
+	config func() *configs.Config
+	log    *slog.Logger
 
 	mu    sync.Mutex // guards known
 	known map[geo.Bucket]Definition
 }
 
-// NewDefinitions returns an empty set.
-func NewDefinitions(cfg *configs.Config, log *slog.Logger) *Definitions {
-	return &Definitions{cfg: cfg, log: log, known: map[geo.Bucket]Definition{}}
+// NewDefinitions returns an empty set. config returns the current configuration.
+func NewDefinitions(config func() *configs.Config, log *slog.Logger) *Definitions {
+	return &Definitions{config: config, log: log, known: map[geo.Bucket]Definition{}}
 }
 
 // Load reads the definitions of the previous run. An unreadable file, as after a power failure, is ignored because the
 // control logs have the same information.
 func (defs *Definitions) Load() {
-	text, err := os.ReadFile(filepath.Join(defs.cfg.Data, file))
+	text, err := os.ReadFile(filepath.Join(defs.config().Data, file))
 	var all []Definition
 	if err == nil {
 		err = json.Unmarshal(text, &all)
@@ -73,7 +73,7 @@ func (defs *Definitions) save() error {
 	if err != nil {
 		return err
 	}
-	if err = sys.ReplaceFile(filepath.Join(defs.cfg.Data, file), text); err != nil {
+	if err = sys.ReplaceFile(filepath.Join(defs.config().Data, file), text); err != nil {
 		return fmt.Errorf("save bucket definitions: %w", err)
 	}
 	return nil
@@ -114,10 +114,10 @@ func (defs *Definitions) Logs() (all []configs.Log) {
 // logOf returns a bucket's log configuration. It uses flush: sync if any log of the region does.
 func (defs *Definitions) logOf(d Definition) configs.Log {
 	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
-	if slices.ContainsFunc(defs.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
+	next := *defs.config()
+	if slices.ContainsFunc(next.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
 		log.Flush = configs.FlushSync
 	}
-	next := *defs.cfg
 	next.Logs = []configs.Log{log}
 	next.FillDefaults()
 	return next.Logs[0]

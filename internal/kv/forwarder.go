@@ -120,7 +120,7 @@ func (mgr *Manager) forward(m *nats.Msg) []byte {
 
 // lost reports whether a region is unreachable or has left the deployment.
 func (mgr *Manager) lost(home geo.Region) bool {
-	return !slices.Contains(mgr.Config.Regions, home) || slices.Contains(mgr.Regions.Silent(), home)
+	return !slices.Contains(mgr.Settings.Current().Regions, home) || slices.Contains(mgr.Regions.Silent(), home)
 }
 
 // readOnly returns the reply for a put that was not stored.

@@ -27,6 +27,7 @@ const reconcileInterval = time.Second
 type Deps struct {
 	*Definitions
 	Config        *configs.Config
+	Settings      logs.Settings
 	Broker        *broker.Broker
 	Lead          logs.Leadership
 	Node          Node

@@ -159,7 +159,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
 		})
 	})
-	for _, region := range o.Config.Regions {
+	for _, region := range o.Settings.Current().Regions {
 		if region == o.Config.Region || err != nil {
 			continue
 		}

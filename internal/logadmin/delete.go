@@ -40,11 +40,33 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 
 // Delete implements admin.Operator.
 func (svc *Service) Delete(ctx context.Context, op admin.DeleteRequest, report admin.Report) (admin.Outcome, error) {
+	id, err := geo.ParseCommitLog(op.Log)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	if err := svc.Node.CheckMember(); err != nil {
+		return admin.Outcome{}, err
+	}
+	out, err := svc.delete(ctx, id, op, lifecycle.NewSteps(report, op.DryRun))
+	if err != nil {
+		return out, err
+	}
+	return svc.withOutstanding(out, id), nil
+}
+
+func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op admin.DeleteRequest, s lifecycle.Steps) (admin.Outcome, error) {
+	if id.Origin != svc.Config.Region {
+		request, err := newPurgeRequest(ctx, svc, s, op.Log, op.Reason, op.AcceptLoss)
+		if err != nil {
+			return admin.Outcome{}, err
+		}
+		return request.delete(ctx, op.Offsets)
+	}
 	log, err := svc.erasable(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	return svc.erase(ctx, lifecycle.NewSteps(report, op.DryRun), log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
+	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
 }
 
 // checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
@@ -86,6 +108,9 @@ type deletion struct {
 	reason     string
 	acceptLoss string
 	internal   bool // a feature deletes its own entries, so features are not consulted
+	// Entries after end, if it is set, are selected only if they are older than cutoff.
+	end    *geo.Offset
+	cutoff time.Time
 }
 
 // erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
@@ -150,10 +175,19 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 	if err == nil && !d.internal {
 		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
 	}
-	if files, noCopy := svc.Broker.BlockFiles(log.ID); err == nil && noCopy == nil && len(planned) > 0 && !s.Dry && !log.ID.Compacted() {
-		err = files.PrepareDeletion(holes, geo.Deleted(planned))
+	if err == nil && len(planned) > 0 && !s.Dry {
+		err = svc.prepareFiles(log.ID, holes, geo.Deleted(planned))
 	}
 	return planned, unknown, err
+}
+
+// prepareFiles keeps the holes of this broker's copy from looking trimmed once the entries before them are deleted.
+func (svc *Service) prepareFiles(id geo.CommitLog, holes, deleted geo.Ranges) error {
+	files, err := svc.Broker.BlockFiles(id)
+	if err != nil || id.Compacted() {
+		return nil // this broker has no copy, or holes are normal
+	}
+	return files.PrepareDeletion(holes, deleted)
 }
 
 // eraseTimeout limits the removal of one block's entries. If it passes, the next operation or the log's recovery removes

@@ -49,8 +49,11 @@ func plannedDeletions(ctx context.Context, s lifecycle.Steps, held logs.Stored, 
 	return planned, nil
 }
 
-// matches reports whether d selects the subject of e. A pending message has the subject to which it will be delivered.
+// matches reports whether d selects e. A pending message has the subject to which it will be delivered.
 func (d *deletion) matches(e *entry.Entry) bool {
+	if d.end != nil && e.Offset > *d.end && !e.When().Before(d.cutoff) {
+		return false
+	}
 	if d.topic == "" {
 		return true
 	}

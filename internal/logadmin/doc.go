@@ -18,6 +18,14 @@
 // A node's configuration may be older than that of its region's other nodes, so it never closes a log that one of them
 // has configured.
 //
+// # Logs without an origin
+//
+// FormerOrigins finds the replicas whose origin has left the log or the deployment. They run like any other replica.
+//
+// While an origin is removed or unreachable, another region records a purge in its own control log. PendingPurges
+// collects these records, and a PurgeApplier applies them to each copy, with provisional deletions. An origin that
+// returns numbers them as its own.
+//
 // # Guarantees
 //
 //   - A deletion is recorded with the digests of its entries before any is removed, so that every holder learns why

@@ -14,17 +14,33 @@ import (
 	"geomq/internal/logs"
 )
 
-// Purge implements admin.Operator. Offsets refer to one queue. A subject may occur in any queue and among delayed
-// messages, so a purge by subject that names no queue covers all current and former queues in this region.
+// Purge implements admin.Operator.
 func (svc *Service) Purge(ctx context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
+	if err := svc.Node.CheckMember(); err != nil {
+		return admin.Outcome{}, err
+	}
+	out, err := svc.purgeQueues(ctx, id, op, report)
+	if err != nil {
+		return out, err
+	}
+	return svc.withOutstanding(out, id), nil
+}
+
+// purgeQueues purges the queues that id names. Offsets refer to one queue. A subject may occur in any queue and among
+// delayed messages, so a purge by subject that names no queue covers all current and former queues of the origin.
+func (svc *Service) purgeQueues(ctx context.Context, id geo.CommitLog, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	if id.Queue != geo.SoleQueue {
 		return svc.purge(ctx, op, report)
 	}
-	queues, err := svc.WrittenQueues(ctx, id.Log)
+	var err error
+	queues := svc.queuesFrom(id.Log, id.Origin)
+	if id.Origin == svc.Config.Region {
+		queues, err = svc.WrittenQueues(ctx, id.Log)
+	}
 	if op.Subject != "" {
 		queues = append(queues, svc.delayLogs(id)...)
 	}
@@ -104,12 +120,16 @@ func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op adm
 			failed = append(failed, fmt.Errorf("%s: %w", id, err))
 		}
 		all.Entries += out.Entries
+		all.Outstanding = append(all.Outstanding, out.Outstanding...)
 	}
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"
 	}
-	all.Text = fmt.Sprintf("%d entries %s deleted in %s; replicas follow within a heartbeat", all.Entries, verb, geo.Streams(queues))
+	all.Text = fmt.Sprintf("%d entries %s deleted in %s", all.Entries, verb, geo.Streams(queues))
+	if queues[0].Origin == svc.Config.Region {
+		all.Text += "; replicas follow within a heartbeat"
+	}
 	err = errors.Join(failed...)
 	if 0 < len(failed) && len(failed) < len(queues) && !op.DryRun { // not a refusal, because some entries were deleted
 		err = fmt.Errorf("%d entries are deleted, but not in all queues; repeat the command: %v", all.Entries, err)
@@ -129,11 +149,19 @@ func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeRequest, repo
 
 // purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
 func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
+	s := lifecycle.NewSteps(report, order.DryRun)
+	if id, err := geo.ParseCommitLog(order.Log); err == nil && id.Origin != svc.Config.Region {
+		request, err := newPurgeRequest(ctx, svc, s, order.Log, order.Reason, order.AcceptLoss)
+		if err != nil {
+			return admin.Outcome{}, err
+		}
+		return request.run(ctx, order)
+	}
 	log, err := svc.erasable(ctx, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	s, held := lifecycle.NewSteps(report, order.DryRun), log.Stored()
+	held := log.Stored()
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -161,7 +189,7 @@ func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report 
 	if err := svc.Features.Approve(ctx, s, op); err != nil {
 		return admin.Outcome{}, err
 	}
-	return svc.trim(ctx, s, log, order.Reason, gone, op.Offsets)
+	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)
 }
 
 // newest returns the first offset of the newest n entries, not counting holes.
@@ -178,7 +206,7 @@ func newest(present geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 }
 
 // trim removes the range gone, which holds the entries present, from the start of the log.
-func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Range, present geo.Ranges) (admin.Outcome, error) {
+func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, held logs.Stored, reason string, gone geo.Range, present geo.Ranges) (admin.Outcome, error) {
 	first, count := gone.Last+1, present.Len()
 	outcome := admin.Outcome{Entries: count}
 	outcome.Text = fmt.Sprintf("%s begins at offset %d; its replicas follow within a heartbeat", log.ID, first)
@@ -198,7 +226,7 @@ func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, 
 		})
 		// The purge is announced, so it completes even if the caller disconnects. Each step has its own timeout.
 		ctx = context.WithoutCancel(ctx)
-		err := log.Stored().TrimInSteps(ctx, first, func(reached geo.Offset) {
+		err := held.TrimInSteps(ctx, first, func(reached geo.Offset) {
 			done(present.Intersect(geo.Range{First: gone.First, Last: reached - 1}).Len())
 		})
 		if err == nil {

@@ -16,7 +16,6 @@ import (
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
 	"geomq/internal/peers"
-	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -31,12 +30,13 @@ const (
 // RetiredDeps are the dependencies of a RetiredLogs.
 type RetiredDeps struct {
 	RetirementRule
-	Config  *configs.Config
-	Started time.Time
-	Broker  *broker.Broker
-	Lead    logs.Leadership
-	Node    RetiredNode
-	Log     *slog.Logger
+	Config   *configs.Config
+	Settings logs.Settings
+	Started  time.Time
+	Broker   *broker.Broker
+	Lead     logs.Leadership
+	Node     RetiredNode
+	Log      *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
 	// Blocked lists topics that are blocked until their streams are fenced.
@@ -58,6 +58,9 @@ type Placement interface {
 type RetiredNode interface {
 	// Retired returns the handle of a retired log, which is the same on every call.
 	Retired(geo.CommitLog) *logs.Log
+	// StartReplica starts the worker of a log without an origin, unless it is running. StopReplica stops it.
+	StartReplica(geo.CommitLog)
+	StopReplica(geo.CommitLog)
 	// PauseGroups pauses the groups with scope once on a log, so that other regions take over.
 	PauseGroups(context.Context, *logs.Log)
 	// Remove deletes a stream and its associated records.
@@ -70,14 +73,17 @@ type RetiredNode interface {
 type RetiredLogs struct {
 	RetiredDeps
 
+	wake chan struct{}
+
 	// Owned by Run.
 	paused  map[geo.CommitLog]bool   // its consumers are paused
 	lastErr map[geo.CommitLog]string // last error
+	purged  map[geo.CommitLog]*purgedCopy
 }
 
 // NewRetiredLogs returns a RetiredLogs. The broker must be running.
 func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
-	return &RetiredLogs{RetiredDeps: deps, paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}}
+	return &RetiredLogs{RetiredDeps: deps, wake: make(chan struct{}, 1), paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}, purged: map[geo.CommitLog]*purgedCopy{}}
 }
 
 // Run maintains retired logs until ctx is cancelled.
@@ -87,24 +93,41 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 		held, err := r.Broker.CommitLogs(ctx)
 		if err != nil {
 			next = checkInterval
+		} else {
+			r.syncFormerOrigins(held)
 		}
 		open := false
 		for i := range held {
 			if !r.Retired(held[i].ID) {
+				delete(r.paused, held[i].ID)
+				delete(r.purged, held[i].ID)
 				continue
 			}
 			next = checkInterval
 			open = open || len(held[i].Topics) > 0
 			log := r.Node.Retired(held[i].ID)
 			r.pauseOnce(ctx, log)
-			if err := r.reconcile(ctx, log, &held[i]); r.isNewError(log.ID, err) && ctx.Err() == nil {
+			err := errors.Join(r.reconcile(ctx, log, &held[i]), r.applyPurges(ctx, log, &held[i]))
+			if r.isNewError(log.ID, err) && ctx.Err() == nil {
 				log.Logger.Warn("could not maintain an unconfigured log, retrying", "error", err)
 			}
 		}
 		if err == nil && !open {
 			r.admit()
 		}
-		sys.Sleep(ctx, next)
+		select {
+		case <-time.After(next):
+		case <-r.wake:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Wake makes Run look for retired logs at once, after the configuration has changed.
+func (r *RetiredLogs) Wake() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -170,6 +193,18 @@ func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker
 	return err
 }
 
+// applyPurges applies the pending purges to a retired log, if this node leads its stream.
+func (r *RetiredLogs) applyPurges(ctx context.Context, log *logs.Log, held *broker.Held) error {
+	if log.ID.Origin == logs.ViewRegion || held.Leader != r.Config.Node {
+		return nil
+	}
+	if r.purged[log.ID] == nil {
+		r.purged[log.ID] = newPurgedCopy(r.Service, log)
+	}
+	_, err := r.purged[log.ID].apply(ctx)
+	return err
+}
+
 // configuredOnPeers reports whether another node of the cluster has the log configured. It then stays open, because
 // this node's configuration may be the wrong one. An unreachable node can reopen it later.
 func (r *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (bool, error) {
@@ -208,7 +243,7 @@ func (r *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.C
 // prune applies the origin's deletions to a retired replica. It does nothing if the origin is unreachable or no longer
 // has the log.
 func (r *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
-	if !slices.Contains(r.Config.Regions, log.ID.Origin) {
+	if !slices.Contains(r.Settings.Current().Regions, log.ID.Origin) {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)

@@ -40,7 +40,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogReq
 		h := &held[i]
 		names = append(names, h.ID.Stream())
 		out.Entries += h.Extent.Entries
-		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return o.Node.Remove(ctx, h.ID) })
+		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return o.remove(ctx, h.ID) })
 		if err != nil {
 			return admin.Outcome{}, err
 		}
@@ -57,6 +57,25 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogReq
 		err = o.forward(ctx, s, func(node string) admin.Operation { req.Node = node; return req })
 	}
 	return out, err
+}
+
+// remove deletes a stream. A replica without an origin is retired first, or it would be fetched again.
+func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
+	if o.Former.Includes(id) {
+		if o.Lead.CheckLeader() == nil {
+			o.Events.Record(keptRecord(id, false))
+		}
+		if err := lifecycle.Until(ctx, func() bool { return o.Retired(id) && o.Workers.Find(id) == nil }); err != nil {
+			return err
+		}
+	}
+	if err := o.Node.Remove(ctx, id); err != nil {
+		return err
+	}
+	if kept, _ := o.Former.announced(id); kept && o.Lead.CheckLeader() == nil {
+		o.Events.Record(keptRecord(id, false))
+	}
+	return o.Service.Store.Records.Provisional.Drop(ctx, id)
 }
 
 func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req admin.RemoveLogRequest) error {
@@ -86,7 +105,7 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 			continue
 		}
 		if !o.Retired(h.ID) {
-			if l := o.Workers.Find(h.ID); l != nil && l.Denied() {
+			if l := o.Workers.Find(h.ID); l != nil && l.Denied() || o.Former.Includes(h.ID) {
 				all = append(all, h)
 			} else {
 				kept = h.ID.Stream()
@@ -114,7 +133,7 @@ func (o RetiredOperations) soleEntries(ctx context.Context, held *broker.Held) u
 	if held.ID.Origin == logs.ViewRegion {
 		return 0
 	}
-	others := slices.DeleteFunc(slices.Clone(o.Config.Regions), func(r geo.Region) bool { return r == o.Region })
+	others := slices.DeleteFunc(slices.Clone(o.Settings.Current().Regions), func(r geo.Region) bool { return r == o.Region })
 	replies, _ := o.Node.Retired(held.ID).QueryAll(ctx, others)
 	last := held.Extent.First - 1
 	for _, there := range replies {

@@ -13,9 +13,11 @@ import (
 type RetirementRule struct {
 	Region     geo.Region
 	Configured logs.Configured
+	Former     *FormerOrigins
 }
 
-// Retired reports whether the region's configuration excludes the log or view.
+// Retired reports whether the region's configuration excludes the log or view. A replica whose origin has left the
+// log is retired only once an operator removes it.
 func (r RetirementRule) Retired(id geo.CommitLog) bool {
 	if id.Compacted() { // package kv manages those
 		return false
@@ -24,7 +26,7 @@ func (r RetirementRule) Retired(id geo.CommitLog) bool {
 	if !named || !slices.Contains(log.Regions, r.Region) {
 		return true
 	}
-	return id.Origin != logs.ViewRegion && !slices.Contains(log.Regions, id.Origin)
+	return r.Former.Includes(id) && r.Former.removed(id)
 }
 
 // why explains how the configuration excludes the log.

@@ -2,8 +2,11 @@ package logadmin
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"slices"
 
+	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
@@ -23,6 +26,8 @@ type Deps struct {
 	Queues     Queues
 	Configured logs.Configured
 	Peers      *peers.Peers
+	Regions    Regions
+	Pending    *PendingPurges
 	Log        *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
@@ -37,8 +42,17 @@ type Node interface {
 	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
 	// deletions that this one has lost.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
+	// CheckMember returns an error if the region was removed from the deployment.
+	CheckMember() error
 	// Removed notifies the node that entries were removed from a log.
 	Removed(context.Context, *logs.Log)
+}
+
+// Regions provides the state of the other regions.
+type Regions interface {
+	peers.Reachability
+	// SyncDecisions blocks until the control logs of the reachable regions have been read.
+	SyncDecisions(context.Context)
 }
 
 // Workers provides the node's running logs.
@@ -60,6 +74,34 @@ type Service struct{ Deps }
 
 // New returns a Service.
 func New(deps Deps) *Service { return &Service{deps} }
+
+// reachableHolders returns the other regions that hold a log, except those that are known not to respond.
+func (svc *Service) reachableHolders(log *logs.Log) []geo.Region {
+	silent := svc.Regions.Silent()
+	return slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return slices.Contains(silent, r) })
+}
+
+// originResponds reports whether a log has an origin that may be writing it.
+func (svc *Service) originResponds(log *logs.Log) bool {
+	return !log.NoOrigin() && !slices.Contains(svc.Regions.Silent(), log.ID.Origin)
+}
+
+// withOutstanding completes the outcome of a deletion from a log with the regions that have yet to apply it.
+func (svc *Service) withOutstanding(out admin.Outcome, id geo.CommitLog) admin.Outcome {
+	if log, named := svc.Configured.Named(id.Log); named {
+		for _, region := range svc.Regions.Silent() {
+			if slices.Contains(log.Regions, region) {
+				out.Outstanding = append(out.Outstanding, region)
+			}
+		}
+	}
+	slices.Sort(out.Outstanding)
+	out.Outstanding = slices.Compact(out.Outstanding)
+	if len(out.Outstanding) > 0 {
+		out.Text += fmt.Sprintf(". Outstanding: %s. A region applies the deletion when it returns or is added again; see geomq events --kind log.deleted", geo.Names(out.Outstanding))
+	}
+	return out
+}
 
 // Ledger executes operations on the ledger, which stores acknowledged entries that are no longer in any log.
 type Ledger struct{ *Service }

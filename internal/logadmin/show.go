@@ -128,9 +128,9 @@ func sealsOf(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Block]e
 	return digests, nil
 }
 
-// deletedDigests returns the digests of the entries in r that the origin deleted.
+// deletedDigests returns the digests of the entries in r that were deleted.
 func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Offset]entry.Digest, error) {
-	known, err := log.Store.Records.Deletions.All(ctx, log.ID())
+	known, err := log.Store.Records.Provisional.WithNumbered(ctx, log.ID())
 	if err != nil {
 		return nil, err
 	}

@@ -13,13 +13,15 @@ type Recorder interface {
 	Record(control.Record) (written <-chan struct{})
 }
 
-// Settings provides the running configuration, including reloaded changes.
+// Settings provides the running configuration, including reloads and membership changes. It is the only source of the
+// deployment's regions.
 type Settings interface {
 	Current() *configs.Config
 }
 
-// SettingsWatcher provides the running configuration, and a channel that is closed when it changes.
+// SettingsWatcher also provides a channel that is closed when the running configuration changes.
 type SettingsWatcher interface {
+	Settings
 	Now() (*configs.Config, <-chan struct{})
 }
 

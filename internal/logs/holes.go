@@ -3,6 +3,7 @@ package logs
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -37,7 +38,7 @@ func (s Stored) Reasons(ctx context.Context, epochs geo.Epochs) (geo.Reasons, er
 	if err != nil {
 		return geo.Reasons{}, err
 	}
-	deletions, err := s.Store.Records.Deletions.All(ctx, s.ID())
+	deletions, err := s.Store.Records.Provisional.WithNumbered(ctx, s.ID())
 	if err != nil {
 		return geo.Reasons{}, err
 	}
@@ -69,7 +70,7 @@ func (s Stored) Unavailable(ctx context.Context) (geo.Ranges, error) {
 
 // EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.
 func (s Stored) EraseDeleted(ctx context.Context) error {
-	known, err := s.Store.Records.Deletions.All(ctx, s.ID())
+	known, err := s.Store.Records.Provisional.WithNumbered(ctx, s.ID())
 	if err != nil || len(known) == 0 {
 		return err
 	}
@@ -89,7 +90,8 @@ func (s Stored) EraseDeleted(ctx context.Context) error {
 			}
 		}
 	}
-	if err := s.DeleteEntries(ctx, left); err != nil {
+	slices.Sort(left)
+	if err := s.DeleteEntries(ctx, slices.Compact(left)); err != nil {
 		return fmt.Errorf("remove deleted entries: %w", err)
 	}
 	return nil

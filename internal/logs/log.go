@@ -23,7 +23,7 @@ const ViewRegion = geo.Region("all")
 // Log is a node's handle for one CommitLog, shared by the node's features.
 type Log struct {
 	ID      geo.CommitLog
-	Config  configs.Log // as configured
+	Config  configs.Log // as configured at the start, without Regions; see Current
 	Region  geo.Region  // the local region
 	Store   *Store
 	Logger  *slog.Logger
@@ -44,6 +44,9 @@ type Log struct {
 	mu     sync.Mutex // guards the fields below
 	stream *broker.CommitLog
 	state  State
+	// current is nil until Reconfigure is called. reconfigured is closed by its next call.
+	current      *configs.Log
+	reconfigured chan struct{}
 }
 
 // State is a node's view of a log, as shown in its status.
@@ -100,10 +103,48 @@ func (l *Log) Stored() Stored {
 // Lookup queries the broker for the log's current stream.
 func (l *Log) Lookup(ctx context.Context) (Stored, error) { return l.Store.Lookup(ctx, l.ID) }
 
+// Reconfigure applies the log's settings after a reload or a membership change.
+func (l *Log) Reconfigure(config configs.Log) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.current = &config
+	if l.reconfigured != nil {
+		close(l.reconfigured)
+		l.reconfigured = nil
+	}
+}
+
+// Reconfigured returns a channel that is closed by the next call of Reconfigure.
+func (l *Log) Reconfigured() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reconfigured == nil {
+		l.reconfigured = make(chan struct{})
+	}
+	return l.reconfigured
+}
+
+// Current returns the log's current settings, which must not be modified.
+func (l *Log) Current() *configs.Log {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.current == nil {
+		return &l.Config
+	}
+	return l.current
+}
+
+// Regions returns the regions that hold the log now.
+func (l *Log) Regions() []geo.Region { return l.Current().Regions }
+
 // OtherRegions returns the other regions that hold the log.
 func (l *Log) OtherRegions() []geo.Region {
-	return slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.Region })
+	return slices.DeleteFunc(slices.Clone(l.Regions()), func(r geo.Region) bool { return r == l.Region })
 }
+
+// NoOrigin reports whether the region that wrote the log was removed from the deployment or from the log's regions.
+// Nobody appends to such a log, and its replicas maintain each other.
+func (l *Log) NoOrigin() bool { return !l.IsOwn() && !slices.Contains(l.Regions(), l.ID.Origin) }
 
 // Event records the log's current state in the control log, replacing the previous record of that kind.
 func (l *Log) Event(kind control.Kind, text string) {
@@ -123,5 +164,5 @@ func (l *Log) ConsumerRegions() []geo.Region {
 	if l.Denied() {
 		return l.OtherRegions()
 	}
-	return l.Config.Regions
+	return l.Regions()
 }

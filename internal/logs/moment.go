@@ -40,7 +40,7 @@ func (l *Log) end(ctx context.Context, silent []geo.Region) (last geo.Offset, ex
 	local, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	_, extent, err := l.localExtent(local)
-	if l.IsOrigin() || slices.Contains(silent, l.ID.Origin) {
+	if l.IsOrigin() || l.NoOrigin() || slices.Contains(silent, l.ID.Origin) {
 		return extent.Last, open && err == nil
 	}
 	remote, cancel := context.WithTimeout(ctx, QueryTimeout)

@@ -25,11 +25,12 @@ const (
 
 // Records are the journals that a cluster stores beside its logs.
 type Records struct {
-	region    geo.Region
-	Deletions *DeletionJournal
-	Ledger    *ledger.Ledger
-	Counts    counts
-	patches   *broker.Journal
+	region      geo.Region
+	Deletions   *DeletionJournal
+	Provisional *ProvisionalDeletions
+	Ledger      *ledger.Ledger
+	Counts      counts
+	patches     *broker.Journal
 	// Generations records the queue layouts of the logs.
 	Generations *broker.Journal
 	// Added is called after entries were added to the ledger.
@@ -61,6 +62,7 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 		region: region, Deletions: NewDeletionJournal(deleted, replicas > 1), patches: patched, Generations: spread,
 		Ledger: ledger.New(ledgerStore{lost}),
 	}
+	r.Provisional = NewProvisionalDeletions(r.Deletions)
 	r.Counts.journal = lost
 	return r, nil
 }
@@ -87,7 +89,8 @@ func stored(r broker.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
 }
 
-// Forget removes the records of a replica that is about to be rebuilt.
+// Forget removes the records of a replica that is about to be rebuilt. Its provisional deletions stay, because the source
+// may still have those entries.
 func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
 	kept := r.PatchesOf(id)
 	blocks, err := kept.Blocks(ctx)

@@ -62,6 +62,11 @@ func (s *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
 	return s.Of(log), Translate(err)
 }
 
+// ProvisionalOf implements mirror.ProvisionalReplicas.
+func (s *Store) ProvisionalOf(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
+	return s.Records.Provisional.All(ctx, id)
+}
+
 // Of combines a stream with its records.
 func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{log, s} }
 

@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -47,6 +48,11 @@ func (s Stored) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, er
 	return s.Store.Records.Deletions.After(ctx, s.ID(), after)
 }
 
+// Provisional implements mirror.ProvisionalHolder.
+func (s Stored) Provisional(ctx context.Context) ([]geo.Deletion, error) {
+	return s.Store.ProvisionalOf(ctx, s.ID())
+}
+
 // RecordDeletions numbers the planned deletions and records them.
 func (s Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, reason string, done func(uint64)) error {
 	last, err := s.Store.Records.Deletions.Last(ctx, s.ID())
@@ -55,7 +61,9 @@ func (s Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, rea
 	}
 	now := time.Now().UnixNano()
 	for i := range planned {
-		planned[i].Number, planned[i].At, planned[i].Reason = last+uint64(i)+1, now, reason
+		planned[i].Number = last + uint64(i) + 1
+		planned[i].At = now
+		planned[i].Reason = cmp.Or(planned[i].Reason, reason)
 		if err := s.Store.Records.Deletions.Record(ctx, s.ID(), planned[i]); err != nil {
 			return err
 		}

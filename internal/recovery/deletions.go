@@ -62,7 +62,7 @@ func (origin *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
 		if !origin.deleting.TryLock() {
 			continue
 		}
-		pending, err := origin.syncDeletions(ctx, held, origin.Config.Regions)
+		pending, err := origin.syncDeletions(ctx, held, origin.Regions())
 		origin.deleting.Unlock()
 		if err == nil && len(pending) == 0 {
 			return
@@ -92,7 +92,7 @@ func (origin *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stor
 	if err != nil || !unverified {
 		return err
 	}
-	pending, err := origin.syncDeletions(ctx, held, origin.Config.Regions)
+	pending, err := origin.syncDeletions(ctx, held, origin.Regions())
 	if err != nil || len(pending) == 0 {
 		return err
 	}
@@ -101,7 +101,7 @@ func (origin *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stor
 		why = append(why, fmt.Sprintf("%s (%v)", region, err))
 	}
 	slices.Sort(why)
-	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently from the configuration, and repeat the operation",
+	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently (geomq region remove --lost), and repeat the operation",
 		admin.ErrRefused, origin.ID.Origin, origin.ID, strings.Join(why, "; "))
 }
 
@@ -131,7 +131,7 @@ func (origin *Origin) syncDeletions(ctx context.Context, held logs.Stored, regio
 		}
 		records.MarkReported(origin.ID, region)
 	}
-	for _, region := range records.Unreported(origin.ID, origin.Config.Regions) {
+	for _, region := range records.Unreported(origin.ID, origin.Regions()) {
 		if pending[region] == nil {
 			pending[region] = logs.ErrIncompleteDeletions
 		}
@@ -208,6 +208,6 @@ func (rec *recovery) explainHoles(ctx context.Context) error {
 	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
 		return err
 	}
-	_, err = l.syncDeletions(ctx, rec.held, l.Config.Regions) // recoverDeletions asks the others again
+	_, err = l.syncDeletions(ctx, rec.held, l.Regions()) // recoverDeletions asks the others again
 	return err
 }

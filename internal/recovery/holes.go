@@ -120,7 +120,7 @@ func (rec *recovery) writeOff(ctx context.Context, step logrecovery.WriteOff) (l
 	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
 		return nil, err
 	}
-	pending, err := l.syncDeletions(ctx, rec.held, l.Config.Regions)
+	pending, err := l.syncDeletions(ctx, rec.held, l.Regions())
 	if err != nil {
 		return nil, err
 	}

@@ -16,21 +16,23 @@ import (
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config   *configs.Config
-	Settings logs.Settings
-	Workers  Workers
-	Gossip   Gossip
-	Regions  Regions
-	Queues   Queues
-	Blocks   Blocks
-	Tasks    *sync.WaitGroup // the node waits for it at shutdown
-	Started  time.Time
-	Broker   *broker.Broker
-	DataDir  *checkpoint.DataDir
-	Lead     logs.Role
-	Gate     *logs.Gate
-	Unloaded Unloaded
-	Log      *slog.Logger
+	Config     *configs.Config
+	Settings   logs.Settings
+	Workers    Workers
+	Gossip     Gossip
+	Regions    Regions
+	Membership Membership
+	Queues     Queues
+	Blocks     Blocks
+	Purges     Purges
+	Tasks      *sync.WaitGroup // the node waits for it at shutdown
+	Started    time.Time
+	Broker     *broker.Broker
+	DataDir    *checkpoint.DataDir
+	Lead       logs.Role
+	Gate       *logs.Gate
+	Unloaded   Unloaded
+	Log        *slog.Logger
 
 	// Link builds the configuration of a link that pulls a log from holders.
 	Link func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
@@ -48,6 +50,14 @@ type Workers interface {
 type Blocks interface {
 	RepairBlocks(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
 }
+
+// Purges applies the deletions that other regions have made while the origin of a log was unavailable.
+type Purges interface {
+	CatchUp(context.Context, *logs.Log) error
+}
+
+// Membership knows which other regions were removed.
+type Membership interface{ Gone() []geo.Region }
 
 // Regions gives other regions time to report that this region was declared down.
 type Regions interface {

@@ -291,6 +291,9 @@ func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if errors.Is(err, errRegionsChanged) {
+			continue
+		}
 		origin.fail(err)
 		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()

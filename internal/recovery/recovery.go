@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 	maxAttempts = 20
 )
 
+// errRegionsChanged ends a run that may be waiting for a removed region, or does not query a new one.
+var errRegionsChanged = errors.New("the log's regions have changed")
+
 // recovery recovers one log of this region: it queries the other regions and executes the decisions of package
 // geo/logrecovery. One goroutine runs it.
 type recovery struct {
@@ -30,6 +34,7 @@ type recovery struct {
 	held    logs.Stored
 	machine *logrecovery.Machine
 	start   time.Time
+	regions []geo.Region // the result of queriedRegions when this run started
 	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts: not the
 	// origin's own work, however slow, and not a pull that makes progress.
 	waited     time.Duration
@@ -38,9 +43,18 @@ type recovery struct {
 	lastLogged string
 	// settled is set once this run may have recorded the log as open. Later records then do not indicate an earlier run.
 	settled bool
+	// purged are the regions that know of deletions that were made without this origin.
+	purged []geo.Region
 	// rebuilding indicates that the log is being rebuilt. kept has the ledger records that belong back in it.
 	rebuilding bool
 	kept       map[geo.Offset]string
+}
+
+// queriedRegions returns the regions of a log, except those whose removal this node knows but has yet to apply. After a
+// disk loss it can apply a removal only once its control log is open.
+func queriedRegions(l *Origin) []geo.Region {
+	removed := l.manager.Membership.Gone()
+	return slices.DeleteFunc(slices.Clone(l.Regions()), func(r geo.Region) bool { return slices.Contains(removed, r) })
 }
 
 func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) {
@@ -49,9 +63,10 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	if err != nil {
 		return nil, err
 	}
+	regions := queriedRegions(l)
 	facts := logrecovery.Facts{
 		Log: l.ID, Own: own,
-		Others:       slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
+		Others:       slices.DeleteFunc(slices.Clone(regions), func(r geo.Region) bool { return r == l.ID.Origin }),
 		QueryTimeout: logs.StartupWait, RecoveryTimeout: l.openWait(), Hint: uint64(time.Now().Unix()),
 	}
 	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
@@ -70,8 +85,8 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	facts.Fresh = fresh || own.Last == 0 && !facts.Checkpoint.Known
 	l.manager.Lead.FillFacts(&facts)
 	return &recovery{
-		origin: l, held: held, machine: logrecovery.New(facts), start: time.Now(),
-		answers: make(chan answer, len(l.Config.Regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding,
+		origin: l, held: held, machine: logrecovery.New(facts), start: time.Now(), regions: regions,
+		answers: make(chan answer, len(regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding,
 	}, nil
 }
 
@@ -110,6 +125,9 @@ func (rec *recovery) run(ctx context.Context) error {
 		rec.report(decision)
 		switch step := decision.(type) {
 		case logrecovery.Wait:
+			if !slices.Equal(queriedRegions(rec.origin), rec.regions) {
+				return errRegionsChanged
+			}
 			event = rec.wait(ctx, step)
 		case logrecovery.PullBack:
 			event, err = rec.pullBack(ctx, step)
@@ -193,6 +211,9 @@ func (rec *recovery) wait(ctx context.Context, step logrecovery.Wait) logrecover
 			q.timeouts++
 		}
 		rec.queries[a.region] = q
+		if a.purged && !slices.Contains(rec.purged, a.region) {
+			rec.purged = append(rec.purged, a.region)
+		}
 		return a.event
 	case <-timer.C:
 	case <-ctx.Done():
@@ -214,7 +235,8 @@ func (rec *recovery) ask(ctx context.Context, region geo.Region) {
 		if whole && a.failed {
 			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
 			// its last offset.
-			a.event = queryRegion(ctx, l.Log, region, false, q.timeout()).event
+			brief := queryRegion(ctx, l.Log, region, false, q.timeout())
+			a.event, a.purged = brief.event, brief.purged
 		}
 		answers <- a
 	})
@@ -232,7 +254,7 @@ func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool
 	if err != nil {
 		return answer{region: region, event: logrecovery.NoResponse{Region: region, Reason: err.Error()}, failed: true}
 	}
-	return answer{region: region, event: replyEvent(region, state), failed: state.Problem != ""}
+	return answer{region: region, event: replyEvent(region, state), failed: state.Problem != "", purged: !state.Purged.IsZero()}
 }
 
 func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Response {
@@ -267,4 +289,5 @@ type answer struct {
 	region geo.Region
 	event  logrecovery.Event
 	failed bool // the query was not fully answered
+	purged bool // the region knows of deletions that were made without this origin
 }

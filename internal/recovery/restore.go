@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/logrecovery"
+	"geomq/internal/logs"
 	"geomq/mirror"
 )
 
@@ -53,6 +54,11 @@ func (rec *recovery) pullBack(ctx context.Context, step logrecovery.PullBack) (l
 	}
 	last, err := rec.held.Fence(ctx)
 	if err != nil {
+		return nil, err
+	}
+	// The holders may have deleted entries while this origin was away, and the link accepts only known holes.
+	fetcher := logs.ProvisionalFetcher{Log: rec.origin.Log}
+	if err := fetcher.Fetch(ctx, rec.purged); err != nil {
 		return nil, err
 	}
 	// Seals beyond the end belong to lost entries.
@@ -192,6 +198,12 @@ func (rec *recovery) admit(ctx context.Context) error {
 	}
 	if err := rec.recoverDeletions(ctx); err != nil {
 		return err
+	}
+	if len(rec.purged) > 0 {
+		rec.showStep("applies the deletions that were made while it was unavailable")
+		if err := l.manager.Purges.CatchUp(ctx, l.Log); err != nil {
+			return err
+		}
 	}
 	if err := rec.origin.manager.Lead.Reserve(ctx, rec.origin.ID, own.Epochs, own.Last); err != nil {
 		return err

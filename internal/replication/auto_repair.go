@@ -172,10 +172,10 @@ func (a *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, 
 
 // front returns the offsets that are missing before the replica's first one. If the oldest block file reached the disk
 // empty, they look trimmed. Only the origin can tell, because it trims first. A slave trims its own copy, and may have
-// been the master, so its first offset implies nothing.
+// been the master, so its first offset implies nothing. Nor does that of a log without an origin.
 func (a *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) {
 	own, err := held.Extent(ctx)
-	if err != nil || own.First <= 1 || a.copy.IsOwn() {
+	if err != nil || own.First <= 1 || a.copy.IsOwn() || a.copy.NoOrigin() {
 		return nil, err
 	}
 	origin := a.copy.ID.Origin

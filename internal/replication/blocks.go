@@ -240,7 +240,7 @@ func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.R
 
 // eraseDeleted removes the entries whose deletion is recorded from this broker's copy.
 func (c *Copy) eraseDeleted(ctx context.Context, files *broker.BlockFiles) error {
-	deletions, err := c.Store.Records.Deletions.All(ctx, c.ID)
+	deletions, err := c.Store.Records.Provisional.WithNumbered(ctx, c.ID)
 	if err != nil || len(deletions) == 0 {
 		return err
 	}

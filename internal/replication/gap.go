@@ -86,7 +86,7 @@ func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 		unserved = status.MissingOffsets()
 	}
 	end := geo.Offset(0)
-	for _, region := range g.Config.Regions {
+	for _, region := range g.Regions() {
 		if region == g.Region {
 			continue
 		}

@@ -29,7 +29,7 @@ func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admi
 	if log.queue.Former() {
 		return admin.Outcome{}, fmt.Errorf("%w: producers no longer write to %s: name one of %s", admin.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
 	}
-	if log.Config.MaxUnreplicated.Entries == 0 || log.Config.MaxUnreplicated.Action == configs.ActionWarn {
+	if log.Current().MaxUnreplicated.Entries == 0 || log.Current().MaxUnreplicated.Action == configs.ActionWarn {
 		return admin.Outcome{}, fmt.Errorf("%w: %s neither refuses nor slows producers because of replication lag: it has no max_unreplicated with action refuse or slow", admin.ErrRefused, op.Log)
 	}
 	until := time.Now().Add(time.Duration(op.Seconds) * time.Second).Truncate(time.Second)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -24,10 +25,21 @@ const (
 	lagQueryTimeout = 800 * time.Millisecond
 )
 
-// Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled.
+// Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled. The limit
+// depends on the number of regions, and does not apply to a log that has only one.
 func (l *LagLimiter) Watch(ctx context.Context) {
+	limits := func() ([]configs.MaxUnreplicated, <-chan struct{}) {
+		changed := l.Reconfigured()
+		if limit := l.Current().MaxUnreplicated; limit.Entries > 0 {
+			return []configs.MaxUnreplicated{limit}, changed
+		}
+		return nil, changed
+	}
+	sys.Supervise(ctx, limits, l.enforce)
+}
+
+func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated) {
 	defer l.release()
-	limit := l.Config.MaxUnreplicated
 	ends := map[geo.Region]geo.Offset{}
 	var th throttle
 	last := time.Now()
@@ -73,7 +85,9 @@ func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, o
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for _, region := range l.OtherRegions() {
+	others := l.OtherRegions()
+	maps.DeleteFunc(ends, func(region geo.Region, _ geo.Offset) bool { return !slices.Contains(others, region) })
+	for _, region := range others {
 		asking.Go(func() {
 			end, err := l.end(ctx, region)
 			mu.Lock()
@@ -100,9 +114,11 @@ func (l *LagLimiter) end(ctx context.Context, region geo.Region) (geo.Offset, er
 
 // refuse blocks producers while the backlog is too large, if the log's action is refuse.
 func (l *LagLimiter) refuse() {
-	if l.Config.MaxUnreplicated.Action == configs.ActionRefuse {
-		l.Gate.Close(logs.GateReplicas, l.refusal())
+	reason := ""
+	if l.Current().MaxUnreplicated.Action == configs.ActionRefuse {
+		reason = l.refusal()
 	}
+	l.Gate.Close(logs.GateReplicas, reason)
 }
 
 // reached returns the highest offset that the given number of regions have.

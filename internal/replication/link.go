@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/lifecycle"
+	"geomq/internal/logs"
 	"geomq/mirror"
 )
 
@@ -23,6 +25,7 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 			var polling sync.WaitGroup
 			defer polling.Wait()
 			polling.Go(func() { deletionPoller{c}.run(ctx) })
+			polling.Go(func() { localRetention{c}.run(ctx) })
 			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
 				c.runLink(ctx)
 			}
@@ -30,11 +33,23 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 	}
 }
 
-// runLink runs the link until it is paused, the disk has no space for replicas, or ctx is cancelled. Control logs
-// replicate even without free space: they are small, and may carry the operation that frees it.
+// runLink runs the link until it is paused, its holders change, the disk has no space for replicas, or ctx is cancelled.
+// Control logs replicate even without free space: they are small, and may carry the operation that frees it.
 func (c *Copy) runLink(ctx context.Context) {
 	working, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer stop()
+	noOrigin := c.NoOrigin()
+	holders := c.linkHolders()
+	watching.Go(func() {
+		c.awaitOtherHolders(working, holders, noOrigin)
+		stop()
+	})
+	if len(holders) == 0 {
+		<-working.Done()
+		return
+	}
 	if !c.ID.Control() {
 		c.Tuner().Tune() // before the first session begins
 		watching.Go(func() {
@@ -46,9 +61,44 @@ func (c *Copy) runLink(ctx context.Context) {
 			stop()
 		})
 	}
+	if noOrigin { // the holders may have deleted entries, and the link accepts only known holes
+		fetcher := logs.ProvisionalFetcher{Log: c.Log}
+		if err := fetcher.Fetch(working, holders); err != nil && working.Err() == nil {
+			c.Logger.Warn("could not record the deletions of other holders; the link may halt until they are", "error", err)
+		}
+	}
+	c.Link.SetHolders(holders, noOrigin)
 	c.Link.Run(working)
-	stop()
-	watching.Wait()
+}
+
+// linkHolders returns the regions from which the link may pull, the origin first. An origin that has left the log but
+// not the deployment is among them, because it may have entries that were not replicated yet.
+func (c *Copy) linkHolders() (holders []geo.Region) {
+	origin := c.ID.Origin
+	if !c.NoOrigin() || slices.Contains(c.manager.Settings.Current().Regions, origin) {
+		holders = append(holders, origin)
+	}
+	for _, region := range c.OtherRegions() {
+		if region != origin {
+			holders = append(holders, region)
+		}
+	}
+	return holders
+}
+
+// awaitOtherHolders blocks until the link's holders differ from the given ones, or ctx is cancelled.
+func (c *Copy) awaitOtherHolders(ctx context.Context, holders []geo.Region, noOrigin bool) {
+	for {
+		changed := c.Reconfigured()
+		if c.NoOrigin() != noOrigin || !slices.Equal(c.linkHolders(), holders) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // awaitSpace blocks until the disk has space for the replica. It returns false if ctx is cancelled first.
@@ -103,7 +153,7 @@ func (c *Copy) report(reported reportedState, s mirror.LinkStatus) reportedState
 	if s.State != mirror.StateStreaming || s.From == reported.from {
 		return reported
 	}
-	if reported.from != "" || !s.Origin {
+	if !c.NoOrigin() && (reported.from != "" || !s.Origin) {
 		c.Event(control.LinkHolder, fmt.Sprintf("%s pulls from %s%s", at, s.From, lifecycle.Because(s.Why)))
 	}
 	reported.from = s.From

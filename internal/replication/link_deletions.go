@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"geomq/geo"
 	"geomq/internal/logs"
@@ -26,7 +27,9 @@ func (p deletionPoller) run(ctx context.Context) {
 		// The origin refuses every session of a link that its retention has overtaken. Trimming would empty that replica,
 		// which is left to the operator who accepts the gap.
 		overtaken := link.State == mirror.StateHalted && link.Cause == mirror.CauseTrimmed
-		if !overtaken && !p.linkSuspended() {
+		// The link does not prefer an origin that has left the log's regions, which can still delete entries.
+		formerOrigin := p.NoOrigin() && slices.Contains(p.linkHolders(), p.ID.Origin)
+		if !overtaken && !formerOrigin && !p.linkSuspended() {
 			lastLogged = ""
 			continue
 		}

@@ -42,7 +42,7 @@ func (mgr *Manager) Plain(empty bool) bool {
 	if empty || older {
 		return !older
 	}
-	return time.Since(since) > plainDelay && !slices.ContainsFunc(mgr.Config.Regions, func(r geo.Region) bool { return reachable(r) == 0 })
+	return time.Since(since) > plainDelay && !slices.ContainsFunc(mgr.Settings.Current().Regions, func(r geo.Region) bool { return reachable(r) == 0 })
 }
 
 // olderReader reports whether a client that cannot read the plain form is connected to this broker, and when one was

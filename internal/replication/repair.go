@@ -117,7 +117,7 @@ func (r *repair) note() string {
 func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	c, self := r.copy, r.copy.Region
 	if from != "" {
-		if r.from = from; from == self || !slices.Contains(c.Config.Regions, from) {
+		if r.from = from; from == self || !slices.Contains(c.Regions(), from) {
 			return fmt.Errorf("%w: %s is not another region that holds %s", admin.ErrBadRequest, from, c.ID)
 		}
 		return nil
@@ -125,7 +125,7 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	if r.extent, err = r.held.Extent(ctx); err != nil {
 		return err
 	}
-	replies, unreachable := c.QueryAll(ctx, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(o geo.Region) bool { return o == self }))
+	replies, unreachable := c.QueryAll(ctx, slices.DeleteFunc(slices.Clone(c.Regions()), func(o geo.Region) bool { return o == self }))
 	if s, ok := replies[c.ID.Origin]; ok && s.Exists {
 		r.from = c.ID.Origin
 		return nil // whether it serves the log is checked again before any change

@@ -77,6 +77,10 @@ func (l storedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion,
 	return l.store.Records.Deletions.After(ctx, l.id, after)
 }
 
+func (l storedLog) Provisional(ctx context.Context) ([]geo.Deletion, error) {
+	return l.store.ProvisionalOf(ctx, l.id)
+}
+
 // Unsealed does not query logs that are shorter than a block.
 func (l storedLog) Unsealed(ctx context.Context) (geo.Block, error) {
 	l.reading.Store(false) // the scrubber calls Unsealed once in each step, before it reads
@@ -145,9 +149,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 
 // others returns the regions to fetch a block from, the origin first.
 func (c *Copy) others() []geo.Region {
-	others := []geo.Region{c.ID.Origin}
-	others = append(others, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(r geo.Region) bool { return r == c.ID.Origin })...)
-	return slices.DeleteFunc(others, func(r geo.Region) bool { return r == c.Region })
+	return slices.DeleteFunc(c.linkHolders(), func(r geo.Region) bool { return r == c.Region })
 }
 
 // reportCorruption records an event for each corrupt block.

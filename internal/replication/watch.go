@@ -92,7 +92,7 @@ func (mgr *Manager) WatchLag(ctx context.Context) {
 func (mgr *Manager) pulls() map[geo.Region]*pulled {
 	all := map[geo.Region]*pulled{}
 	for _, c := range mgr.Workers.Copies() {
-		if c.IsOrigin() || !c.Leads.Load() {
+		if c.IsOrigin() || c.NoOrigin() || !c.Leads.Load() {
 			continue
 		}
 		p := all[c.ID.Origin]
@@ -101,7 +101,7 @@ func (mgr *Manager) pulls() map[geo.Region]*pulled {
 			all[c.ID.Origin] = p
 		}
 		p.copies, p.links = append(p.copies, c), append(p.links, c.Link)
-		for _, region := range c.Config.Regions {
+		for _, region := range c.Regions() {
 			if region != c.ID.Origin && region != mgr.Config.Region && !slices.Contains(p.relays, region) {
 				p.relays = append(p.relays, region)
 			}

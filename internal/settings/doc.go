@@ -1,5 +1,5 @@
-// Package settings applies a reloaded configuration file to a running node, and reports the changes that need a
-// restart.
+// Package settings holds the running configuration of a node as a watched value. It applies reloads and membership
+// changes, and reports the changes that need a restart.
 //
 //	f := settings.New(deps, file)
 //	f.Reload(configs.Load(path)) // an invalid file changes nothing

@@ -30,6 +30,7 @@ func reloadable(running, file *configs.Config) *configs.Config {
 		next.RocketMQ.Networks = running.RocketMQ.Networks
 	}
 	next.Logs = withAliasesOf(&next, file)
+	next.Logs = withLogRegionsOf(&next, file)
 	for _, log := range file.Logs {
 		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {
 			was := &next.Logs[at]
@@ -56,6 +57,27 @@ func withAliasesOf(running, file *configs.Config) []configs.Log {
 	for _, log := range file.Logs {
 		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {
 			next.Logs[at].Aliases = log.Aliases
+		}
+	}
+	if len(next.Validate()) > 0 {
+		return running.Logs
+	}
+	return next.Logs
+}
+
+// withLogRegionsOf returns the logs of running with the regions that file gives them. None changes if the regions of the
+// deployment differ, because a log's regions default to those.
+func withLogRegionsOf(running, file *configs.Config) []configs.Log {
+	if !sameRegions(running, file) {
+		return running.Logs
+	}
+	next := *running
+	next.Logs = slices.Clone(running.Logs)
+	for _, log := range file.Logs {
+		at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name })
+		if at >= 0 {
+			next.Logs[at].Regions = log.Regions
+			next.Logs[at].MaxUnreplicated = log.MaxUnreplicated // it is limited by the number of regions
 		}
 	}
 	if len(next.Validate()) > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/diskspace"
 	"geomq/internal/logs"
@@ -43,13 +44,15 @@ type File struct {
 	pending  []string        // changed fields that need a restart
 	next     *configs.Config // the newest usable file; nil before the first reload
 	warnings []string        // what a restart with next would abandon
+	applied  *configs.Config // the last value of now that the node has tried to apply
 	applyErr string          // why a part of now is not applied yet
 	agreed   []admin.Setting // derived from now; computed on demand
 }
 
 // New returns a File with the node's initial configuration.
 func New(deps Deps, file *configs.Config) *File {
-	return &File{Deps: deps, file: file, now: deps.Membership.With(file), since: time.Now(), changed: make(chan struct{})}
+	now := deps.Membership.With(file)
+	return &File{Deps: deps, file: file, now: now, applied: now, since: time.Now(), changed: make(chan struct{})}
 }
 
 // Inherit takes over the reload state from before an in-process restart.
@@ -92,7 +95,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 		f.event("rejected its reloaded configuration, and keeps the previous one: " + oneLine(f.refused))
 		return
 	}
-	next := reloadable(f.file, cfg)
+	next := reloadable(f.withRegionsOf(cfg), cfg)
 	f.Disk.Limit(next.Disk)
 	if f.ScrubLimiter != nil {
 		f.ScrubLimiter.Limit(int64(next.Scrub.Rate))
@@ -100,9 +103,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file, f.refused, f.pending = next, "", next.Changes(cfg)
 	f.next, f.warnings = cfg, nil
-	f.now, f.since, f.agreed = f.Membership.With(next), time.Now(), nil
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.publish()
 	text := "reloaded its configuration"
 	if changes != "" {
 		text += ", and applied " + changes
@@ -114,6 +115,36 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 		f.Log.Info("reloaded the configuration", "taken", changes)
 	}
 	f.event(text)
+}
+
+// withRegionsOf returns the running file with the regions of cfg, if the membership changes in force lead to the same
+// regions from both. That is the case when an operator updates the file after adding or removing a region.
+func (f *File) withRegionsOf(cfg *configs.Config) *configs.Config {
+	if sameRegions(cfg, f.file) || !sameRegions(f.Membership.With(cfg), f.now) {
+		return f.file
+	}
+	return f.file.WithRegions(cfg.Regions, func(geo.LogName, geo.Region) bool { return false })
+}
+
+// sameRegions reports whether two configurations have the same regions, in any order.
+func sameRegions(a, b *configs.Config) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a.Regions)), slices.Sorted(slices.Values(b.Regions)))
+}
+
+// ApplyMembership updates the configuration after other membership changes were put in force.
+func (f *File) ApplyMembership() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.publish()
+}
+
+// publish derives now from file, and notifies the watchers. mu must be held.
+func (f *File) publish() {
+	f.now = f.Membership.With(f.file)
+	f.since = time.Now()
+	f.agreed = nil
+	close(f.changed)
+	f.changed = make(chan struct{})
 }
 
 func (f *File) event(text string) {
@@ -138,10 +169,18 @@ func (f *File) SetRestartWarnings(warnings []string) {
 	f.warnings = warnings
 }
 
-// Applied records the result of applying Now. A nil err means that all of it is in effect.
-func (f *File) Applied(err error) {
+// InEffect reports whether the node has applied the current configuration. Problems reports any part that has failed.
+func (f *File) InEffect() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.applied == f.now
+}
+
+// Applied records the result of applying cfg, a result of Now. A nil err means that all of it is in effect.
+func (f *File) Applied(cfg *configs.Config, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.applied = cfg
 	before := f.applyErr
 	if f.applyErr = ""; err != nil {
 		f.applyErr = oneLine(err.Error())

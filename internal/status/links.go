@@ -13,8 +13,13 @@ func (c *Collector) Links() []admin.Link { return Links(c.Workers.StatusLogs(), 
 func Links(all []*Log, node string) []admin.Link {
 	var links []admin.Link
 	for _, d := range all {
-		if !d.IsOwn() && d.Leads.Load() {
-			links = append(links, d.showLink(node))
+		if d.IsOwn() || !d.Leads.Load() {
+			continue
+		}
+		link := d.showLink(node)
+		link.NoOrigin = d.NoOrigin()
+		if !link.NoOrigin || link.State == admin.LinkHalted { // without an origin there is no lag to show
+			links = append(links, link)
 		}
 	}
 	return links

@@ -97,7 +97,7 @@ func (c *Collector) configured(l *Log) admin.Log {
 	}
 	return admin.Log{
 		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
-		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
+		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Regions(), NoOrigin: l.NoOrigin(), First: 1,
 		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
 		State:     admin.LogWaiting,
 		Retention: admin.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},

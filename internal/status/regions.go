@@ -12,10 +12,10 @@ func (c *Collector) Regions() []admin.Region {
 	var regions []admin.Region
 	current := c.Settings.Current()
 	placement := current.Placement()
-	for _, name := range c.Logs.Regions {
+	for _, name := range current.Regions {
 		region := admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}}
 		if current.Role != configs.RoleWitness {
-			region.FailoverOrder = placement.FailoverOrder(name, c.Logs.Regions)
+			region.FailoverOrder = placement.FailoverOrder(name, current.Regions)
 		}
 		regions = append(regions, region)
 	}

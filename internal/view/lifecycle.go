@@ -31,8 +31,6 @@ func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []life
 	for _, log := range l.Logs.All() {
 		switch {
 		case !log.View || !slices.Contains(log.Regions, op.Region):
-		case op.Kind == lifecycle.RegionRemove:
-			all = append(all, lifecycle.Noticef("%s keeps the entries of %s that it has merged, but a rebuilt view will lack them", viewOf(log.Name), op.Region))
 		case op.Kind == lifecycle.RegionRebuild:
 			all = append(all, lifecycle.Noticef("%s in %s is rebuilt with different offsets; recreate its consumers", viewOf(log.Name), op.Region))
 		}

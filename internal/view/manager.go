@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"geomq/broker"
@@ -46,44 +45,32 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 
 // Run builds or removes each log's view until ctx is cancelled.
 func (m *Manager) Run(ctx context.Context) {
-	all := map[geo.LogName]*task{}
-	for ctx.Err() == nil {
-		now, changed := m.Settings.Now()
-		for _, log := range now.Logs {
-			before := all[log.Name]
-			if !slices.Contains(log.Regions, m.Logs.Region) || before != nil && before.view == log.View {
-				continue
-			}
-			if before != nil {
-				before.end()
-			}
-			do := func(ctx context.Context) { m.Drop(ctx, log.Name) }
-			if log.View {
-				do = func(ctx context.Context) { m.merge(ctx, log) }
-			}
-			all[log.Name] = begin(ctx, log.View, do)
+	sys.Supervise(ctx, m.tasks, func(ctx context.Context, t task) {
+		log, configured := m.Logs.Named(t.log)
+		switch {
+		case !t.view:
+			m.Drop(ctx, t.log)
+		case configured:
+			m.merge(ctx, log)
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-	for _, w := range all {
-		w.end()
-	}
+	})
 }
 
 // task builds or removes the view of one log.
 type task struct {
+	log  geo.LogName
 	view bool
-	end  func() // cancels it and waits
 }
 
-func begin(ctx context.Context, view bool, do func(context.Context)) *task {
-	ctx, stop := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { do(ctx) })
-	return &task{view, func() { stop(); running.Wait() }}
+// tasks returns a task for each log of the region, and a channel that is closed when they may have changed.
+func (m *Manager) tasks() (all []task, changed <-chan struct{}) {
+	now, changed := m.Settings.Now()
+	for _, log := range now.Logs {
+		if slices.Contains(log.Regions, m.Logs.Region) {
+			all = append(all, task{log.Name, log.View})
+		}
+	}
+	return all, changed
 }
 
 func viewOf(log geo.LogName) geo.CommitLog {
@@ -140,14 +127,14 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 			continue
 		}
 		working, stop := context.WithCancel(ctx)
-		b, queues := m.builder(view, log), len(m.Workers.Logs())
+		b := m.builder(view, log)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			b.Run(working)
 		}()
 		view.Leads.Store(true)
-		for may() && len(m.Workers.Logs()) == queues && sys.Sleep(ctx, time.Second) {
+		for may() && slices.Equal(m.sources(log.Name), b.Logs) && sys.Sleep(ctx, time.Second) {
 		}
 		view.Leads.Store(false)
 		stop()
@@ -155,16 +142,20 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	}
 }
 
-func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
-	var all []geo.CommitLog
+// sources returns the CommitLogs that a log's view merges.
+func (m *Manager) sources(log geo.LogName) (all []geo.CommitLog) {
 	for _, l := range m.Workers.Logs() {
-		if l.ID.Log == log.Name {
+		if l.ID.Log == log {
 			all = append(all, l.ID)
 		}
 	}
+	return all
+}
+
+func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 	store, id := of.Store, of.ID
 	return &Builder{Config: Config{
-		View: id, Logs: all, Holder: store, Logger: m.Log.With("log", id.Stream()),
+		View: id, Logs: m.sources(log.Name), Holder: store, Logger: m.Log.With("log", id.Stream()),
 		Entries: func(ctx context.Context, log geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
 			held, err := store.Lookup(ctx, log)
 			if err != nil {

@@ -25,8 +25,9 @@ type pruner struct {
 
 // pruned describes the removals of one log that have been applied to the view.
 type pruned struct {
-	deletion uint64     // last deletion number
-	first    geo.Offset // all offsets before it
+	deletion    uint64     // last deletion number
+	provisional int        // number of provisional deletions
+	first       geo.Offset // all offsets before it
 	// unmerged holds the deleted offsets that merging has not passed. Their entries may be in flight, so they are removed
 	// later. Behind a paused link that may take hours, and must not delay the other deletions.
 	unmerged geo.Ranges
@@ -79,8 +80,16 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	if err != nil {
 		return err
 	}
+	provisional, err := mirror.Provisional(ctx, held)
+	if err != nil {
+		return err
+	}
 	if gone, known.deletion, err = deleted(ctx, held, known.deletion); err != nil {
 		return err
+	}
+	if len(provisional) != known.provisional {
+		gone = geo.Union(gone, geo.Deleted(provisional))
+		known.provisional = len(provisional)
 	}
 	gone = geo.Union(gone, known.unmerged)
 	known.unmerged = gone.Intersect(geo.Range{First: merged + 1, Last: ^geo.Offset(0)})

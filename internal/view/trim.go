@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// trim removes entries older than MaxAge. prune alone is not enough, because the replicas of a down region are not
-// trimmed.
+// trim removes entries older than MaxAge. prune alone is not enough, because the replicas of an unreachable region
+// are not always trimmed.
 func (m *merger) trim(ctx context.Context) error {
 	extent, err := m.view.Extent(ctx)
 	if err != nil || extent.Entries < 2 || m.MaxAge == nil {

@@ -63,7 +63,7 @@ type logStatus struct {
 // logStatus returns the state of the dead-letter log of each log in on.
 func (st *Store) logStatus(on []*logs.Log) (all []logStatus) {
 	for _, l := range on {
-		one := logStatus{log: l.ID.Log.DeadLetterLog(), regions: l.Config.Regions}
+		one := logStatus{log: l.ID.Log.DeadLetterLog(), regions: l.Regions()}
 		if dead := st.Log(l.ID.Log); dead != nil {
 			now := dead.State()
 			one.open = now.Open

@@ -47,7 +47,9 @@ func (l *Logs) add(log configs.Log) bool {
 	defer l.mu.Unlock()
 	if at := slices.IndexFunc(l.logs, func(k configs.Log) bool { return k.Name == log.Name }); at >= 0 {
 		l.logs = slices.Clone(l.logs)
-		l.logs[at].Retention, l.logs[at].DedupeWindow = log.Retention, log.DedupeWindow
+		l.logs[at].Retention = log.Retention
+		l.logs[at].DedupeWindow = log.DedupeWindow
+		l.logs[at].Regions = log.Regions
 		return false
 	}
 	l.logs = append(slices.Clip(l.logs), log)
@@ -55,12 +57,14 @@ func (l *Logs) add(log configs.Log) bool {
 }
 
 // Ensure adds a dead-letter log for each log that has a group with a delivery limit, or that accepts transactions, and
-// returns the new ones. A log is kept even when it is no longer needed.
+// returns the new ones. A log is kept, and follows its source's settings, even when it is no longer needed.
 func (l *Logs) Ensure(definitions []*group.Definition) (more []configs.Log) {
 	cfg := l.now()
 	for i := range cfg.Logs {
 		log := &cfg.Logs[i]
-		if IsLog(log) || log.Later == 0 && !slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.MayDeadLetter(log.Name, log.Topics) }) {
+		needed := log.Later > 0 || slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.MayDeadLetter(log.Name, log.Topics) })
+		known := slices.ContainsFunc(l.All(), func(dead configs.Log) bool { return dead.Name == log.Name.DeadLetterLog() })
+		if IsLog(log) || !needed && !known {
 			continue
 		}
 		dead, configured, err := logOf(cfg, log)
@@ -119,7 +123,7 @@ func (st *Store) Check(g *group.Definition, on []*logs.Log) error {
 		if IsLog(&log.Config) {
 			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, log.ID.Log)
 		}
-		if _, _, err := logOf(st.Logs.now(), &log.Config); err != nil {
+		if _, _, err := logOf(st.Logs.now(), log.Current()); err != nil {
 			return fmt.Errorf("%w: dead letters from %s need a log %s with the topic %s, which the configuration does not allow: %w",
 				admin.ErrRefused, log.ID.Log, log.ID.Log.DeadLetterLog(), topicOf(log.ID.Log), err)
 		}

@@ -143,21 +143,29 @@ func (m *Member) answer(ctx context.Context) {
 
 // Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
 func (m *Member) Work(ctx context.Context, log *logs.Log) {
-	for {
+	for ctx.Err() == nil {
 		now := m.join(ctx)
 		if now == nil {
 			return
 		}
-		if now.master {
-			log.Master.Store(true)
-			m.Workers.Lead(now.ctx, log)
-			log.Master.Store(false)
-		} else {
-			m.Workers.Copy(now.ctx, log)
-		}
-		<-now.ctx.Done() // the worker may return early
+		m.workAs(ctx, now, log)
 		now.work.Done()
 	}
+}
+
+// workAs runs a log until the role ends or ctx is cancelled.
+func (m *Member) workAs(ctx context.Context, now *role, log *logs.Log) {
+	working, stop := context.WithCancel(now.ctx)
+	defer stop()
+	defer context.AfterFunc(ctx, stop)()
+	if now.master {
+		log.Master.Store(true)
+		m.Workers.Lead(working, log)
+		log.Master.Store(false)
+	} else {
+		m.Workers.Copy(working, log)
+	}
+	<-working.Done() // the worker may return early
 }
 
 // Writes implements logs.Leadership. It is always true, because work on own logs runs within a role.
