@@ -48,6 +48,8 @@ type natsApp struct {
 	mu          sync.Mutex // guards the fields below
 	acked       int
 	longestWait time.Duration // for an acknowledgement, including retries
+	failed      int           // publishes
+	lastErr     error
 	violations  []string
 }
 
@@ -100,13 +102,16 @@ func (a *natsApp) produce(stop context.Context, js jetstream.JetStream) {
 		if address := a.conn.ConnectedAddr(); address != "" && address != a.gateway {
 			a.violate("%s has left its gateway for %s", a, address)
 		}
+		a.mu.Lock()
 		if err == nil {
-			a.mu.Lock()
 			a.acked = n
 			a.longestWait = max(a.longestWait, time.Since(began))
-			a.mu.Unlock()
 			n++
+		} else {
+			a.failed++
+			a.lastErr = err
 		}
+		a.mu.Unlock()
 		time.Sleep(100 * time.Millisecond) // the application's rate
 		if err == nil {
 			began = time.Now()

@@ -58,7 +58,8 @@ type initLab struct {
 	first map[labApp]int
 }
 
-// runInitLab injects the given faults, or else random ones for at least r.Seconds, and checks the applications.
+// runInitLab injects the given faults, or else a membership change and then random ones for at least r.Seconds,
+// and checks the applications.
 func runInitLab(t *testing.T, r *result, faults func(*initLab) []fault) {
 	l := &initLab{generated: startGenerated(t, nil), rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r, first: map[labApp]int{}}
 	var producers sync.WaitGroup
@@ -80,6 +81,7 @@ func runInitLab(t *testing.T, r *result, faults func(*initLab) []fault) {
 			l.round(f)
 		}
 	} else {
+		l.round(l.changeMembership())
 		end := time.Now().Add(time.Duration(r.Seconds * float64(time.Second)))
 		for next := int(r.Seed % uint64(len(initFaults))); time.Now().Before(end) && !t.Failed(); next = l.rng.IntN(len(initFaults)) {
 			l.round(initFaults[next](l))

@@ -91,7 +91,7 @@ func (l *faultLab) awaitFailback() {
 	l.recordError(lab.Until(l.t.Context(), failbackTimeout, func(ctx context.Context) error {
 		var errs []error
 		for _, about := range l.names() {
-			for _, node := range l.regions.sites { // the nodes of a region apply region add one after the other
+			for _, node := range l.regions.sites { // each node applies region add by itself
 				at := node.Name
 				s, err := l.regions.RegionStatus(ctx, at, about)
 				if err == nil && (s.State != states.Up || s.StandIn != geo.Region(about)) {
