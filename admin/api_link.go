@@ -36,7 +36,7 @@ type Link struct {
 	Queue  string     `json:"queue"`
 	Stream string     `json:"stream,omitempty"`
 	Origin geo.Region `json:"origin"`
-	// NoOrigin is as in Log. Such a link is listed only while it is halted.
+	// NoOrigin is as in Log. Such a link is listed only while it is halted or behind.
 	NoOrigin bool `json:"no_origin,omitempty"`
 	// From is the source region and To is the replica's region.
 	From geo.Region `json:"from"`

@@ -80,7 +80,7 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 		c.Buckets = append(c.Buckets, catalogBucket{b.Name, b.Home, b.History, b.Log, strings.TrimSuffix(string(b.Name.Topic()), ">")})
 	}
 	slices.SortFunc(st.Logs, func(a, b Log) int { return cmp.Compare(a.Stream, b.Stream) })
-	logs := slices.Concat(st.Logs, st.Retired) // retired streams, such as those of a removed region, can still be read
+	logs := slices.Concat(st.Logs, st.Retired) // retired streams, such as those of a log that is no longer configured, can still be read
 	slices.SortStableFunc(logs, func(a, b Log) int { return cmp.Compare(a.Log, b.Log) })
 	for _, l := range logs {
 		id, err := geo.ParseCommitLog(l.Stream)

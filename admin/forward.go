@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,9 @@ import (
 // forwardHeader marks a forwarded request, which is never forwarded again.
 const forwardHeader = "Geomq-Forwarded"
 
+// probeTimeout is how long the origin of a log may take to respond before a deletion runs without it.
+const probeTimeout = 5 * time.Second
+
 // forward sends r to the nodes of region in turn until one accepts it, and relays the response. body is r's body,
 // already read. declined is why this node, if it is in region, did not handle r.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
@@ -26,27 +30,8 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Regi
 			ErrElsewhere, region, s.region()))
 		return
 	}
-	if answered, reasons, accepted := s.tryNodes(w, r, region, body); !answered {
-		fail(w, s.forwardError(r.Method, region, append(declined, reasons...), accepted))
-	}
-}
-
-// forwardDeletion is like forward for a purge or a deletion. It returns false, and writes nothing, if no node of the
-// log's origin has started on it. Another region can then run it.
-func (s *Server) forwardDeletion(w http.ResponseWriter, r *http.Request, origin geo.Region, body []byte) (handled bool) {
-	if r.Header.Get(forwardHeader) != "" {
-		return false // another node of this region has tried
-	}
-	answered, reasons, accepted := s.tryNodes(w, r, origin, body)
-	if !answered && accepted {
-		fail(w, s.forwardError(r.Method, origin, reasons, accepted))
-	}
-	return answered || accepted
-}
-
-// tryNodes relays the first response of a node of region. Without one, it returns the reasons, and whether a node may
-// have accepted r nevertheless.
-func (s *Server) tryNodes(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte) (answered bool, reasons []error, accepted bool) {
+	reasons := declined
+	accepted := false // a node may have accepted it without responding
 	node := r.URL.Query().Get("node")
 	for _, n := range s.nodesOf(region) {
 		if node != "" && n.Name != node {
@@ -60,9 +45,66 @@ func (s *Server) tryNodes(w http.ResponseWriter, r *http.Request, region geo.Reg
 		}
 		defer response.Body.Close()
 		copyResponse(w, response)
-		return true, nil, true
+		return
 	}
-	return false, reasons, accepted
+	fail(w, s.forwardError(r.Method, region, reasons, accepted))
+}
+
+// deletesWithoutOrigin reports whether op is a purge or a deletion that this region runs in place of the log's origin. It
+// does if it has a replica, and the origin has left the log or does not respond.
+func (s *Server) deletesWithoutOrigin(r *http.Request, op Operation, origin geo.Region) bool {
+	var stream string
+	switch op := op.(type) {
+	case PurgeRequest:
+		stream = op.Log
+	case DeleteRequest:
+		stream = op.Log
+	default:
+		return false
+	}
+	id, _ := geo.ParseCommitLog(stream) // op.In has validated it
+	logs := s.cfg.Backend.Local().Logs
+	at := slices.IndexFunc(logs, func(l Log) bool { return l.Log == id.Log && l.Origin == origin })
+	if at < 0 {
+		return false
+	}
+	forwarded := r.Header.Get(forwardHeader) != "" // by another node of this region, which has decided
+	return logs[at].NoOrigin || forwarded || !s.responds(r.Context(), origin)
+}
+
+// responds reports whether any node of a region answers a request within probeTimeout. A frozen node still accepts
+// connections.
+func (s *Server) responds(ctx context.Context, region geo.Region) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	nodes := s.nodesOf(region)
+	answers := make(chan bool, len(nodes))
+	for _, n := range nodes {
+		go func() { answers <- s.probe(ctx, n) == nil }()
+	}
+	for range nodes {
+		if <-answers {
+			return true
+		}
+	}
+	return false
+}
+
+// probe returns nil if a node sends any response.
+func (s *Server) probe(ctx context.Context, n Node) error {
+	client, err := newClient(n.Admin, s.peers.of(n.Region))
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, client.base+"/healthz", nil)
+	if err != nil {
+		return err
+	}
+	response, err := s.peers.of(n.Region).Do(request)
+	if err != nil {
+		return err
+	}
+	return response.Body.Close()
 }
 
 // forwardError returns the error for a request that no node of region answered. An operation that reached no node is

@@ -57,14 +57,9 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 		if add, ok := any(op).(AddRegionRequest); ok && add.Region == s.region() {
 			region = s.otherLiveRegion()
 		}
-		if region != "" && region != s.region() {
-			if verb := op.Verb(); verb != verbPurge && verb != verbDelete {
-				s.forward(w, r, region, body)
-				return
-			}
-			if s.forwardDeletion(w, r, region, body) {
-				return
-			}
+		if region != "" && region != s.region() && !s.deletesWithoutOrigin(r, op, region) {
+			s.forward(w, r, region, body)
+			return
 		}
 		operator, ok := s.cfg.Backend.(Operator)
 		if !ok {

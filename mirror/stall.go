@@ -60,6 +60,9 @@ type countedLog struct {
 	batches *atomic.Uint64
 }
 
+// Unwrap gives the proof access to the log's optional interfaces.
+func (l countedLog) Unwrap() HeldLog { return l.HeldLog }
+
 func (l countedLog) Read(ctx context.Context, from geo.Offset) (Reader, error) {
 	reader, err := l.HeldLog.Read(ctx, from)
 	if err != nil {

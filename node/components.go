@@ -118,7 +118,7 @@ func (n *Node) newLedger() logadmin.Ledger {
 	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Peers: &n.peers,
 		Store: n.store, Lead: n.role, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
-		Regions: n.failover, Pending: &n.pendingPurges,
+		Settings: n.settings, Regions: n.failover, Pending: &n.pendingPurges,
 	})}
 }
 

@@ -8,7 +8,7 @@
 //   - open.go: startup and shutdown order
 //   - components.go: the dependencies of each component
 //   - engine.go: tasks that restart with the broker's storage engine
-//   - plan.go, placement.go, workers.go: the set of running logs
+//   - plan.go, workers.go: the set of running logs, which follows the running configuration
 //   - worker.go: the tasks for one CommitLog, on the node that leads its stream
 //   - control.go, reload.go: dispatching control records and configuration changes
 //   - links.go: requests to and from other regions

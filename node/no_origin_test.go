@@ -48,12 +48,12 @@ func (w *deployment) awaitNoProblems(at geo.Region) {
 	})
 }
 
-// publishAlternately publishes n messages, of which the odd offsets are on orders.erased and the others on orders.kept.
+// publishAlternately publishes n messages, of which the even offsets are on orders.erased and the others on orders.kept.
 func (w *deployment) publishAlternately(at geo.Region, n int) {
 	w.t.Helper()
 	js := w.client(at)
 	for i := range n {
-		if _, err := js.PublishAsync([]string{"orders.erased", "orders.kept"}[i%2], nil); err != nil {
+		if _, err := js.PublishAsync([]string{"orders.kept", "orders.erased"}[i%2], nil); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -103,6 +103,14 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 		c.Logs[0].View = true
 	}, "eu-west", "us-east", "tokyo")
 	w.publishAlternately("tokyo", 2*each)
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		for _, l := range w.nodes["eu-west"].Backend().Local().Logs {
+			if l.Stream == stream && l.SealedTo == geo.BlockSize {
+				return nil
+			}
+		}
+		return errors.New("eu-west has no seal yet")
+	})
 	w.removeRegion("tokyo")
 	if _, err := w.execute("tokyo", admin.PurgeRequest{Log: stream, Subject: "orders.erased"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("a purge in the removed region, which no other region would follow: %v", err)
@@ -126,7 +134,7 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 		}
 	}
 	w.awaitViewCount(originalRegions, "orders.erased", 0)
-	w.mustExecute("eu-west", admin.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 2, Last: 2}}})
+	w.mustExecute("eu-west", admin.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 3, Last: 3}}})
 	w.awaitCount(stream, "orders.>", each-1, originalRegions...)
 
 	w.wipe("us-east") // it has recorded the first purge
@@ -204,7 +212,7 @@ func (w *deployment) checkLogRegionsReload(writer func() geo.Region) {
 	w.publishRange(writer(), "orders.before", 1, 2)
 	stopPublishing := w.publishWithoutFailure("eu-west")
 
-	setRegions("eu-west")
+	setRegions("eu-west", "tokyo")
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if w.tryPublish(writer()) == nil {
 			return errors.New("us-east accepts messages of a log that it no longer holds")
@@ -215,7 +223,7 @@ func (w *deployment) checkLogRegionsReload(writer func() geo.Region) {
 	w.mustExecute("eu-west", admin.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}})
 	w.awaitCount(stream, "orders.before", 1, "eu-west")
 
-	setRegions("eu-west", "us-east")
+	setRegions("eu-west", "tokyo", "us-east")
 	w.publishRange(writer(), "orders.after", 1, 1)
 	w.awaitCount(stream, "orders.after", 1, "eu-west")
 	w.awaitCount("ORDERS@eu-west", "orders.steady", stopPublishing()["eu-west"], writer())
@@ -229,15 +237,24 @@ func (w *deployment) checkLogRegionsReload(writer func() geo.Region) {
 
 func TestLogRegionsChangeOnReload(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, nil, "eu-west", "us-east")
+	w := newDeployment(t, nil, "eu-west", "tokyo", "us-east")
 	w.checkLogRegionsReload(func() geo.Region { return "us-east" })
 
-	// An operator may remove a replica without an origin. It must not be fetched again.
-	w.reload(func(c *configs.Config) { c.Logs[0].Regions = []geo.Region{"eu-west"} }, "eu-west", "us-east")
+	// Operators may remove the former origin's copy, and a replica without an origin. That must not be fetched again.
+	w.reload(func(c *configs.Config) { c.Logs[0].Regions = []geo.Region{"eu-west", "tokyo"} }, "eu-west", "tokyo", "us-east")
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		_, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ORDERS"})
+		return err
+	})
+	if out := w.mustExecute("eu-west", admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.after"}); out.Entries != 1 || len(out.Outstanding) > 0 {
+		t.Errorf("a purge after the former origin has removed its copy: %s", out.Text)
+	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ORDERS@us-east"})
 		return err
 	})
 	w.restart(func(*configs.Config) {}, "eu-west")
+	w.awaitNoProblems("eu-west")
 	w.awaitCount("ORDERS", "orders.before", 0, "eu-west")
+	w.awaitCount("ORDERS", "orders.before", 1, "tokyo")
 }

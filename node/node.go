@@ -94,7 +94,8 @@ type Node struct {
 	master         *master.Member // nil unless the region uses master/slave replication
 	witness        *master.Witness
 	workers        workerSet
-	starting       sync.Mutex // serialises startLog
+	starting       sync.Mutex // serialises startLog; locked before configuring
+	configuring    sync.Mutex // serialises the creation and reconfiguration of workers
 	queues         *queues.Manager
 	replicas       *replication.Manager
 	views          *view.Manager

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"geomq/broker"
@@ -94,4 +97,123 @@ func (n *Node) workerOf(log *logs.Log) *worker {
 		return w
 	}
 	return n.retiredWorkers.of(n, log.ID)
+}
+
+// syncWorkers drops, reconfigures and starts workers. It is idempotent.
+func (n *Node) syncWorkers(ctx context.Context) error {
+	now := n.config()
+	for _, region := range now.Sites() {
+		if id := geo.ControlLog(region); n.workers.of(id) == nil {
+			n.workers.add(n.newWorker(id, controllog.Settings(now, region)))
+		}
+	}
+	configured, unwanted := n.reconfigureWorkers(now)
+	for _, id := range unwanted {
+		n.dropWorker(id)
+	}
+	n.retired.Wake()
+
+	var errs []error
+	for _, log := range configured {
+		if log.Home != "" {
+			continue // package kv starts the logs of buckets
+		}
+		err := n.prepareLog(ctx, log)
+		if err == nil {
+			err = n.startLog(log)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// reconfigureWorkers passes their logs' current settings to the workers. It returns those settings, and the logs that the
+// region no longer holds.
+func (n *Node) reconfigureWorkers(now *configs.Config) (configured []configs.Log, unwanted []geo.CommitLog) {
+	n.configuring.Lock()
+	defer n.configuring.Unlock()
+	configured = n.logs.All()
+	for _, w := range n.workers.all() {
+		at := slices.IndexFunc(configured, func(l configs.Log) bool { return l.Name == w.ID.Log })
+		switch {
+		case w.ID.Control() && slices.Contains(now.Sites(), w.ID.Origin):
+			w.Reconfigure(controllog.Settings(now, w.ID.Origin))
+		case w.ID.Control():
+			unwanted = append(unwanted, w.ID)
+		case at < 0: // a bucket that has just been deleted or moved
+		case slices.Contains(configured[at].Regions, n.cfg.Region):
+			w.Reconfigure(configured[at])
+		default:
+			unwanted = append(unwanted, w.ID)
+		}
+	}
+	return configured, unwanted
+}
+
+// addWorkers starts those of a log's CommitLogs that have no worker yet, if the region holds the log.
+func (n *Node) addWorkers(name geo.LogName, ids []geo.CommitLog) {
+	n.configuring.Lock() // otherwise a new worker could miss a change of the log's settings
+	defer n.configuring.Unlock()
+	log, named := n.logs.Named(name)
+	if !named || !slices.Contains(log.Regions, n.cfg.Region) {
+		return
+	}
+	for _, id := range ids {
+		if n.workers.of(id) == nil {
+			w := n.newWorker(id, log)
+			w.origin.AddedAtRuntime.Store(true)
+			n.workers.add(w)
+		}
+	}
+}
+
+// dropWorker stops the worker of a log, and releases the state that components keep for it.
+func (n *Node) dropWorker(id geo.CommitLog) {
+	n.workers.drop(id)
+	n.groups.ForgetLog(id)
+	n.latency.Forget(id)
+	if n.master != nil {
+		n.master.ForgetLog(id)
+	}
+}
+
+// prepareLog checks the capacity for a log that the region is about to write, and decides its queue layout.
+func (n *Node) prepareLog(ctx context.Context, log configs.Log) error {
+	if !slices.Contains(log.Regions, n.cfg.Region) || n.writes(log.Name) {
+		return nil
+	}
+	if why := n.role.Full(1); why != "" {
+		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
+	}
+	if _, err := n.queues.Start(ctx); err != nil {
+		return fmt.Errorf("load the queue layout of log %s: %w", log.Name, err)
+	}
+	return nil
+}
+
+// writes reports whether one of the region's own queues of a log has a worker.
+func (n *Node) writes(log geo.LogName) bool {
+	return slices.ContainsFunc(n.workers.all(), func(w *worker) bool { return w.ID.Log == log && w.IsOwn() })
+}
+
+// startLog starts the missing workers of a log, if the region holds it.
+func (n *Node) startLog(log configs.Log) error {
+	if !slices.Contains(log.Regions, n.cfg.Region) {
+		return nil
+	}
+	n.starting.Lock() // otherwise a second caller could block the topics after the log has opened
+	defer n.starting.Unlock()
+	if !n.writes(log.Name) {
+		if err := n.broker.Block(log.Topics); err != nil { // its stream may exist and need recovery
+			return fmt.Errorf("block publishes to log %s until it is open: %w", log.Name, err)
+		}
+	}
+	for _, origin := range log.Origins() {
+		generation, known := n.queues.Known(log.Name, origin)
+		if !known {
+			generation = logs.Generation{Log: log.Name, Spread: log.Spread()}
+		}
+		n.queues.StartGeneration(origin, generation)
+	}
+	return nil
 }

@@ -13,13 +13,7 @@ type queueNode struct {
 
 func (q queueNode) Start(log configs.Log, all []geo.CommitLog) {
 	n := q.node
-	for _, id := range all {
-		if n.workers.of(id) == nil {
-			w := n.newWorker(id, log)
-			w.origin.AddedAtRuntime.Store(true)
-			n.workers.add(w)
-		}
-	}
+	n.addWorkers(log.Name, all)
 	if all[0].Origin == n.cfg.Region && n.master != nil {
 		n.master.QueuesAdded()
 	}

@@ -36,11 +36,7 @@ func (r retiredNode) Retired(id geo.CommitLog) *logs.Log {
 	return r.node.retiredWorkers.of(r.node, id).Log
 }
 
-func (r retiredNode) StartReplica(id geo.CommitLog) {
-	if log, named := r.node.logs.Named(id.Log); named {
-		queueNode{node: r.node}.Start(log, []geo.CommitLog{id})
-	}
-}
+func (r retiredNode) StartReplica(id geo.CommitLog) { r.node.addWorkers(id.Log, []geo.CommitLog{id}) }
 
 func (r retiredNode) StopReplica(id geo.CommitLog) { r.node.dropWorker(id) }
 

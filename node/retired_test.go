@@ -207,7 +207,7 @@ func TestRetireSingleRegionLog(t *testing.T) {
 	}
 }
 
-// The procedure that status suggests replicates the messages that only a former holder has.
+// A region accepts a message while the others have excluded it already. They fetch it once it has left the log too.
 func TestReplicateFromFormerHolder(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
@@ -220,13 +220,5 @@ func TestReplicateFromFormerHolder(t *testing.T) {
 	}
 	w.restart(withLogs(two), "ap-south")
 	w.awaitRetired("ap-south", "ORDERS@ap-south", 1)
-
-	w.restart(withLogs(log), "ap-south", "us-east", "eu-west")
-	if _, err := w.nodes["ap-south"].Backend().RetireLog(t.Context(), admin.RetireRequest{Log: "ORDERS", Region: "ap-south"}, func(admin.Step) {}); err != nil {
-		t.Fatal(err)
-	}
-	w.restart(withLogs(two), "ap-south", "us-east", "eu-west")
-	for region := range w.nodes {
-		w.awaitRetired(region, "ORDERS@ap-south", 1)
-	}
+	w.awaitCount("ORDERS", "orders.>", 1, "us-east", "eu-west")
 }

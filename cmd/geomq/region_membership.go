@@ -138,7 +138,7 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*
 	if !sent || !disconnected(err) || f.dryRun {
 		return err
 	}
-	a.notice("the contacted node is restarting; waiting for it")
+	a.notice("a node has stopped responding; repeating the operation once it is back")
 	again := *f
 	pause := time.NewTicker(restartPollInterval)
 	defer pause.Stop()

@@ -1,6 +1,11 @@
 package states
 
-import "geomq/geo"
+import (
+	"cmp"
+	"slices"
+
+	"geomq/geo"
+)
 
 // Deprecated: Use [Decision].
 type Standing = Decision
@@ -40,3 +45,31 @@ func (m *Machine) Unfit(answered bool) string { return m.FailbackBlocker(answere
 
 // Deprecated: Use [Machine.Unseen].
 func (m *Machine) Unsure() (unsure []geo.Region) { return m.Unseen() }
+
+// Next returns the first of all regions that is not done, or "". The region of the latest operation comes last.
+//
+// Deprecated: Regions no longer apply a change in turn.
+func (ps Memberships) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
+	last := ps.Latest().By
+	for _, r := range all {
+		if r != last && !done(r) {
+			return r
+		}
+	}
+	if slices.Contains(all, last) && !done(last) {
+		return last
+	}
+	return ""
+}
+
+// Latest returns the most recent operation.
+//
+// Deprecated: Regions no longer apply a change in turn.
+func (ps Memberships) Latest() (latest Membership) {
+	for _, p := range ps {
+		if cmp.Or(p.Since.Compare(latest.Since), cmp.Compare(p.Region, latest.Region)) > 0 {
+			latest = p
+		}
+	}
+	return latest
+}

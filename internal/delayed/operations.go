@@ -26,7 +26,7 @@ const lateAfter = 30 * time.Second
 // reports lateness.
 func (s *Scheduler) Show(log *logs.Log) *admin.Waiting {
 	w := s.of(log.ID.Log)
-	if w == nil {
+	if w == nil || log.NoOrigin() { // no region delivers those
 		return nil
 	}
 	return w.status(log.ID.Origin)

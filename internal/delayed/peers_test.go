@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/logs"
+	"geomq/internal/testkit"
 )
 
 // fixedRegions implements Regions.
@@ -34,7 +35,7 @@ func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 		table := states.Table{"us-east": {Region: "us-east", State: states.Down, StandIn: "eu-west", Forced: c.forced, Stopped: c.stopped}}
 		w := &logWorker{
 			Log:       &logs.Log{Config: configs.Log{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
-			scheduler: New(Deps{Regions: fixedRegions{table, c.silent}}),
+			scheduler: New(Deps{Regions: fixedRegions{table, c.silent}, Settings: testkit.FixedSettings{Config: &configs.Config{}}}),
 		}
 		if got := w.quorum().Abandoned; !slices.Equal(got, c.want) {
 			t.Errorf("%s: abandoned are %v, want %v", name, got, c.want)

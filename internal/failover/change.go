@@ -49,9 +49,13 @@ func (c *change) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = c.steps.Do(ctx, "apply the change in "+string(party), 0, "", func(ctx context.Context, _ func(uint64)) error {
+		name := "apply the change in " + string(party)
+		err = c.steps.Do(ctx, name, 0, "", func(ctx context.Context, _ func(uint64)) error {
 			return lifecycle.Until(ctx, func() bool { return ctrl.Registry.HasApplied(party) || slices.Contains(ctrl.Silent(), party) })
 		})
+		if err == nil && !c.steps.Dry && !ctrl.Registry.HasApplied(party) {
+			c.steps.Report(admin.Step{Name: name, State: admin.StepDone, Note: "not yet: it is unreachable, and applies the change when it returns"})
+		}
 	}
 	return err
 }

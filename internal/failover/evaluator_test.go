@@ -54,7 +54,7 @@ func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	copyOf := func(name geo.LogName, origin geo.Region) *logs.Log {
 		id := geo.CommitLog{Log: name, Origin: origin}
-		l := &logs.Log{ID: id, Link: mirror.NewLink(mirror.LinkConfig{Log: id, Holders: []geo.Region{origin}})}
+		l := &logs.Log{ID: id, Config: configs.Log{Regions: []geo.Region{origin}}, Link: mirror.NewLink(mirror.LinkConfig{Log: id, Holders: []geo.Region{origin}})}
 		l.Leads.Store(true)
 		return l
 	}

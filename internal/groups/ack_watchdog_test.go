@@ -48,7 +48,8 @@ func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
 		Store: store, Logger: testkit.Log(t),
 	}
 	coord := New(Deps{
-		Config:    &configs.Config{Region: "us-east", Regions: regions, Data: t.TempDir()},
+		Config:    &configs.Config{Region: "us-east", Data: t.TempDir()},
+		Settings:  testkit.FixedSettings{Config: &configs.Config{Regions: regions}},
 		Positions: NewPositions("us-east"), Regions: node, Workers: node, Log: log.Logger,
 	})
 	// The worker calls LinkPaused only for a group with scope once.

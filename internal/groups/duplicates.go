@@ -140,10 +140,11 @@ func (q *duplicateQuery) missingIn(peers []duplicateSource) (missing []geo.Commi
 
 // mayGrow reports whether the local copy of a log can be expected to receive more entries.
 func (w *logWorker) mayGrow(id geo.CommitLog) bool {
-	if table, _ := w.coord.Regions.States(); table.Of(id.Origin).State != states.Down {
+	log := w.coord.Workers.Find(id)
+	noOrigin := log != nil && log.NoOrigin()
+	if table, _ := w.coord.Regions.States(); !noOrigin && table.Of(id.Origin).State != states.Down {
 		return true
 	}
-	log := w.coord.Workers.Find(id)
 	if log == nil || log.Link == nil {
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/logs"
+	"geomq/internal/testkit"
 )
 
 type unreachable struct{}
@@ -46,8 +47,9 @@ func TestFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				orders := Operations{Coordinator: New(Deps{
-					Config:  &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west"}},
-					Regions: silentFrom{at: time.Now().Add(c.silentAfter)},
+					Config:   &configs.Config{Region: "eu-west"},
+					Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}},
+					Regions:  silentFrom{at: time.Now().Add(c.silentAfter)},
 				})}
 				log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Origin: c.origin}, Region: "eu-west", Querier: unreachable{}}
 				if err := orders.awaitReplica(t.Context(), log); !errors.Is(err, c.want) {

@@ -10,6 +10,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/logs"
+	"geomq/internal/testkit"
 )
 
 // us-east is back and has members, but eu-west is still assigned its log.
@@ -53,8 +54,9 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
 	} {
 		coord := New(Deps{
-			Dead:   &deadletters.Store{},
-			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: NewPositions("us-east"),
+			Dead:     &deadletters.Store{},
+			Config:   &configs.Config{Region: "us-east"},
+			Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}}, Positions: NewPositions("us-east"),
 			Regions: healthyRegions{}, Workers: noLogs{},
 		})
 		for _, part := range parts {
@@ -74,8 +76,9 @@ func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table := NewPositions("tokyo") // makes the noted members those of a removed region
 	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
 	coord := New(Deps{
-		Dead:   &deadletters.Store{},
-		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
+		Dead:     &deadletters.Store{},
+		Config:   &configs.Config{Region: "us-east"},
+		Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}}, Positions: table,
 		Regions: healthyRegions{}, Workers: noLogs{},
 	})
 	if got := coord.describe(t.Context(), &group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
@@ -86,3 +89,5 @@ func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 type noLogs struct{ Workers }
 
 func (noLogs) Logs() []*logs.Log { return nil }
+
+func (noLogs) Find(geo.CommitLog) *logs.Log { return nil }

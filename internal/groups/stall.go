@@ -70,6 +70,10 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	if !w.IsOrigin() {
 		link := w.Link.Status()
 		switch lag, _, fresh := link.Lag(); {
+		case w.NoOrigin():
+			if link.Head.Last > v.End {
+				b.Unknown = fmt.Sprintf("the replica in %s is lagging", v.Self)
+			}
 		case !fresh || !link.Origin:
 			b.Unknown = fmt.Sprintf("the replica in %s is not receiving from %s", v.Self, w.ID.Origin)
 		case lag > 0:

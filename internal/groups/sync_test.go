@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/logs"
+	"geomq/internal/testkit"
 )
 
 // Starting the senders for 40 regions at once lets the race detector find shared state.
@@ -24,7 +25,8 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	defer cancel()
 	asked := make(chan geo.Region, 1000)
 	coord := New(Deps{
-		Config: cfg, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
+		Config:   cfg,
+		Settings: testkit.FixedSettings{Config: cfg}, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
 		Node: echoNode{recipients: asked},
 	})
 	ended := make(chan struct{})
@@ -72,7 +74,8 @@ func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sender, relay, receiver := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
 		coord := New(Deps{
-			Config:    &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}, Data: t.TempDir()},
+			Config:    &configs.Config{Region: "eu-west", Data: t.TempDir()},
+			Settings:  testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
 			Positions: relay, Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Node: recordingNode{to: receiver},
 		})
 		go coord.Run(t.Context())

@@ -59,7 +59,8 @@ func startSimNode(t *testing.T, region geo.Region, disk simDisk) *simNode {
 	cfg := &configs.Config{Region: region, Regions: simRegions}
 	log := slog.New(slog.DiscardHandler)
 	n.Coordinator = New(Deps{
-		Config: cfg, Positions: NewPositions(region), Lead: logs.StandaloneRole{}, Log: log, Workers: n, Control: n,
+		Config:   cfg,
+		Settings: testkit.FixedSettings{Config: cfg}, Positions: NewPositions(region), Lead: logs.StandaloneRole{}, Log: log, Workers: n, Control: n,
 		Dead: &deadletters.Store{Logs: deadletters.NewLogs(func() *configs.Config { return cfg }, log)},
 	})
 	if saved, err := decodeStored(disk.file); err == nil {

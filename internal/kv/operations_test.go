@@ -10,6 +10,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/logs"
+	"geomq/internal/testkit"
 )
 
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
@@ -36,6 +37,7 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	defer b.Close()
 	o := Operations{New(Deps{
 		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Workers: everyLog{},
+		Settings: testkit.FixedSettings{Config: &configs.Config{}},
 		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
 	})}
 	_, err = o.CreateBucket(t.Context(), admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})

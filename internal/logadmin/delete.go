@@ -56,7 +56,7 @@ func (svc *Service) Delete(ctx context.Context, op admin.DeleteRequest, report a
 
 func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op admin.DeleteRequest, s lifecycle.Steps) (admin.Outcome, error) {
 	if id.Origin != svc.Config.Region {
-		request, err := newPurgeRequest(ctx, svc, s, op.Log, op.Reason, op.AcceptLoss)
+		request, err := newPurgeRequest(ctx, svc, s, id, op.Reason, op.AcceptLoss)
 		if err != nil {
 			return admin.Outcome{}, err
 		}

@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"geomq/admin"
@@ -56,4 +57,32 @@ func (svc *Service) LeaderLog(stream string) (*logs.Log, error) {
 		return nil, fmt.Errorf("%w: there is no %s: name one of %s", admin.ErrNotFound, stream, geo.Streams(queues))
 	}
 	return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
+}
+
+// reachableHolders returns the other regions that hold a log, except those that are known not to respond.
+func (svc *Service) reachableHolders(log *logs.Log) []geo.Region {
+	silent := svc.Regions.Silent()
+	return slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return slices.Contains(silent, r) })
+}
+
+// originResponds reports whether a log has an origin that may be writing it.
+func (svc *Service) originResponds(log *logs.Log) bool {
+	return !log.NoOrigin() && !slices.Contains(svc.Regions.Silent(), log.ID.Origin)
+}
+
+// withOutstanding completes the outcome of a deletion from a log with the regions that have yet to apply it.
+func (svc *Service) withOutstanding(out admin.Outcome, id geo.CommitLog) admin.Outcome {
+	if log, named := svc.Configured.Named(id.Log); named {
+		for _, region := range svc.Regions.Silent() {
+			if slices.Contains(log.Regions, region) {
+				out.Outstanding = append(out.Outstanding, region)
+			}
+		}
+	}
+	slices.Sort(out.Outstanding)
+	out.Outstanding = slices.Compact(out.Outstanding)
+	if len(out.Outstanding) > 0 {
+		out.Text += fmt.Sprintf(". Outstanding: %s. A region applies the deletion when it returns or is added again; see geomq events --kind log.deleted", geo.Names(out.Outstanding))
+	}
+	return out
 }

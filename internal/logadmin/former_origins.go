@@ -65,9 +65,11 @@ func (f *FormerOrigins) announced(id geo.CommitLog) (kept, found bool) {
 	return kept, found
 }
 
-// removed reports whether an operator has removed this region's replica of a log.
-func (f *FormerOrigins) removed(id geo.CommitLog) bool {
-	kept, found := f.announced(id)
+// removedIn reports whether an operator has removed a region's replica of a log.
+func (f *FormerOrigins) removedIn(id geo.CommitLog, region geo.Region) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	kept, found := f.kept[id][region]
 	return found && !kept
 }
 
@@ -86,7 +88,7 @@ func (f *FormerOrigins) wanted(held []broker.Held, members []geo.Region) (wanted
 			wanted = append(wanted, id)
 		}
 	}
-	return slices.DeleteFunc(wanted, func(id geo.CommitLog) bool { return !f.Includes(id) || f.removed(id) })
+	return slices.DeleteFunc(wanted, func(id geo.CommitLog) bool { return !f.Includes(id) || f.removedIn(id, f.Region) })
 }
 
 // keepers returns the regions that keep each log.

@@ -29,6 +29,20 @@ type pendingPurge struct {
 	End geo.Offset `json:"end"`
 	At  time.Time  `json:"at"`
 	By  geo.Region `json:"by"`
+	// Newest is the origin's timestamp of the last entry in that region.
+	Newest time.Time `json:"newest,omitzero"`
+}
+
+// precedes reports whether all entries of a copy were published after the purge. Offsets alone do not show that: they
+// start again at 1 if a region is added again after every copy of its log was removed.
+func (p *pendingPurge) precedes(ctx context.Context, held logs.Stored, extent geo.Extent) (bool, error) {
+	for first, err := range logs.Entries(ctx, held, extent.Range()) {
+		if err != nil {
+			return false, err
+		}
+		return first.When().After(p.Newest) && first.When().After(p.At.Add(geo.ClockTolerance)), nil
+	}
+	return false, nil
 }
 
 // purgeAck reports that a region has applied a pendingPurge.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"geomq/admin"
@@ -20,6 +21,8 @@ const (
 	// because it may receive more entries.
 	minPurgeInterval = 250 * time.Millisecond
 	maxPurgeInterval = 4 * time.Second
+	// purgeOverdue is the age at which a purge that a reachable region has not applied is a problem.
+	purgeOverdue = time.Minute
 )
 
 // quiet reports no steps.
@@ -38,7 +41,7 @@ func (a PurgeApplier) Work(ctx context.Context, log *logs.Log) {
 	for delay := minPurgeInterval; ctx.Err() == nil; delay = min(2*delay, maxPurgeInterval) {
 		changed := a.Pending.watch()
 		more, err := c.apply(ctx)
-		if err != nil && ctx.Err() == nil && err.Error() != lastLogged {
+		if more && err != nil && ctx.Err() == nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
 			log.Logger.Warn("could not apply a purge completely, retrying", "error", err)
 		}
@@ -76,6 +79,33 @@ func (a PurgeApplier) Purged(ctx context.Context, id geo.CommitLog) bool {
 	}
 	provisional, _ := a.Store.ProvisionalOf(ctx, id) // after an error, the origin reads the purge from a control log
 	return len(provisional) > 0
+}
+
+// Problems reports the reachable regions that have not applied a purge within purgeOverdue. The first region that has
+// applied it reports them.
+func (a PurgeApplier) Problems(former *FormerOrigins) (all []string) {
+	if a.Lead.CheckLeader() != nil {
+		return nil
+	}
+	for _, log := range a.Workers.Logs() {
+		for _, purge := range a.Pending.open(log.ID, ^uint64(0)) {
+			if !log.Leads.Load() || time.Since(purge.At) < purgeOverdue {
+				continue
+			}
+			applied := func(region geo.Region) bool { return a.Pending.hasApplied(log.ID, purge.ID, region) }
+			regions := slices.Sorted(slices.Values(append(a.reachableHolders(log), log.Region)))
+			if first := slices.IndexFunc(regions, applied); regions[max(first, 0)] != log.Region {
+				continue
+			}
+			late := slices.DeleteFunc(regions, func(region geo.Region) bool { return applied(region) || former.removedIn(log.ID, region) })
+			if len(late) > 0 {
+				all = append(all, fmt.Sprintf("the purge of %s from %s is outstanding in %s: upgrade these regions if they run an earlier release, or see why in their nodes' log output",
+					log.ID, purge.At.Format(time.RFC3339), geo.Names(late)))
+				break
+			}
+		}
+	}
+	return all
 }
 
 // errIncomplete indicates that all readable entries of a purge are deleted, but that it cannot be acknowledged yet.
@@ -173,6 +203,9 @@ func (c *purgedCopy) applyOne(ctx context.Context, held logs.Stored, extent geo.
 		if gone.Len() == 0 {
 			return nil
 		}
+		if later, err := purge.precedes(ctx, held, extent); later || err != nil {
+			return err
+		}
 		_, err := c.svc.trim(ctx, quiet, c.log, held, purge.Reason, gone, nil)
 		return err
 	}
@@ -182,6 +215,9 @@ func (c *purgedCopy) applyOne(ctx context.Context, held logs.Stored, extent geo.
 	}
 	if unsearched.Len() == 0 {
 		return nil
+	}
+	if later, err := purge.precedes(ctx, held, extent); later || err != nil {
+		return err
 	}
 	planned, unknown, err := purge.find(ctx, quiet, c.svc, held, unsearched, c.cutoff(ctx, purge))
 	if err != nil {

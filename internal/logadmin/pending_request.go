@@ -2,7 +2,6 @@ package logadmin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -36,15 +35,14 @@ type purgeRequest struct {
 	held    logs.Stored
 	extent  geo.Extent   // empty if the replica has not been created
 	holders []geo.Region // the other holders that have responded
-	purge   pendingPurge
+	// withoutCopy are the regions that have no copy of a log without an origin, and so nothing to delete.
+	withoutCopy []geo.Region
+	purge       pendingPurge
 }
 
-// newPurgeRequest looks up the local replica of stream, and fixes the cutoff.
-func newPurgeRequest(ctx context.Context, svc *Service, s lifecycle.Steps, stream, reason, acceptLoss string) (*purgeRequest, error) {
-	log, err := svc.LeaderLog(stream)
-	if errors.Is(err, admin.ErrNotFound) {
-		return nil, fmt.Errorf("%w, and its origin is unavailable: if another region holds it, send the command there, with --admin", err)
-	}
+// newPurgeRequest looks up the local replica of a log, and fixes the cutoff.
+func newPurgeRequest(ctx context.Context, svc *Service, s lifecycle.Steps, id geo.CommitLog, reason, acceptLoss string) (*purgeRequest, error) {
+	log, err := svc.LeaderLog(id.Stream())
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +55,35 @@ func newPurgeRequest(ctx context.Context, svc *Service, s lifecycle.Steps, strea
 	}
 	log.SetStream(r.held.CommitLog) // features read the entries that the purge selects
 	end := r.extent.Last
-	replies, _ := log.QueryAll(ctx, svc.reachableHolders(log))
+	queried := svc.reachableHolders(log)
+	if log.NoOrigin() && slices.Contains(svc.Settings.Current().Regions, id.Origin) {
+		queried = append(queried, id.Origin) // it may have kept its copy
+	}
+	replies, _ := log.QueryAll(ctx, queried)
 	for region, reply := range replies {
 		end = max(end, reply.Extent.Last)
-		r.holders = append(r.holders, region)
+		if reply.Exists || !log.NoOrigin() {
+			r.holders = append(r.holders, region)
+		} else {
+			r.withoutCopy = append(r.withoutCopy, region)
+		}
 	}
 	// The time is taken last, so that all entries up to End precede it.
-	r.purge = pendingPurge{ID: uuid.NewString(), Stream: stream, Reason: reason, End: end, At: time.Now().UTC(), By: log.Region}
-	return r, nil
+	r.purge = pendingPurge{ID: uuid.NewString(), Stream: id.Stream(), Reason: reason, End: end, At: time.Now().UTC(), By: log.Region}
+	r.purge.Newest, err = r.newest(ctx)
+	return r, err
+}
+
+// newest returns the origin's timestamp of the last local entry, or zero if there is none.
+func (r *purgeRequest) newest(ctx context.Context) (time.Time, error) {
+	if r.extent.Entries == 0 {
+		return time.Time{}, nil
+	}
+	present, err := r.held.Present(ctx, r.extent.Range())
+	if err != nil || len(present) == 0 {
+		return time.Time{}, err
+	}
+	return r.held.OriginTime(ctx, present[len(present)-1].Last)
 }
 
 // delete deletes the entries at the given offsets.
@@ -134,7 +153,7 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (admin.Outcome,
 	if len(r.purge.Reason) > maxPendingText || len(r.purge.Subject) > maxPendingText {
 		return admin.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", admin.ErrBadRequest, maxPendingText)
 	}
-	err := r.steps.Do(ctx, "record the purge", count, "without the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {
+	err := r.steps.Do(ctx, "record the purge", count, "in place of the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {
 		text := fmt.Sprintf("entries of %s are to be deleted%s", id, lifecycle.Because(r.purge.Reason))
 		select {
 		case <-r.log.Events.Record(purgeRecord(control.PurgeRequested, r.purge.ID, text, r.purge)):
@@ -149,12 +168,15 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (admin.Outcome,
 
 	reachable := slices.Sorted(slices.Values(append(r.holders, r.log.Region)))
 	applied := func(region geo.Region) bool {
-		if r.steps.Dry {
+		switch {
+		case slices.Contains(r.withoutCopy, region):
+			return true
+		case r.steps.Dry:
 			return slices.Contains(reachable, region)
 		}
 		return r.svc.Pending.hasApplied(id, r.purge.ID, region)
 	}
-	err = r.steps.Do(ctx, "delete the entries in "+geo.Names(reachable), count, "", func(ctx context.Context, _ func(uint64)) error {
+	err = r.steps.Do(ctx, "wait for the reachable regions", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		deadline := time.Now().Add(applyTimeout)
 		return lifecycle.Until(ctx, func() bool {
 			return time.Now().After(deadline) || len(slices.DeleteFunc(slices.Clone(reachable), applied)) == 0

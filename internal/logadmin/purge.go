@@ -122,11 +122,11 @@ func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op adm
 		all.Entries += out.Entries
 		all.Outstanding = append(all.Outstanding, out.Outstanding...)
 	}
-	verb := "are"
+	verb := geo.Are(all.Entries)
 	if op.DryRun {
 		verb = "would be"
 	}
-	all.Text = fmt.Sprintf("%d entries %s deleted in %s", all.Entries, verb, geo.Streams(queues))
+	all.Text = fmt.Sprintf("%s %s deleted in %s", geo.Entries(all.Entries), verb, geo.Streams(queues))
 	if queues[0].Origin == svc.Config.Region {
 		all.Text += "; replicas follow within a heartbeat"
 	}
@@ -151,7 +151,7 @@ func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeRequest, repo
 func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	s := lifecycle.NewSteps(report, order.DryRun)
 	if id, err := geo.ParseCommitLog(order.Log); err == nil && id.Origin != svc.Config.Region {
-		request, err := newPurgeRequest(ctx, svc, s, order.Log, order.Reason, order.AcceptLoss)
+		request, err := newPurgeRequest(ctx, svc, s, id, order.Reason, order.AcceptLoss)
 		if err != nil {
 			return admin.Outcome{}, err
 		}

@@ -26,7 +26,7 @@ func (r RetirementRule) Retired(id geo.CommitLog) bool {
 	if !named || !slices.Contains(log.Regions, r.Region) {
 		return true
 	}
-	return r.Former.Includes(id) && r.Former.removed(id)
+	return r.Former.Includes(id) && r.Former.removedIn(id, r.Region)
 }
 
 // why explains how the configuration excludes the log.

@@ -2,11 +2,8 @@ package logadmin
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"slices"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
@@ -18,6 +15,7 @@ import (
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Config     *configs.Config
+	Settings   logs.Settings
 	Broker     *broker.Broker
 	Store      *logs.Store
 	Lead       logs.Leadership
@@ -74,34 +72,6 @@ type Service struct{ Deps }
 
 // New returns a Service.
 func New(deps Deps) *Service { return &Service{deps} }
-
-// reachableHolders returns the other regions that hold a log, except those that are known not to respond.
-func (svc *Service) reachableHolders(log *logs.Log) []geo.Region {
-	silent := svc.Regions.Silent()
-	return slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return slices.Contains(silent, r) })
-}
-
-// originResponds reports whether a log has an origin that may be writing it.
-func (svc *Service) originResponds(log *logs.Log) bool {
-	return !log.NoOrigin() && !slices.Contains(svc.Regions.Silent(), log.ID.Origin)
-}
-
-// withOutstanding completes the outcome of a deletion from a log with the regions that have yet to apply it.
-func (svc *Service) withOutstanding(out admin.Outcome, id geo.CommitLog) admin.Outcome {
-	if log, named := svc.Configured.Named(id.Log); named {
-		for _, region := range svc.Regions.Silent() {
-			if slices.Contains(log.Regions, region) {
-				out.Outstanding = append(out.Outstanding, region)
-			}
-		}
-	}
-	slices.Sort(out.Outstanding)
-	out.Outstanding = slices.Compact(out.Outstanding)
-	if len(out.Outstanding) > 0 {
-		out.Text += fmt.Sprintf(". Outstanding: %s. A region applies the deletion when it returns or is added again; see geomq events --kind log.deleted", geo.Names(out.Outstanding))
-	}
-	return out
-}
 
 // Ledger executes operations on the ledger, which stores acknowledged entries that are no longer in any log.
 type Ledger struct{ *Service }

@@ -28,6 +28,7 @@ const (
 // Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled. The limit
 // depends on the number of regions, and does not apply to a log that has only one.
 func (l *LagLimiter) Watch(ctx context.Context) {
+	defer l.release()
 	limits := func() ([]configs.MaxUnreplicated, <-chan struct{}) {
 		changed := l.Reconfigured()
 		if limit := l.Current().MaxUnreplicated; limit.Entries > 0 {

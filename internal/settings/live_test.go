@@ -108,6 +108,8 @@ func mutate(t *testing.T, in reflect.Value, path string) {
 			at.Set(reflect.ValueOf([]geo.Topic{"others.>"}))
 		case []configs.Alias:
 			at.Set(reflect.ValueOf([]configs.Alias{{Name: "orders"}}))
+		case configs.Action:
+			at.Set(reflect.ValueOf(configs.ActionRefuse))
 		case bool:
 			at.SetBool(!v)
 		case time.Duration:

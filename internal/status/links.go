@@ -18,7 +18,7 @@ func Links(all []*Log, node string) []admin.Link {
 		}
 		link := d.showLink(node)
 		link.NoOrigin = d.NoOrigin()
-		if !link.NoOrigin || link.State == admin.LinkHalted { // without an origin there is no lag to show
+		if !link.NoOrigin || link.State == admin.LinkHalted || link.Applied < link.Head { // otherwise there is nothing to replicate
 			links = append(links, link)
 		}
 	}

@@ -32,3 +32,12 @@ func WriteConfig(t testing.TB, file string, c *configs.Config) {
 		t.Fatal(err)
 	}
 }
+
+// FixedSettings is the running configuration of a node that is never reloaded.
+type FixedSettings struct{ Config *configs.Config }
+
+// Current returns the configuration.
+func (s FixedSettings) Current() *configs.Config { return s.Config }
+
+// Now returns the configuration, and a channel that is never closed.
+func (s FixedSettings) Now() (*configs.Config, <-chan struct{}) { return s.Config, nil }
