@@ -254,7 +254,8 @@ func TestLogRegionsChangeOnReload(t *testing.T) {
 		return err
 	})
 	w.restart(func(*configs.Config) {}, "eu-west")
-	w.awaitNoProblems("eu-west")
+	w.publishRange("tokyo", "orders.last", 1, 1)
+	w.awaitCount("ORDERS", "orders.last", 1, "eu-west")
 	w.awaitCount("ORDERS", "orders.before", 0, "eu-west")
 	w.awaitCount("ORDERS", "orders.before", 1, "tokyo")
 }

@@ -79,10 +79,10 @@ func (f *FormerOrigins) wanted(held []broker.Held, members []geo.Region) (wanted
 	for i := range held {
 		wanted = append(wanted, held[i].ID)
 	}
-	for id, regions := range f.keepers() {
+	for id, regions := range f.holders() {
 		log, _ := f.Configured.Named(id.Log)
 		offered := slices.ContainsFunc(regions, func(r geo.Region) bool {
-			return slices.Contains(log.Regions, r) || r == id.Origin && slices.Contains(members, r)
+			return slices.Contains(log.Regions, r) || (r == id.Origin && slices.Contains(members, r))
 		})
 		if offered && !slices.Contains(wanted, id) {
 			wanted = append(wanted, id)
@@ -91,19 +91,19 @@ func (f *FormerOrigins) wanted(held []broker.Held, members []geo.Region) (wanted
 	return slices.DeleteFunc(wanted, func(id geo.CommitLog) bool { return !f.Includes(id) || f.removedIn(id, f.Region) })
 }
 
-// keepers returns the regions that keep each log.
-func (f *FormerOrigins) keepers() map[geo.CommitLog][]geo.Region {
+// holders returns the regions that keep each log.
+func (f *FormerOrigins) holders() map[geo.CommitLog][]geo.Region {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	keepers := map[geo.CommitLog][]geo.Region{}
+	holders := map[geo.CommitLog][]geo.Region{}
 	for id, announcements := range f.kept {
 		for region, kept := range announcements {
 			if kept {
-				keepers[id] = append(keepers[id], region)
+				holders[id] = append(holders[id], region)
 			}
 		}
 	}
-	return keepers
+	return holders
 }
 
 // syncFormerOrigins starts and stops the workers of logs without an origin, and announces those that are stored here.

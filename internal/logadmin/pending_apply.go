@@ -144,8 +144,11 @@ func (c *purgedCopy) isOrigin() bool {
 func (c *purgedCopy) apply(ctx context.Context) (more bool, err error) {
 	id, records := c.log.ID, c.svc.Store.Records
 	provisional, err := records.Provisional.All(ctx, id)
-	if err != nil || len(provisional) == 0 && len(c.svc.Pending.open(id, 0)) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(provisional) == 0 && len(c.svc.Pending.open(id, 0)) == 0 {
+		return false, nil
 	}
 	lastDeletion, err := records.Deletions.Last(ctx, id)
 	if err != nil {
@@ -324,7 +327,7 @@ func (c *purgedCopy) removeEntries(ctx context.Context, held logs.Stored, extent
 // acknowledge records that the region has applied the purges. A slave leaves that to its master.
 func (c *purgedCopy) acknowledge(ctx context.Context, open []*pendingPurge) error {
 	id := c.log.ID
-	if c.svc.Lead.CheckLeader() != nil || c.log.IsOwn() && !c.isOrigin() {
+	if c.svc.Lead.CheckLeader() != nil || (c.log.IsOwn() && !c.isOrigin()) {
 		return nil
 	}
 	for _, purge := range open {

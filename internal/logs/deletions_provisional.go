@@ -13,7 +13,7 @@ import (
 )
 
 // ProvisionalDeletions stores the deletions that a holder has made without the log's origin. They are a set: each
-// offset occurs once, and the numbers only tell other holders which ones they have fetched.
+// offset occurs once, and other holders use the numbers only to track which ones they have fetched.
 type ProvisionalDeletions struct {
 	journal  *DeletionJournal
 	numbered *DeletionJournal

@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -61,7 +63,11 @@ type initLab struct {
 // runInitLab injects the given faults, or else a membership change and then random ones for at least r.Seconds,
 // and checks the applications.
 func runInitLab(t *testing.T, r *result, faults func(*initLab) []fault) {
-	l := &initLab{generated: startGenerated(t, nil), rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r, first: map[labApp]int{}}
+	var edit func(string) string
+	if faults == nil && runtime.NumCPU() < 4 { // with a third region, eight queues keep two cores busy and time publishes out
+		edit = func(config string) string { return strings.Replace(config, "queues: 8", "queues: 2", 1) }
+	}
+	l := &initLab{generated: startGenerated(t, edit), rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r, first: map[labApp]int{}}
 	var producers sync.WaitGroup
 	producing, stopProducers := context.WithCancel(t.Context())
 	defer producers.Wait()
