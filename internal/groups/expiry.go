@@ -79,6 +79,11 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 			return before.Expiry, err
 		}
 	}
+	// A purge may remove messages before its record arrives. They must not be confirmed together with a later loss.
+	if purged := w.coord.purgedThrough(w.ID); e.Suspected > 0 && e.SuspectedThrough <= purged {
+		e = e.Confirm(purged)
+		m.suspectedAt = time.Time{}
+	}
 	e = m.report(w, g, before.Part, e.Observe(s))
 	if e != before.Expiry || e.Version == 0 {
 		e.Version++
