@@ -51,13 +51,46 @@ func (c *change) run(ctx context.Context) error {
 		}
 		name := "apply the change in " + string(party)
 		err = c.steps.Do(ctx, name, 0, "", func(ctx context.Context, _ func(uint64)) error {
-			return lifecycle.Until(ctx, func() bool { return ctrl.Registry.HasApplied(party) || slices.Contains(ctrl.Silent(), party) })
+			return c.awaitApplied(ctx, party)
 		})
 		if err == nil && !c.steps.Dry && !ctrl.Registry.HasApplied(party) {
 			c.steps.Report(admin.Step{Name: name, State: admin.StepDone, Note: "not yet: it is unreachable, and applies the change when it returns"})
 		}
 	}
 	return err
+}
+
+// awaitApplied waits until a party has applied the change or is unreachable. It fails if that needs voters that have
+// become unreachable.
+func (c *change) awaitApplied(ctx context.Context, party geo.Region) error {
+	var blocked error
+	err := lifecycle.Until(ctx, func() bool {
+		if c.ctrl.Registry.HasApplied(party) || slices.Contains(c.ctrl.Silent(), party) {
+			return true
+		}
+		blocked = c.checkRemovalCanComplete()
+		return blocked != nil
+	})
+	if err != nil {
+		return err
+	}
+	return blocked
+}
+
+// checkRemovalCanComplete returns an error if a recorded removal lacks a majority of the old or of the new voters.
+func (c *change) checkRemovalCanComplete() error {
+	if !c.membership.Gone || c.ctrl.votersSettled() {
+		return nil
+	}
+	silent := c.ctrl.Silent()
+	for _, voters := range [][]geo.Region{c.membership.Voters, c.ctrl.Registry.Parties()} {
+		reachable := slices.DeleteFunc(slices.Clone(voters), func(r geo.Region) bool { return slices.Contains(silent, r) })
+		if len(voters) > 0 && len(reachable) <= len(voters)/2 {
+			return fmt.Errorf("the removal of %s is recorded, but takes effect only when a majority of the voters %s is reachable: bring them back, and repeat the command",
+				c.membership.Region, geo.Names(voters))
+		}
+	}
+	return nil
 }
 
 // awaitAdditions waits until this node runs with the regions that another node has just added.
