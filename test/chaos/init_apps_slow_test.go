@@ -41,6 +41,7 @@ type teamHistory struct {
 type natsApp struct {
 	name    string
 	team    team
+	region  string
 	gateway string
 	conn    *nats.Conn
 	history *teamHistory
@@ -58,7 +59,7 @@ func (g *generated) startNATSApps(stop context.Context, producers *sync.WaitGrou
 	for _, team := range teams {
 		history := &teamHistory{processed: map[string]map[int]int{}}
 		for _, region := range []string{"east", "west"} {
-			app := &natsApp{name: team.name + "-" + region, team: team, gateway: g.gateway(region).address(), history: history}
+			app := &natsApp{name: team.name + "-" + region, team: team, region: region, gateway: g.gateway(region).address(), history: history}
 			js := g.connect(app)
 			producers.Go(func() { app.produce(stop, js) })
 			apps = append(apps, app)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -38,6 +39,7 @@ type membershipChange struct {
 func (l *initLab) changeMembership() fault {
 	return fault{name: "add and remove a region", target: "north", begin: func() {
 		m := &membershipChange{initLab: l}
+		m.awaitHomeRegions()
 		before := l.interruptions()
 		m.generate()
 		m.add()
@@ -65,6 +67,20 @@ func (l *initLab) changeMembership() fault {
 			l.fail("membership changes interrupted applications: before %q, after %q", before, after)
 		}
 	}}
+}
+
+// awaitHomeRegions waits until each NATS application is connected to its own region. One that started before its region
+// was ready is connected to the other one, and its gateway will move it back.
+func (m *membershipChange) awaitHomeRegions() {
+	m.await(func() error {
+		for _, app := range m.natsApps {
+			if broker := app.conn.ConnectedServerName(); !strings.HasPrefix(broker, app.region+"-") {
+				return fmt.Errorf("%s is connected to %q", app, broker)
+			}
+		}
+		return nil
+	})
+	m.awaitProgress("the return to their regions") // a publish may have been in flight
 }
 
 // interruptions describes the failed publishes and the reconnects of each NATS application.
