@@ -93,7 +93,8 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 	w.wantOffsets(w.awaitEqual(slave, "eu-west-1"), w.awaitEqual(slave, master))
 }
 
-// A stopping master rejects publishes and reports not ready while it waits for its slave to catch up.
+// While a stopping master waits for its slave to catch up, it rejects publishes and reports not ready, but still serves
+// its logs to links.
 func TestStoppingMasterReportsNotReady(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
@@ -118,6 +119,9 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 	}
 	if ready == nil || log.State == admin.LogOpen {
 		t.Errorf("producers are refused, and it reports that it is ready (%v) and that the log is %s", ready, log.State)
+	}
+	if own := log.Copies[0]; own.SlaveAckOffset != log.Last {
+		t.Errorf("the master no longer serves its log, so a slave that connects now cannot catch up: %+v", own)
 	}
 	<-stopped
 }

@@ -2,9 +2,13 @@ package sys
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 )
+
+// ErrKeyRemoved is the cause with which a Supervisor cancels a task whose key has left the set.
+var ErrKeyRemoved = errors.New("the task's key was removed")
 
 // Supervisor runs one task for each key of a set that changes, such as the regions of a deployment. A task that returns
 // early is not restarted while its key stays in the set. A Supervisor is safe for concurrent use.
@@ -18,7 +22,7 @@ type Supervisor[K comparable] struct {
 }
 
 type task struct {
-	cancel context.CancelFunc
+	cancel context.CancelCauseFunc
 	done   chan struct{}
 }
 
@@ -34,12 +38,12 @@ func (s *Supervisor[K]) Start(key K) {
 	if s.tasks[key] != nil {
 		return
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
+	ctx, cancel := context.WithCancelCause(s.ctx)
 	t := &task{cancel: cancel, done: make(chan struct{})}
 	s.tasks[key] = t
 	s.running.Go(func() {
 		defer close(t.done)
-		defer cancel()
+		defer cancel(nil)
 		s.run(ctx, key)
 	})
 }
@@ -55,7 +59,7 @@ func (s *Supervisor[K]) stop(matches func(K) bool) {
 	s.mu.Lock()
 	for key, t := range s.tasks {
 		if matches(key) {
-			t.cancel()
+			t.cancel(ErrKeyRemoved)
 			stopping = append(stopping, t)
 			delete(s.tasks, key)
 		}

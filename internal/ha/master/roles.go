@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -153,11 +154,17 @@ func (m *Member) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-// workAs runs a log until the role ends or ctx is cancelled.
+// workAs runs a log until the role ends or the log is removed. At shutdown, ctx is cancelled before the master has
+// handed over. The log must outlast ctx then, or a slave that is not connected could not catch up.
 func (m *Member) workAs(ctx context.Context, now *role, log *logs.Log) {
 	working, stop := context.WithCancel(now.ctx)
 	defer stop()
-	defer context.AfterFunc(ctx, stop)()
+	unregister := context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), sys.ErrKeyRemoved) {
+			stop()
+		}
+	})
+	defer unregister()
 	if now.master {
 		log.Master.Store(true)
 		m.Workers.Lead(working, log)
