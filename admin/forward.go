@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/sys"
 )
 
 // forwardHeader marks a forwarded request, which is never forwarded again.
@@ -22,13 +23,46 @@ const forwardHeader = "Geomq-Forwarded"
 // probeTimeout is how long the origin of a log may take to respond before a deletion runs without it.
 const probeTimeout = 5 * time.Second
 
-// forward sends r to the nodes of region in turn until one accepts it, and relays the response. body is r's body,
-// already read. declined is why this node, if it is in region, did not handle r.
+// An operation that all nodes decline is retried for leaderTimeout. That covers the transfer of a log's leadership,
+// which a node notices within a second.
+const (
+	leaderTimeout    = 3 * time.Second
+	leaderRetryDelay = 250 * time.Millisecond
+)
+
+// noLeaderError reports that every node that responded has declined an operation, so nothing was done.
+type noLeaderError struct{ error }
+
+func (e noLeaderError) Unwrap() error { return e.error }
+
+// retryWithoutLeader calls attempt until it returns anything but a noLeaderError, or leaderTimeout has passed.
+func retryWithoutLeader(ctx context.Context, attempt func() error) error {
+	deadline := time.Now().Add(leaderTimeout)
+	for {
+		err := attempt()
+		if !errors.As(err, new(noLeaderError)) || time.Now().After(deadline) {
+			return err
+		}
+		if !sys.Sleep(ctx, leaderRetryDelay) {
+			return err
+		}
+	}
+}
+
+// forward is like tryForward, but also responds if no node accepts r.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
+	if err := s.tryForward(w, r, region, body, declined...); err != nil {
+		fail(w, err)
+	}
+}
+
+// tryForward sends r to the nodes of region in turn until one accepts it, and relays the response. If it returns an
+// error, it has written nothing. body is r's body, already read. declined is why this node, if it is in region, did not
+// handle r.
+func (s *Server) tryForward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) error {
 	if r.Header.Get(forwardHeader) != "" {
-		fail(w, fmt.Errorf("%w: this request for %s was already forwarded to a node of %s and cannot be forwarded again; try again",
-			ErrElsewhere, region, s.region()))
-		return
+		return fmt.Errorf("%w: this request for %s was already forwarded to a node of %s and cannot be forwarded again; try again",
+			ErrElsewhere, region, s.region())
 	}
 	reasons := declined
 	accepted := false // a node may have accepted it without responding
@@ -45,9 +79,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Regi
 		}
 		defer response.Body.Close()
 		copyResponse(w, response)
-		return
+		return nil
 	}
-	fail(w, s.forwardError(r.Method, region, reasons, accepted))
+	return s.forwardError(r.Method, region, reasons, accepted)
 }
 
 // deletesWithoutOrigin reports whether op is a purge or a deletion that this region runs in place of the log's origin. It
@@ -127,7 +161,7 @@ func (s *Server) forwardError(method string, region geo.Region, reasons []error,
 	case accepted:
 		return fmt.Errorf("%w: no node of %s reported the result of the operation, so it may be partly applied: %s; run it again when a node responds (geomq region ls)", ErrNotReady, region, why)
 	case slices.ContainsFunc(reasons, func(err error) bool { return errors.Is(err, ErrElsewhere) }):
-		return fmt.Errorf("%w: no node of %s can run the operation now: %s. Nothing was done. If the master has just failed, a new one is elected within seconds: try again then", ErrRefused, region, why)
+		return noLeaderError{fmt.Errorf("%w: no node of %s can run the operation now: %s. Nothing was done. If the master has just failed, a new one is elected within seconds: try again then", ErrRefused, region, why)}
 	}
 	return fmt.Errorf("%w: no node of %s accepted the operation: %s. Nothing was done; run it again when a node responds (geomq region ls)", ErrRefused, region, why)
 }

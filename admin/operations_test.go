@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -239,6 +240,7 @@ func TestOperationForUnreachableRegionFails(t *testing.T) {
 
 // The first of two nodes returns ErrElsewhere. The request comes from both regions.
 func TestOperationRunsOnLeader(t *testing.T) {
+	t.Parallel()
 	follower, leader, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
 	follower.do = func(context.Context, Operation, Report) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("%w: n2 leads ORDERS@us-east", ErrElsewhere)
@@ -262,8 +264,34 @@ func TestOperationRunsOnLeader(t *testing.T) {
 	}
 }
 
+// While a log's leadership moves between brokers, all of them decline its operations.
+func TestOperationWaitsForLeaderChange(t *testing.T) {
+	for _, asked := range []string{"next", "far"} {
+		next, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
+		var attempts atomic.Int32
+		next.do = func(context.Context, Operation, Report) (Outcome, error) {
+			if attempts.Add(1) <= 2 {
+				return Outcome{}, fmt.Errorf("%w: this node does not lead ORDERS@us-east", ErrElsewhere)
+			}
+			return Outcome{}, nil
+		}
+		servers := map[string]*Server{"next": serve(t, next), "far": serve(t, far)}
+		for self, b := range map[string]*operator{"next": next, "far": far} {
+			b.peers = []Node{
+				{Region: "us-east", Name: "next", Admin: servers["next"].URL(), Self: self == "next", Answering: true},
+				{Region: "eu-west", Name: "far", Admin: servers["far"].URL(), Self: self == "far", Answering: true},
+			}
+		}
+		got, err := dial(t, servers[asked].URL()).Do(t.Context(), purge, nil)
+		if err != nil || got.Node != "next" {
+			t.Errorf("request to %s: %v, executed by %q", asked, err, got.Node)
+		}
+	}
+}
+
 // The master has failed and its slave is not elected yet. The request goes to the slave or to another region.
 func TestOperationDuringElectionSuggestsRetry(t *testing.T) {
+	t.Parallel()
 	slave, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
 	slave.do = func(context.Context, Operation, Report) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("%w: n2 is not the master of us-east now", ErrElsewhere)

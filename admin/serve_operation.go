@@ -57,17 +57,7 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 		if add, ok := any(op).(AddRegionRequest); ok && add.Region == s.region() {
 			region = s.otherLiveRegion()
 		}
-		if region != "" && region != s.region() && !s.deletesWithoutOrigin(r, op, region) {
-			s.forward(w, r, region, body)
-			return
-		}
-		operator, ok := s.cfg.Backend.(Operator)
-		if !ok {
-			fail(w, fmt.Errorf("%w: this node does not accept operations", ErrNotReady))
-			return
-		}
-		out, began := newOperationStream(w, op), time.Now()
-		outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
+		run := func(ctx context.Context, operator Operator, report Report) (Outcome, error) {
 			if asTeam {
 				team := (*visible)(by.team)
 				if err := any(op).(teamOperation).checkTeam(ctx, s.cfg.Backend, team); err != nil {
@@ -76,19 +66,44 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 				ctx = team.limit(ctx)
 			}
 			return do(operator, ctx, op, report)
-		})
-		if errors.Is(err, ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {
-			s.forward(w, r, s.region(), body, err)
-			return
 		}
-		if service, ok := operator.(AuditService); ok && !by.node {
-			if record, ok := recordOf(op, body, out.timed(), outcome.Text, err, began); ok {
-				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
-				service.KeepOrder(record)
+		remote := region != "" && region != s.region() && !s.deletesWithoutOrigin(r, op, region)
+		err = retryWithoutLeader(r.Context(), func() error {
+			if remote {
+				return s.tryForward(w, r, region, body)
 			}
+			return s.runInRegion(w, r, op, body, run)
+		})
+		if err != nil {
+			fail(w, err)
 		}
-		out.end(s.identity(outcome), err)
 	}
+}
+
+// runInRegion runs an operation on this node, or on another node of its region if this one declines. If it returns an
+// error, it has written nothing.
+func (s *Server) runInRegion(w http.ResponseWriter, r *http.Request, op Operation, body []byte, run func(context.Context, Operator, Report) (Outcome, error)) error {
+	operator, ok := s.cfg.Backend.(Operator)
+	if !ok {
+		return fmt.Errorf("%w: this node does not accept operations", ErrNotReady)
+	}
+	out := newOperationStream(w, op)
+	began := time.Now()
+	outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
+		return run(ctx, operator, report)
+	})
+	if errors.Is(err, ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {
+		return s.tryForward(w, r, s.region(), body, err)
+	}
+	by := callerOf(r.Context())
+	if service, ok := operator.(AuditService); ok && !by.node {
+		if record, ok := recordOf(op, body, out.timed(), outcome.Text, err, began); ok {
+			record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
+			service.KeepOrder(record)
+		}
+	}
+	out.end(s.identity(outcome), err)
+	return nil
 }
 
 // Errors for optional interfaces that the Backend does not implement.
