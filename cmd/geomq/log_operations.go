@@ -24,7 +24,8 @@ one CommitLog (ORDERS@us-east). With --subject, ORDERS@us-east means all current
 and former queues of the log in us-east, and ORDERS means those of all regions.
 The deletion is recorded first, so that it is not mistaken for data loss.
 Regions that are down or removed are listed as outstanding, and apply it when
-they return. Messages published after the command are never deleted.` + operationHelp,
+they return. Messages published after the command are kept. If such a region
+cannot compare clocks then, this assumes that they differ by less than a second.` + operationHelp,
 		Example: `  geomq log purge ORDERS@us-east --before 120000 --dry-run
   geomq log purge ORDERS@us-east --keep 1000000 --yes
   geomq log purge ORDERS --subject 'orders.*.4711' --reason "erasure request 12"`,

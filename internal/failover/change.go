@@ -77,20 +77,27 @@ func (c *change) awaitApplied(ctx context.Context, party geo.Region) error {
 	return blocked
 }
 
-// checkRemovalCanComplete returns an error if a recorded removal lacks a majority of the old or of the new voters.
+// checkRemovalCanComplete returns an error if a removal is recorded, but most of the old or of the new voters are
+// unreachable.
 func (c *change) checkRemovalCanComplete() error {
 	if !c.membership.Gone || c.ctrl.votersSettled() {
 		return nil
 	}
 	silent := c.ctrl.Silent()
 	for _, voters := range [][]geo.Region{c.membership.Voters, c.ctrl.Registry.Parties()} {
-		reachable := slices.DeleteFunc(slices.Clone(voters), func(r geo.Region) bool { return slices.Contains(silent, r) })
-		if len(voters) > 0 && len(reachable) <= len(voters)/2 {
+		_, majority := reachableVoters(voters, silent)
+		if len(voters) > 0 && !majority {
 			return fmt.Errorf("the removal of %s is recorded, but takes effect only when a majority of the voters %s is reachable: bring them back, and repeat the command",
 				c.membership.Region, geo.Names(voters))
 		}
 	}
 	return nil
+}
+
+// reachableVoters returns the voters that are not silent, and reports whether they are a majority.
+func reachableVoters(voters, silent []geo.Region) (reachable []geo.Region, majority bool) {
+	reachable = slices.DeleteFunc(slices.Clone(voters), func(r geo.Region) bool { return slices.Contains(silent, r) })
+	return reachable, len(reachable) > len(voters)/2
 }
 
 // awaitAdditions waits until this node runs with the regions that another node has just added.
@@ -145,11 +152,11 @@ func (c *change) keepsMajority() error {
 		return fmt.Errorf("%w: %s is the only region", admin.ErrRefused, region)
 	}
 	for _, voters := range [][]geo.Region{before, after} {
-		answer := slices.DeleteFunc(slices.Clone(voters), func(r geo.Region) bool { return slices.Contains(silent, r) })
-		if len(answer) > len(voters)/2 {
+		reachable, majority := reachableVoters(voters, silent)
+		if majority {
 			continue
 		}
-		text := fmt.Sprintf("of the voters %s only %s are reachable, which is no majority: bring others back first", geo.Names(voters), geo.Names(answer))
+		text := fmt.Sprintf("of the voters %s only %s are reachable, which is no majority: bring others back first", geo.Names(voters), geo.Names(reachable))
 		if slices.Contains(silent, region) {
 			text += fmt.Sprintf("; %s itself may come back with an empty data directory, on any machine", region)
 		}
