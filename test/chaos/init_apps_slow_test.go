@@ -81,9 +81,12 @@ func (g *generated) connect(app *natsApp) jetstream.JetStream {
 		return err
 	})
 	g.t.Cleanup(app.conn.Close)
-	testkit.Await(g.t, time.Minute, func(ctx context.Context) error {
-		consumer, err := js.CreateOrUpdateConsumer(ctx, app.team.log, jetstream.ConsumerConfig{Durable: teamConsumer})
+	testkit.Await(g.t, time.Minute, func(context.Context) error {
+		// While the deployment starts, the gateway may move the client before the response arrives. A context without a
+		// deadline selects the client's default timeout, after which the request is repeated.
+		consumer, err := js.CreateOrUpdateConsumer(g.t.Context(), app.team.log, jetstream.ConsumerConfig{Durable: teamConsumer})
 		if err != nil {
+			g.t.Logf("%s could not create its consumer, and has reconnected %d times: %v", app, app.conn.Stats().Reconnects, err)
 			return fmt.Errorf("%s creates its consumer: %w", app, err)
 		}
 		consuming, err := consumer.Consume(app.process)
