@@ -30,7 +30,7 @@ type BackupSource interface {
 	Saved(context.Context) (saved.Region, error)
 	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
 	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
-	// SavedMessages writes a range of messages in the format of package internal/export.
+	// SavedMessages writes a range of messages in the format of package internal/feature/export.
 	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
 }
 
@@ -135,7 +135,7 @@ func (c *Client) SavedStream(ctx context.Context, q SavedQuery) (stream saved.St
 	return stream, err
 }
 
-// SavedMessages returns a range of a stream in the format of package internal/export. Reads fail if the node stops
+// SavedMessages returns a range of a stream in the format of package internal/feature/export. Reads fail if the node stops
 // sending.
 func (c *Client) SavedMessages(ctx context.Context, q SavedQuery) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -21,9 +21,9 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/dev"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
 	"geomq/node"
 )
 

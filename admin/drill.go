@@ -10,7 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

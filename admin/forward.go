@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // forwardHeader marks a forwarded request, which is never forwarded again.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // A node samples the groups' backlogs every backlogStep, and keeps backlogSteps samples in memory.

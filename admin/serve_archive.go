@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"geomq/geo"
-	"geomq/geo/schedule"
 	"geomq/geo/users"
+	"geomq/internal/base/schedule"
 )
 
 // A team's user without an admin role may call the routes in teamRoutes, whose handlers show only what the team may

@@ -18,7 +18,6 @@ import (
 
 	"geomq/admin"
 	"geomq/backup"
-	"geomq/backup/restoring"
 	"geomq/backup/store"
 	"geomq/broker"
 	"geomq/configs"
@@ -26,11 +25,12 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/saved"
 	"geomq/geo/users"
-	"geomq/internal/dev"
-	"geomq/internal/export"
-	"geomq/internal/lab"
+	"geomq/internal/feature/export"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
+	"geomq/internal/tool/restoring"
 	"geomq/mirror/verify"
 	"geomq/node"
 )

@@ -10,11 +10,11 @@ import (
 
 	"geomq/backup/store"
 	"geomq/broker"
-	"geomq/broker/snapshot"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/logs"
+	"geomq/internal/broker/snapshot"
+	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 

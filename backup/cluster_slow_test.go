@@ -12,12 +12,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/lab"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
+	"geomq/internal/tool/restoring"
 )
 
 // TestSlowClusterIsRestored restores a three-broker region after the loss of all disks: its log, and the streams,

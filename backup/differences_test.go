@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/backup"
-	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo/users"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/restoring"
 )
 
 // TestRestoreReportsWhatItCannotKeep restores a backup that is older than its log's max_age, and that has a stream

@@ -4,12 +4,12 @@
 //	all, err := backup.List(ctx, store)
 //	report, err := backup.Check(ctx, store, b)
 //
-// Package backup/restoring restores a region from a backup.
+// Package internal/tool/restoring restores a region from a backup.
 //
 // # Store layout
 //
 //	backups/ID         the Index of one backup, written last
-//	data/ID/NUMBER     a segment: messages of one stream, in internal/export format
+//	data/ID/NUMBER     a segment: messages of one stream, in internal/feature/export format
 //	running/ID/NUMBER  segment metadata of a running or interrupted backup
 //
 // # Guarantees

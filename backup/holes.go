@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"geomq/backup/store"
-	"geomq/broker/snapshot"
 	"geomq/geo"
+	"geomq/internal/broker/snapshot"
 )
 
 // Hole is damage that a log had when it was backed up.

@@ -10,10 +10,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
-	"geomq/backup/restoring"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
+	"geomq/internal/tool/restoring"
 )
 
 // TestSlowMasterSlaveRegionIsRestored checks that the backup is taken from the master, that any node can be elected

@@ -16,11 +16,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/backup"
-	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/restoring"
 )
 
 // shortAge is a max_age or TTL that has passed by the time of the restore.

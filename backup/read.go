@@ -12,7 +12,7 @@ import (
 
 	"geomq/backup/store"
 	"geomq/geo/entry"
-	"geomq/internal/export"
+	"geomq/internal/feature/export"
 )
 
 // SegmentError reports a segment that cannot be read.

@@ -11,13 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
-	"geomq/backup/restoring"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
+	"geomq/internal/tool/restoring"
 )
 
 func TestRestoreCompressesLog(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/export"
+	"geomq/internal/feature/export"
 )
 
 // segmentBytes is the target size of a segment, in message bytes.

@@ -18,7 +18,7 @@ type Source interface {
 	Region(context.Context) (saved.Region, error)
 	// Stream returns the current state of a stream. The error wraps admin.ErrNotFound if it was deleted.
 	Stream(ctx context.Context, s saved.Stream) (saved.Stream, error)
-	// Messages returns the messages in r, in internal/export format.
+	// Messages returns the messages in r, in internal/feature/export format.
 	Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error)
 }
 

@@ -21,7 +21,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/export"
+	"geomq/internal/feature/export"
 )
 
 // generated is a source with one stream of ten messages, each of which fills a frame. If cutAfter is set, a

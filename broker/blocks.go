@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"geomq/broker/internal/blocks"
+	"geomq/internal/broker/blocks"
 )
 
 type (

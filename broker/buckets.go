@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/tenants"
 	"geomq/geo"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/tenants"
 )
 
 // BucketState is the local state of a multi-region bucket.

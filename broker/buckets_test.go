@@ -9,10 +9,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datadir"
-	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/private"
 )
 
 // conf is the log of a bucket whose home is us-east.

@@ -11,11 +11,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
-	"geomq/broker/wire"
 	"geomq/geo"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
 )
 
 // region returns a broker with an origin and a replica, both with entries.

@@ -13,18 +13,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/consumers"
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/gate"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
-	"geomq/broker/internal/tenants"
-	"geomq/broker/wire"
 	"geomq/geo"
-	"geomq/geo/schedule"
 	"geomq/geo/users"
+	"geomq/internal/base/schedule"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/gate"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/tenants"
+	"geomq/internal/broker/wire"
 )
 
 // openGate creates the gate, which outlives server restarts.

@@ -16,12 +16,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/cluster"
-	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/private"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/internal/jsapi"
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
 )
 
 func TestReplicaMayBeginAnywhere(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/internal/cluster"
-	"geomq/broker/internal/consumers"
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // CommitLog embeds these types for their methods.

@@ -4,11 +4,11 @@ import (
 	"log/slog"
 	"time"
 
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/streams"
 )
 
 // DefaultMaxPayload is the default of Config.MaxPayload.

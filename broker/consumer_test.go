@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/gate"
-	"geomq/broker/internal/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/gate"
+	"geomq/internal/broker/jsapi"
 	"geomq/internal/testkit"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/blocks"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/blocks"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/streams"
 )
 
 // Types for inspecting a data directory while no Broker has it open.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/internal/embedded"
+	"geomq/internal/broker/embedded"
 )
 
 // A route that accepts connections but sends nothing must not delay startup.

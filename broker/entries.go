@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 )
 
 type (

@@ -3,11 +3,11 @@ package broker
 import (
 	"errors"
 
-	"geomq/broker/internal/cluster"
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 var (

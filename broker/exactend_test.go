@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 )
 
 // flood publishes asynchronously on several connections. stop waits until the server has read everything that was

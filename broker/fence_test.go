@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/streams"
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // While a log is fenced, restored and skipped, clients can neither write to it nor learn its subjects.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/jsapi"
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
 )
 
 // fencedCopiesAgree checks that every copy stores entries under their original subjects, even if the log was fenced or

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/storage"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
 )
 
 // Flush syncs everything that the log's stream has acknowledged to this server's disk, regardless of the sync policy.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/private"
 	"geomq/geo"
+	"geomq/internal/broker/private"
 )
 
 // flushSpy records a store's last sequence at each flush.

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datadir"
-	"geomq/broker/private"
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/private"
 )
 
 // Each broker has a producer and a member. The brokers hand over their leaderships in turn.

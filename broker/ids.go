@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // RecallIDs adds the message IDs of escaped entries within DedupeWindow to the server's duplicate detection. Call it

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/internal/streams"
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
 )
 
 // writeForeign publishes well-formed entries to an ingest prefix without an Appender.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/storage"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/storage"
 )
 
 func openJournal(t testing.TB, b *Broker, cfg JournalConfig) *Journal {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"geomq/broker/internal/jsapi"
+	"geomq/internal/broker/jsapi"
 )
 
 // journalInACluster writes one journal from three brokers while one of them restarts.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"geomq/broker/internal/storage"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 )
 
 // syncs counts a journal's fsyncs, by the last part of the path.

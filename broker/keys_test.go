@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/access"
+	"geomq/internal/broker/access"
 )
 
 // Links authenticate with the current keys, and ordinary clients are unaffected.

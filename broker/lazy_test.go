@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"geomq/broker/internal/storage"
-	"geomq/broker/private"
 	"geomq/geo"
+	"geomq/internal/broker/private"
+	"geomq/internal/broker/storage"
 )
 
 // Another log syncs every message. The policy must survive a configuration update and a restart.

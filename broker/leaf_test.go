@@ -19,11 +19,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

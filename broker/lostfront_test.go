@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 // frontLog is an origin whose block files hold about 80 messages.

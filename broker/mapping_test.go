@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/internal/gate"
 	"geomq/geo"
+	"geomq/internal/broker/gate"
 	"geomq/internal/testkit"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // without returns entries except those at the given offsets.

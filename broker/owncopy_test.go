@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 // A block in the middle of one broker's copy is corrupt. JetStream continues with a hole and reports the copy as

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"geomq/broker/internal/streams"
+	"geomq/internal/broker/streams"
 )
 
 func TestRangesInMetadata(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 // The newest block matches the index, so the server would trust the index for the others.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/storage"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 )
 
 // deletionsStream returns the stream of a log's deletion journal.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 func removalJournal(t *testing.T, b *Broker) *Journal {

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/testkit/parallel"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/jsapi"
+	"geomq/internal/broker/jsapi"
 )
 
 // A plain client requests stored messages and statuses with administrative endpoints as the reply subject. JetStream

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/broker/internal/streams"
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
 )
 
 // produce publishes entries verbatim, as a producer would.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/wire"
 )
 
 // writer is a method of writing a replica. The same tests run for each.

@@ -15,12 +15,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/gate"
-	"geomq/broker/internal/streams"
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/gate"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
 )
 
 var byCustomer = geo.Spread{Queues: 4, Header: "Customer"}

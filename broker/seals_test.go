@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
-	"geomq/broker/internal/storage"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 )
 
 func TestSealCodec(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/access"
 	"geomq/geo/users"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/datadir"
 )
 
 func TestBusyPortIsNamed(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/storage"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit/parallel"
 )
 

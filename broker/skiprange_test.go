@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 // With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,

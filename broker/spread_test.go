@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/gate"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/gate"
+	"geomq/internal/broker/streams"
 )
 
 // spreadOrders opens a log of four queues whose key is the third token.

@@ -5,10 +5,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 type (

@@ -3,10 +3,10 @@ package broker
 import (
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/internal/cluster"
-	"geomq/broker/internal/consumers"
-	"geomq/broker/internal/storage"
-	"geomq/broker/internal/streams"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 type (

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/broker/datadir"
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 )
 
 // lostPower creates a data directory with a log of 100 entries and two epochs, and lets done damage the log's files.

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
-	"geomq/broker/wire"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/broker/wire"
 )
 
 // hashed returns a bcrypt hash of minimum cost.

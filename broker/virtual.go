@@ -8,16 +8,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datadir"
-	"geomq/broker/internal/access"
-	"geomq/broker/internal/consumers"
-	"geomq/broker/internal/embedded"
-	"geomq/broker/internal/gate"
-	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/virtual"
-	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/gate"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/virtual"
+	"geomq/internal/broker/wire"
 )
 
 // Types that a node needs to provide virtual streams; see Config.Catalog.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/internal/gate"
 	"geomq/geo"
+	"geomq/internal/broker/gate"
 )
 
 // It covers every way of reading until the stream is released. The broker itself can still read it.

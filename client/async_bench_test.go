@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/entry"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // BenchmarkProducerVersusNatsGo publishes the same events alternately with a Producer and with nats.go, and reports the

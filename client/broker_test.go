@@ -11,7 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const deadline = 30 * time.Second

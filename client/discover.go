@@ -12,8 +12,8 @@ import (
 
 	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/internal/jserr"
-	"geomq/internal/sys"
+	"geomq/internal/base/jserr"
+	"geomq/internal/base/sys"
 )
 
 // Listing streams is retried: after another broker of the region fails, a broker waits 4 s for it, or does not reply

@@ -10,7 +10,7 @@ import (
 
 	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // When the number of a log's queues changes, a key may move to another queue. Each such change starts a generation. A

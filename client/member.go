@@ -16,7 +16,7 @@ import (
 	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // member processes the batches of one CommitLog sequentially.

@@ -15,8 +15,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/jserr"
-	"geomq/internal/sys"
+	"geomq/internal/base/jserr"
+	"geomq/internal/base/sys"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/entry"
-	"geomq/internal/jserr"
-	"geomq/internal/sys"
+	"geomq/internal/base/jserr"
+	"geomq/internal/base/sys"
 )
 
 // ProducerConfig configures a Producer.

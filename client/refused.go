@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo/schedule"
-	"geomq/internal/jserr"
+	"geomq/internal/base/jserr"
+	"geomq/internal/base/schedule"
 )
 
 // refusalOf classifies a publish error. Errors other than rejections are jserr.Unavailable.

@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit/parallel"
 )
 

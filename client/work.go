@@ -17,9 +17,9 @@ import (
 
 	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/geo/filter"
 	"geomq/geo/group"
-	"geomq/internal/sys"
+	"geomq/internal/base/filter"
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -43,7 +43,7 @@ type WorkConfig struct {
 	// Settings made by an operator are never changed. If a group of another log has the name Group, the new group's name is
 	// Group, a hyphen and the log's name. A team needs the right create_groups.
 	Create *GroupConfig
-	// Filter is a condition on headers in the syntax of package geomq/geo/filter, such as "total > 5"; empty matches all
+	// Filter is a condition on headers in the syntax of package geomq/internal/base/filter, such as "total > 5"; empty matches all
 	// messages. A message that does not match is acknowledged for the whole group, so all members need the same Filter.
 	Filter string
 	// Stay disables failback: after a failover the member stays at its address until that connection ends.

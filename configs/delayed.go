@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
-	"geomq/mirror/holders"
+	"geomq/mirror/internal/holders"
 )
 
 // A handshake times out after handshakeTimeout, or twice the duration of the last one, so that a link recovers soon

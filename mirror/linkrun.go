@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/mirror/holders"
+	"geomq/mirror/internal/holders"
 )
 
 // Backoff between sessions with the same holder.

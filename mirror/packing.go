@@ -8,7 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // linger is how long after the previous frame a busy log's entries wait to be batched. A frame costs as much for one

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/mirror/holders"
+	"geomq/mirror/internal/holders"
 )
 
 // State is the state of a link.

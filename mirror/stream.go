@@ -11,7 +11,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"geomq/mirror/shapes"
+	"geomq/mirror/internal/shapes"
 )
 
 // A link that is catching up sends full frames back to back, and they repeat each other's content. They therefore form

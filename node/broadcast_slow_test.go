@@ -20,7 +20,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/broadcast"
+	"geomq/internal/feature/broadcast"
 	"geomq/internal/testkit"
 )
 

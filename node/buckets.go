@@ -5,8 +5,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/logadmin"
-	"geomq/internal/logs"
+	"geomq/internal/feature/logadmin"
+	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 

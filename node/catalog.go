@@ -13,8 +13,8 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups"
-	"geomq/internal/logs"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/logs"
 )
 
 // catalog implements broker.Catalog. The broker uses it from its start, before the node's components exist.

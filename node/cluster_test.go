@@ -13,9 +13,9 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // newCluster starts us-east with three brokers and eu-west with one. The deployment's maps use the brokers' names in

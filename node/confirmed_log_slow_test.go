@@ -18,7 +18,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/jserr"
+	"geomq/internal/base/jserr"
 	"geomq/internal/testkit"
 )
 

@@ -12,9 +12,9 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/schedule"
-	"geomq/internal/jserr"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/base/jserr"
+	"geomq/internal/base/schedule"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

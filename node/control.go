@@ -5,8 +5,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/controllog"
-	"geomq/internal/groups"
+	"geomq/internal/feature/controllog"
+	"geomq/internal/feature/groups"
 )
 
 // newFollower creates a reader that dispatches a region's control log to the components.

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/internal/checkpoint"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 )
 

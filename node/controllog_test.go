@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/internal/controllog"
+	"geomq/internal/feature/controllog"
 )
 
 // memControlLog is an in-memory controllog.Log for synctest bubbles. Only down is safe for concurrent use.

@@ -16,8 +16,9 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/schedule"
 	"geomq/geo/states"
+	"geomq/internal/base/schedule"
+	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/testkit"
 )
 
@@ -110,7 +111,7 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("ap-south", "ORDERS@us-east", 1)
-	pending, _ := schedule.ParsePosition(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
+	pending, _ := machine.ParsePosition(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
 	w.holds("ap-south", "ORDERS-LATER@us-east", uint64(pending.Offset))
 	w.stop("us-east")
 	w.awaitDelivered("eu-west", pending.String(), "pending")
@@ -162,7 +163,7 @@ func TestSlowRetentionKeepsPendingMessages(t *testing.T) {
 	}, "us-east")
 	w.schedule(w.client("us-east"), "finished", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "finished")
-	pending, _ := schedule.ParsePosition(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
+	pending, _ := machine.ParsePosition(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
 	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].Later = time.Second
 	w.start("us-east")

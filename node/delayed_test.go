@@ -22,9 +22,10 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/schedule"
 	"geomq/geo/states"
-	waiting "geomq/internal/delayed"
+	"geomq/internal/base/schedule"
+	waiting "geomq/internal/feature/delayed"
+	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -249,7 +250,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	if letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "GONE", 10); err != nil || len(letters) != 1 || letters[0].Subject != "orders.paid.42" {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
-	expired, _ := schedule.ParsePosition(orphan, "ORDERS-LATER")
+	expired, _ := machine.ParsePosition(orphan, "ORDERS-LATER")
 	drop := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
 	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)

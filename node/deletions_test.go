@@ -9,7 +9,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/logs"
+	"geomq/internal/service/logs"
 )
 
 // memDeletionStore is an in-memory Store that simulates a crash after left writes.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/native"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
 )
 

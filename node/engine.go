@@ -7,10 +7,10 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/diskspace"
-	"geomq/internal/groups"
-	"geomq/internal/logs"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/diskspace"
+	"geomq/internal/service/logs"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"geomq/geo"
-	"geomq/internal/logs"
+	"geomq/internal/service/logs"
 )
 
 // entryNode adapts a Node for package logadmin.

@@ -8,7 +8,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/controllog"
+	"geomq/internal/feature/controllog"
 )
 
 func event(origin geo.Region, offset geo.Offset) controllog.Event {

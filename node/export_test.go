@@ -10,17 +10,17 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
-	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/geo/schedule"
 	"geomq/geo/states"
-	"geomq/internal/checkpoint"
-	"geomq/internal/controllog"
-	"geomq/internal/diskspace"
-	"geomq/internal/logs"
+	"geomq/internal/feature/controllog"
+	"geomq/internal/feature/delayed/machine"
+	"geomq/internal/service/checkpoint"
+	"geomq/internal/service/diskspace"
+	"geomq/internal/service/ledger"
+	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
@@ -28,7 +28,7 @@ import (
 var disks sync.Map
 
 func init() {
-	schedule.FirstCheckDelay, schedule.CheckInterval = 300*time.Millisecond, 500*time.Millisecond
+	machine.FirstCheckDelay, machine.CheckInterval = 300*time.Millisecond, 500*time.Millisecond
 	measureDisk = func(dataDir string) (diskspace.Usage, error) {
 		if usage, ok := disks.Load(dataDir); ok {
 			return usage.(diskspace.Usage), nil

@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/logs"
+	"geomq/internal/service/logs"
 )
 
 // The flush policy in checkpoints and heartbeats determines what counts as lost after a power cut. It is per log,

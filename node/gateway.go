@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/gateway"
-	"geomq/internal/peers"
+	"geomq/internal/service/peers"
 )
 
 // newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.

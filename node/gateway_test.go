@@ -21,10 +21,10 @@ import (
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // dialGateway connects a reconnecting client to a gateway, which may still be starting.

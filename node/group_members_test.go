@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 )
 
 // awaitMembers waits until a user sees exactly these members of a group, as "protocol name team".

@@ -8,10 +8,10 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/failover"
-	"geomq/internal/groups"
-	"geomq/internal/lifecycle"
-	"geomq/internal/logs"
+	"geomq/internal/feature/failover"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
 )
 
 // groupOperations is the admin API of consumer groups.

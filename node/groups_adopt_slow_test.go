@@ -21,7 +21,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups"
+	"geomq/internal/feature/groups"
 	"geomq/internal/testkit"
 )
 

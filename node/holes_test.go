@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/checkpoint"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

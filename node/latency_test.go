@@ -10,9 +10,9 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 var latencySamples = regexp.MustCompile(`(?m)^geomq_publish_latency_seconds_count\{log="ORDERS",region="us-east"\} [1-9]`)

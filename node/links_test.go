@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/settings"
+	"geomq/internal/feature/settings"
 )
 
 // TestDataLinksShareTheNodesAdmission: admission limits concurrent connection attempts only if all

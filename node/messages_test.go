@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/broker/wire"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

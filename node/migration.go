@@ -5,8 +5,8 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/internal/groups"
-	"geomq/internal/logs"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/logs"
 )
 
 // migrationNode adapts a Node for package migrate.

@@ -12,8 +12,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // newMixedDeployment starts us-east with several nodes, and eu-west and tokyo with one each.

@@ -17,10 +17,10 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/dev"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
 	"geomq/node"
 )
 

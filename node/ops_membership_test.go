@@ -17,7 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/mirror"

@@ -19,7 +19,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

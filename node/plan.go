@@ -9,10 +9,10 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/controllog"
-	"geomq/internal/logs"
-	"geomq/internal/replication"
-	"geomq/internal/status"
+	"geomq/internal/feature/controllog"
+	"geomq/internal/feature/replication"
+	"geomq/internal/feature/status"
+	"geomq/internal/service/logs"
 )
 
 // plan creates the node's workers: first for the control logs, then for the configured logs and their stored former

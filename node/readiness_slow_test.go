@@ -14,10 +14,10 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
-	"geomq/internal/dev"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
 	"geomq/node"
 )
 

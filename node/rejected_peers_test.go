@@ -18,7 +18,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
-	"geomq/internal/natslink"
+	"geomq/internal/feature/natslink"
 	"geomq/internal/testkit"
 	"geomq/mirror"
 )

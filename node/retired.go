@@ -6,8 +6,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/groups"
-	"geomq/internal/logs"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/logs"
 )
 
 // retiredWorkers holds idle workers for operations on retired logs. They are not in the node's workerSet.

@@ -17,8 +17,8 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/geo/users"
-	"geomq/internal/logs"
-	"geomq/internal/rocketmq"
+	"geomq/internal/feature/rocketmq"
+	"geomq/internal/service/logs"
 )
 
 // newRocketMQ opens the listener for RocketMQ clients, or returns nil if none is configured.

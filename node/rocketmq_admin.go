@@ -8,9 +8,9 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/controllog"
-	"geomq/internal/groups"
-	"geomq/internal/logs"
+	"geomq/internal/feature/controllog"
+	"geomq/internal/feature/groups"
+	"geomq/internal/service/logs"
 )
 
 // rocketMQAdmin implements rocketmq.Admin.

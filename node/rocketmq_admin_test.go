@@ -12,7 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
 

@@ -12,7 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

@@ -13,7 +13,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"geomq/configs"
-	"geomq/internal/settings"
+	"geomq/internal/feature/settings"
 )
 
 // errRestart is returned by Node.Run when the node must restart to apply a change that cannot be made while it runs.

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 )
 

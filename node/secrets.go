@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"geomq/configs"
-	"geomq/internal/checkpoint"
+	"geomq/internal/service/checkpoint"
 )
 
 // Node credentials derive from the gossip key and rotate with it at runtime. The secret in the subjects of a broker's

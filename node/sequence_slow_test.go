@@ -11,7 +11,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/sequence"
+	"geomq/internal/broker/sequence"
 	"geomq/internal/testkit"
 )
 

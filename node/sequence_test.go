@@ -13,8 +13,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/sequence"
 	"geomq/geo/states"
+	"geomq/internal/broker/sequence"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

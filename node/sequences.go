@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
-	"geomq/internal/logs"
+	"geomq/internal/service/logs"
 )
 
 // sequenceNode implements sequences.Node.

@@ -8,8 +8,8 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/control"
-	"geomq/internal/peers"
-	"geomq/internal/status"
+	"geomq/internal/feature/status"
+	"geomq/internal/service/peers"
 )
 
 // statusNode adapts a Node for package status.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/lifecycle"
+	"geomq/internal/service/lifecycle"
 )
 
 // An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not

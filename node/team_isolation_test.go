@@ -28,9 +28,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/confirm"
 	"geomq/geo/group"
-	"geomq/geo/schedule"
 	"geomq/geo/users"
-	"geomq/internal/rocketmq/remoting"
+	"geomq/internal/base/schedule"
+	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
 
@@ -511,7 +511,7 @@ var (
 
 // requestCodes returns the request codes that package remoting declares, by name.
 func requestCodes(t *testing.T) map[string]int {
-	source, err := os.ReadFile("../internal/rocketmq/remoting/codes.go")
+	source, err := os.ReadFile("../internal/feature/rocketmq/remoting/codes.go")
 	if err != nil {
 		t.Fatal(err)
 	}

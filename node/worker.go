@@ -10,14 +10,14 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/controllog"
-	"geomq/internal/groups/deadletters"
-	"geomq/internal/logs"
-	"geomq/internal/queues"
-	"geomq/internal/recovery"
-	"geomq/internal/replication"
-	"geomq/internal/status"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/feature/controllog"
+	"geomq/internal/feature/groups/deadletters"
+	"geomq/internal/feature/queues"
+	"geomq/internal/feature/recovery"
+	"geomq/internal/feature/replication"
+	"geomq/internal/feature/status"
+	"geomq/internal/service/logs"
 )
 
 // worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a

@@ -9,14 +9,14 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/checkpoint"
-	"geomq/internal/logs"
-	"geomq/internal/queues"
-	"geomq/internal/recovery"
-	"geomq/internal/replication"
-	"geomq/internal/sequences"
-	"geomq/internal/status"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/feature/queues"
+	"geomq/internal/feature/recovery"
+	"geomq/internal/feature/replication"
+	"geomq/internal/feature/sequences"
+	"geomq/internal/feature/status"
+	"geomq/internal/service/checkpoint"
+	"geomq/internal/service/logs"
 )
 
 // workerSet holds the worker of each CommitLog. Workers are added and dropped as regions, logs, queues and buckets change.

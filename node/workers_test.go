@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"geomq/geo"
-	"geomq/internal/logs"
+	"geomq/internal/service/logs"
 )
 
 // Deleting or moving a bucket drops its worker, while other goroutines may still have its log.

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // dirStore stores each object as a file. It uses os.Root, so symbolic links cannot escape the directory.

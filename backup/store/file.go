@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // ErrFinished is returned on an attempt to write to a tar file that already holds a backup.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // retryState tracks the requests of one call. minio-go retries those that fail; retryState spaces the retries, and ends

@@ -20,7 +20,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // gateway is a real S3 server that stores objects as files.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )

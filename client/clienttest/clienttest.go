@@ -17,9 +17,9 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/dev"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
 )
 
 // waitTimeout bounds every wait. It is generous to allow for overloaded machines.

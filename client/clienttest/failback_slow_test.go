@@ -14,7 +14,7 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 )
 

@@ -13,8 +13,8 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/filter"
 	"geomq/geo/group"
+	"geomq/internal/base/filter"
 	"geomq/internal/testkit"
 )
 

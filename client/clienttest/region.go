@@ -11,8 +11,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/states"
-	"geomq/internal/dev"
-	"geomq/internal/lab"
+	"geomq/internal/tool/dev"
+	"geomq/internal/tool/lab"
 	"geomq/node"
 )
 

@@ -14,7 +14,7 @@ import (
 	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/jserr"
+	"geomq/internal/base/jserr"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
 // app holds the process environment that commands use.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 func newBenchClients(a *app) *cobra.Command {

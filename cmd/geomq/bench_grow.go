@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 type benchGrowFlags struct {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 func TestBenchGrowShowsGrowthExponents(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 type benchHAFlags struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 func newBenchTuning(a *app) *cobra.Command {

@@ -13,16 +13,16 @@ import (
 	"testing"
 
 	"geomq/admin"
-	"geomq/admin/gatewayhttp"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/gatewayhttp"
 )
 
 // routeLines describes the HTTP routes of nodes, gateways and the NATS monitoring port.
 func routeLines(t *testing.T, m *goModule) (lines []string) {
 	for server, path := range map[string]string{
 		"admin":             "geomq/admin",
-		"admin/gatewayhttp": "geomq/admin/gatewayhttp",
-		"monitoring":        "geomq/broker/internal/access",
+		"admin/gatewayhttp": "geomq/internal/admin/gatewayhttp",
+		"monitoring":        "geomq/internal/broker/access",
 	} {
 		m.inspect(t, path, func(node ast.Node, info *types.Info) {
 			if pattern, ok := routePattern(node, info); ok {

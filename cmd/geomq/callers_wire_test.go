@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 )
 
 var (

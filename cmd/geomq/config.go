@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/internal/alerts"
+	"geomq/internal/feature/alerts"
 )
 
 func newConfig(a *app) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 )
 
 func newDelayed(a *app) *cobra.Command {

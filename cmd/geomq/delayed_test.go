@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
 // startDelayedRegion runs a region with delayed messages enabled, and returns a function that runs commands against it.

@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"geomq/geo"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
 // writeDevFile writes a dev.json as `geomq dev` does, and returns its directory.

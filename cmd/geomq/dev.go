@@ -13,10 +13,10 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
-// devRequest holds the options of `geomq dev`. Empty fields take the defaults of package internal/dev.
+// devRequest holds the options of `geomq dev`. Empty fields take the defaults of package internal/tool/dev.
 type devRequest struct {
 	data        string
 	regions     []geo.Region

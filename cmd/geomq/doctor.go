@@ -13,8 +13,8 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/internal/doctor"
-	"geomq/internal/settings"
+	"geomq/internal/feature/settings"
+	"geomq/internal/tool/doctor"
 )
 
 type doctorFlags struct {

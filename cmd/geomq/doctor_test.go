@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/doctor"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/doctor"
 )
 
 // TestDoctor checks a node that is about to join a running region. Its files come from `geomq init`. The test

@@ -18,8 +18,8 @@ import (
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/internal/drill"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/drill"
 	"geomq/mirror/verify"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/internal/drill"
+	"geomq/internal/tool/drill"
 )
 
 // drillReport is the JSON output of `geomq drill`.

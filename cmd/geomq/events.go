@@ -14,7 +14,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

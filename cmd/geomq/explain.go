@@ -9,11 +9,11 @@ import (
 	"syscall"
 
 	"geomq/admin"
-	"geomq/admin/gatewayhttp"
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/certs"
+	"geomq/internal/admin/gatewayhttp"
 )
 
 // explain formats err for the user, with a hint about what to do next. Most geomq errors include one already; network

@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/admin/gatewayhttp"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
-	"geomq/internal/sys"
+	"geomq/internal/admin/gatewayhttp"
+	"geomq/internal/base/sys"
 )
 
 type gatewayFlags struct {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin/gatewayhttp"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/gatewayhttp"
 )
 
 func newGatewayStatus(a *app) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/configs/layout"
+	"geomq/internal/tool/layout"
 )
 
 const defaultInitDir = "deployment"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"geomq/configs"
-	"geomq/configs/layout"
+	"geomq/internal/tool/layout"
 )
 
 // promptInit asks the user for the values of the flags.

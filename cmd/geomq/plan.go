@@ -12,8 +12,8 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/configs/plan"
 	"geomq/geo"
+	"geomq/internal/tool/plan"
 )
 
 // planFlags is a plan.Load before parsing.

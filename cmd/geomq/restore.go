@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/backup"
-	"geomq/backup/restoring"
 	"geomq/backup/store"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/tool/restoring"
 )
 
 // maxSkip limits --skip. A consumer can stall for minutes on such a gap; see geo.GrowthBound.

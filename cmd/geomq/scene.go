@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/bench"
+	"geomq/internal/tool/bench"
 )
 
 // regionLoss is the only scene of `geomq dev --scene`.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"geomq/geo/certs"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 )
 
 const events = 500

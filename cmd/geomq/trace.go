@@ -14,7 +14,7 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 )
 
 type traceFlags struct {

@@ -9,7 +9,7 @@ import (
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // view is one presentation of a status. `geomq status` and the `ls` commands are views.

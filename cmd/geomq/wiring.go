@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"geomq/configs"
-	"geomq/internal/dev"
+	"geomq/internal/tool/dev"
 	"geomq/node"
 )
 

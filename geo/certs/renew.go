@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // Files in a CA's directory that record how far its replacement has come.

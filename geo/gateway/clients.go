@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

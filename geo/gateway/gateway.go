@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // Gateway routes client connections to backends.

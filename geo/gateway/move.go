@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // A client may be writing at any moment, so closing its connection can lose a publish or an acknowledgement. A client

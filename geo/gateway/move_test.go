@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/gateway"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // moving is a client of a gateway that has the backends away and home, and that is connected to away.

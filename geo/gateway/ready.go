@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/geo/certs"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // downstreamWriter forwards data from a backend to the client.

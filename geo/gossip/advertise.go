@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

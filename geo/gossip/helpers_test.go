@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // testTimeout bounds every wait in the tests.

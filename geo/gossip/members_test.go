@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // Each node has one seed, and all discover each other.

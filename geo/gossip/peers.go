@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"geomq/geo"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

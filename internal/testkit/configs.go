@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"geomq/configs"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // Configs is lab.Topology.Configs with a temporary directory.

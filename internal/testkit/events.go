@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // EventsVariable is the environment variable that names an optionally gzipped NDJSON file of real events.

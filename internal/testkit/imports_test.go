@@ -37,32 +37,32 @@ var allowed = map[string][]string{
 // layers assigns directories to layers. Any other package under internal is a feature, and the layer of the remaining
 // packages is their top-level directory.
 var layers = map[string][]string{
-	"base":       {"internal/jserr", "internal/sys"},
-	"shared":     {"internal/checkpoint", "internal/diskspace", "internal/diskstall", "internal/integrity", "internal/lifecycle", "internal/logs", "internal/peers"},
-	"clienttest": {"client/clienttest"}, // it links the server, which package client must not
-	"dev":        {"internal/dev"},      // it starts nodes, which a feature must not
-	"protocol":   {"internal/rocketmq"}, // a client of the broker, which a feature is not
-	"bench":      {"internal/bench"},
-	"lab":        {"internal/lab"},
-	"drill":      {"internal/drill"},
+	"base":       {"internal/base/jserr", "internal/base/sys"},
+	"shared":     {"internal/service/checkpoint", "internal/service/diskspace", "internal/service/diskstall", "internal/service/integrity", "internal/service/lifecycle", "internal/service/logs", "internal/service/peers"},
+	"clienttest": {"client/clienttest"},         // it links the server, which package client must not
+	"dev":        {"internal/tool/dev"},         // it starts nodes, which a feature must not
+	"protocol":   {"internal/feature/rocketmq"}, // a client of the broker, which a feature is not
+	"bench":      {"internal/tool/bench"},
+	"lab":        {"internal/tool/lab"},
+	"drill":      {"internal/tool/drill"},
 	"testkit":    {"internal/testkit"},
 }
 
 // private is the only package that may use nats-server's internals.
-const private = "geomq/broker/private"
+const private = "geomq/internal/broker/private"
 
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/broker/datadir",            // files of a stopped server
-	"geomq/broker/internal/access",    // the connection of a rejected client
-	"geomq/broker/internal/blocks",    // block files
-	"geomq/broker/internal/cluster",   // Raft groups
-	"geomq/broker/internal/consumers", // consumers
-	"geomq/broker/internal/embedded",  // the server and its accounts
-	"geomq/broker/internal/gate",      // subscriptions, while embedded starts the server
-	"geomq/broker/internal/jsapi",     // local answers to requests of the JetStream API
-	"geomq/broker/internal/storage",   // the entries of logs
+	"geomq/internal/broker/datadir",   // files of a stopped server
+	"geomq/internal/broker/access",    // the connection of a rejected client
+	"geomq/internal/broker/blocks",    // block files
+	"geomq/internal/broker/cluster",   // Raft groups
+	"geomq/internal/broker/consumers", // consumers
+	"geomq/internal/broker/embedded",  // the server and its accounts
+	"geomq/internal/broker/gate",      // subscriptions, while embedded starts the server
+	"geomq/internal/broker/jsapi",     // local answers to requests of the JetStream API
+	"geomq/internal/broker/storage",   // the entries of logs
 }
 
 // foreign lists the packages that may import each third-party library.

@@ -3,8 +3,8 @@ package testkit
 import (
 	"testing"
 
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 // FreePort returns an unused loopback host:port that is reserved for this process and its children.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 var (

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // routeViaGateway makes the clients of a master or slave connect through its gateway.

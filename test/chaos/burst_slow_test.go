@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/native"
+	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // compatAckWait is shorter than the default of 30 s, which lengthens the pause after a failback: see docs/compatibility.md.

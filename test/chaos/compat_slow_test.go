@@ -20,8 +20,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 // Each of these tests checks one column of the table in docs/compatibility.md, and the commands on that page.

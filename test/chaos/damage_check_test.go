@@ -17,7 +17,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // purgedSubject is the subject of every 50th message.

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client"
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 func TestSlowDeploymentReplicatesOverTLSThroughProxies(t *testing.T) {

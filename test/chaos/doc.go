@@ -36,7 +36,7 @@
 //
 // # Limits
 //
-// Package internal/lab describes how the simulated network differs from a real one. Killing a process does not discard
+// Package internal/tool/lab describes how the simulated network differs from a real one. Killing a process does not discard
 // the page cache; PowerCut simulates that.
 //
 // Functions that take a testing.TB must be called from the test's goroutine. History is safe for concurrent use.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // Kill kills a region's process with SIGKILL.

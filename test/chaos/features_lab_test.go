@@ -11,8 +11,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // shapes are the deployments of the feature mix, as the number of brokers by region. Two are a master and a slave.

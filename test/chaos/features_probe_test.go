@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/client"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // pendingWork is unfinished work of one region that at least one other region has a copy of. It must complete whatever

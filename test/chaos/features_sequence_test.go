@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 const (

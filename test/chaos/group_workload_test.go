@@ -15,9 +15,9 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // ackSyncDelay is how long an acknowledgement takes to reach all regions.

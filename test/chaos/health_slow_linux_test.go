@@ -15,8 +15,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // awaitFailoverReason waits until us-east has failed over to eu-west, and checks the reason.

@@ -22,10 +22,10 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/schedule"
 	"geomq/geo/states"
-	"geomq/internal/lab"
+	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // maxStallOutage bounds the time from the start of a stall until clients behind a gateway publish again.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 const (

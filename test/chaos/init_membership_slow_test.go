@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 const (

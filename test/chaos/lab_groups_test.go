@@ -12,8 +12,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // failbackTimeout is how long regions may take to fail back after the last heal. It covers log convergence and the

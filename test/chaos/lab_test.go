@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // TestLab runs the mix of all faults for a few seconds. TestSlowLab runs every mix for longer.

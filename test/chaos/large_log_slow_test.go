@@ -20,10 +20,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
-	"geomq/broker/datadir"
 	"geomq/configs"
-	"geomq/internal/lab"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 const (

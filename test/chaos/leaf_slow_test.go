@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/native"
 	"geomq/configs"
+	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // LogCopy is one region's final copy of a CommitLog.

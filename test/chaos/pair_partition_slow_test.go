@@ -17,8 +17,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // publishers are concurrent clients of both nodes of a pair, connected directly and through the gateways.

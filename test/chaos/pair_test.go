@@ -17,9 +17,9 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // maxFailoverTime bounds the time from a master's failure to the next acknowledgement. It assumes two idle cores; see

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 var (

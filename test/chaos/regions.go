@@ -14,9 +14,9 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // Log is the log that every region of a Regions has, and Topic its topic.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // maxDatagram is the maximum size of a UDP datagram.

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/admin"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // A recorded link session is replayed into the next session: to the sink, to the source, and as a hello that starts

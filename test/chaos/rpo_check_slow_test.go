@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/schedule"
+	"geomq/internal/base/schedule"
 )
 
 // The kinds of acknowledgements.

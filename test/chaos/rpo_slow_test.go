@@ -15,8 +15,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // lostRegion is the region that the rpo mix destroys.

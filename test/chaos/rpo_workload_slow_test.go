@@ -19,10 +19,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/schedule"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/schedule"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 const (

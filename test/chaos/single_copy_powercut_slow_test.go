@@ -16,8 +16,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // A broker with the only copy of its data loses power under load, first alone and then with all other brokers. With

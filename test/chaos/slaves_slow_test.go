@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // startTrio starts a single region with a master and two slaves. us-east-2 reaches us-east-1 through a proxy. The

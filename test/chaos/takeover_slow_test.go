@@ -12,8 +12,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // owners polls region at for the given time, and returns the successive regions that serve region about.

@@ -16,9 +16,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/control"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
+	"geomq/internal/tool/lab"
 )
 
 // Plaintext regions switch to TLS one at a time under load. They first accept both, and then require certificates.

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // Workload runs producers in some regions and readers in all, as plain NATS clients. It keeps one History per origin.

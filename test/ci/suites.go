@@ -75,7 +75,7 @@ func suites(all []test) ([]*suite, error) {
 
 	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
 	mostlyFakeTime := func(t test) bool {
-		return t.in("admin", "geo", "mirror", "internal") && !t.in("internal/dev", "internal/bench", "internal/lab", "internal/testkit")
+		return t.in("admin", "geo", "mirror", "internal") && !t.in("internal/tool/dev", "internal/tool/bench", "internal/tool/lab", "internal/testkit")
 	}
 
 	list := []*suite{
@@ -92,9 +92,9 @@ func suites(all []test) ([]*suite, error) {
 		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
 		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
-			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
+			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "internal/base/vote" }),
 		packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
-			func(t test) bool { return t.Dir == "broker/private" }),
+			func(t test) bool { return t.Dir == "internal/broker/private" }),
 		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
 		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
 		module(suite{name: "rocketmq", gate: true, dir: "test/rocketmq"}),

@@ -15,9 +15,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 const (

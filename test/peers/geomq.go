@@ -12,7 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // clientHeap is large enough that garbage collection in a client does not limit a server.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 // kafkaBrokerSettings describe a cluster of one. Its arguments are the addresses for the controller, local clients and

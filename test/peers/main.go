@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"geomq/configs"
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 // A comparison produces one table.

@@ -9,8 +9,8 @@ import (
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 var (

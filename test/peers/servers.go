@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"geomq/internal/lab"
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
+	"geomq/internal/tool/lab"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/internal/sys"
+	"geomq/internal/base/sys"
 )
 
 // A turn is one system's part of a round.

@@ -13,8 +13,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 // BenchmarkAgainstNATS compares the two protocols on one node and one log, and reports the medians of alternating

@@ -16,8 +16,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 func TestSendAndConsumeInEachTopology(t *testing.T) {

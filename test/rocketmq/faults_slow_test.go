@@ -18,8 +18,8 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"geomq/configs"
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 func TestSlowJava5Scenarios(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/lab"
 	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
 )
 
 var scenarioPattern = flag.String("scenarios", "", "run only the Java scenarios that match this regular expression")

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/lab"
+	"geomq/internal/tool/lab"
 )
 
 func TestProducers(t *testing.T) {

@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
+)
+
+// An acknowledged entry of a replicated log is stored on a majority of brokers. If two of three lose power together,
+// they may have been that majority. The third cannot know what it is missing, and would form a quorum with the first
+// one to return and reuse offsets.
+//
+// After a power failure, a broker therefore first starts without joining the logs' Raft groups. A log that has a leader
+// anyway has an intact majority. The broker fences the other logs and marks them as possibly incomplete for their next
+// leader (see Doubt). Both changes are to the stream's configuration, which the meta group replicates. The server then
+// restarts and joins the groups.
+//
+// The same applies to a single-queue log that only this broker stores. It has no second entrance, so clients of other
+// brokers could write to it before recovery.
+
+// leaderCheckDelay separates the two checks for leaders, one of which may coincide with an election.
+const leaderCheckDelay = 2 * time.Second
+
+// GroupSubjects returns the subjects of the stream Raft groups in a data directory.
+func GroupSubjects(data string) ([]string, error) {
+	groups, err := os.ReadDir(filepath.Join(data, "jetstream", datadir.SystemAccount, "_js_"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("look for copies of logs: %w", err)
+	}
+	var subjects []string
+	for _, group := range groups {
+		if strings.HasPrefix(group.Name(), "S-R") {
+			for _, kind := range []string{"V", "AE", "P", "RP"} {
+				subjects = append(subjects, "$NRG."+kind+"."+group.Name())
+			}
+		}
+	}
+	return subjects, nil
+}
+
+// markUnclean fences and marks the logs whose newest entries may have been lost with this server.
+func (i *Isolation) markUnclean(ctx context.Context) error {
+	names, err := i.leaderlessTwice(ctx)
+	if err != nil {
+		return err
+	}
+	own, err := i.ownLogs()
+	for _, c := range own {
+		if i.cfg.Incomplete && c.Replicas <= 1 && c.Metadata[streams.SpreadKey] == "" {
+			names = append(names, c.Name)
+		}
+	}
+	for _, stream := range names {
+		if err == nil {
+			err = i.markLog(ctx, stream)
+		}
+	}
+	return err
+}
+
+// leaderlessTwice returns the replicated logs that have no leader in two consecutive checks.
+func (i *Isolation) leaderlessTwice(ctx context.Context) ([]string, error) {
+	if i.cfg.Checkpoint == nil {
+		return nil, nil
+	}
+	began := time.Now()
+	before, err := i.leaderless(ctx)
+	if err != nil || len(before) == 0 {
+		return nil, err
+	}
+	if !sys.Sleep(ctx, leaderCheckDelay-time.Since(began)) {
+		return nil, context.Cause(ctx)
+	}
+	still, err := i.leaderless(ctx)
+	return slices.DeleteFunc(still, func(stream string) bool { return !slices.Contains(before, stream) }), err
+}
+
+// leaderless returns the replicated origins with a local copy and no leader.
+func (i *Isolation) leaderless(ctx context.Context) (names []string, err error) {
+	led := map[string]bool{}
+	if err := jsapi.Retry(ctx, func() error {
+		return i.api.Streams(ctx, func(info *server.StreamInfo) {
+			led[info.Config.Name] = info.Cluster != nil && info.Cluster.LeaderSince != nil
+		})
+	}); err != nil {
+		return nil, err
+	}
+	own, err := i.ownLogs()
+	for _, c := range own {
+		if c.Replicas > 1 && !led[c.Name] {
+			names = append(names, c.Name)
+		}
+	}
+	return names, err
+}
+
+// ownLogs returns the configurations of the local origins that producers write.
+func (i *Isolation) ownLogs() (logs []*server.StreamConfig, err error) {
+	own, err := i.held.Streams()
+	for _, stream := range own {
+		id, err := geo.ParseCommitLog(stream.Name)
+		if err == nil && !id.Control() && stream.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
+			logs = append(logs, stream.Config)
+		}
+	}
+	return logs, err
+}
+
+// markLog fences a log and then marks it, in two updates, because a restarting server may apply the very last update
+// later than the others. A leaderless stream does not respond, but the cluster still commits the update.
+func (i *Isolation) markLog(ctx context.Context, stream string) error {
+	id, err := geo.ParseCommitLog(stream)
+	if err != nil {
+		return err
+	}
+	err = jsapi.Retry(ctx, func() error {
+		own, err := i.ownLogs()
+		if err != nil {
+			return err
+		}
+		at := slices.IndexFunc(own, func(c *server.StreamConfig) bool { return c.Name == stream })
+		if at < 0 || own[at].Metadata[streams.DoubtKey] != "" {
+			return nil
+		}
+		next := streams.Fence(*own[at], id, i.cfg.Secret)
+		if streams.IsFenced(own[at]) {
+			if next, err = i.withUncleanMark(next, id); err != nil {
+				return err
+			}
+		}
+		asking, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if err := i.api.UpdateStream(asking, next); err != nil && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			return err
+		} // the meta leader may also have lost power and still be replaying its log
+		return jsapi.ErrNotYet
+	})
+	if err != nil {
+		return fmt.Errorf("fence %s, whose newest entries may be lost: %w", id, err)
+	}
+	return nil
+}
+
+func (i *Isolation) withUncleanMark(c server.StreamConfig, id geo.CommitLog) (server.StreamConfig, error) {
+	c = streams.WithMetadata(c, streams.DoubtKey, i.cfg.Name)
+	if i.cfg.Checkpoint == nil {
+		return c, nil
+	}
+	seen, ceiling := i.cfg.Checkpoint(id)
+	return streams.WithPromise(c, seen, ceiling)
+}

@@ -1,0 +1,236 @@
+package storage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/private"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/wire"
+)
+
+var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+
+// targetOf returns an empty replica on a plain server, written over connections.
+func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
+	t.Helper()
+	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MaxPayload: maxPayload})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	conn, err := nats.Connect("", nats.InProcessServer(s))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	ask := func(ctx context.Context, endpoint string, request any) (*server.StreamInfo, error) {
+		body, err := json.Marshal(request)
+		if err != nil {
+			return nil, err
+		}
+		answer, err := conn.RequestWithContext(ctx, jsapi.Prefix+endpoint+orders.Stream(), body)
+		if err != nil {
+			return nil, err
+		}
+		var resp server.JSApiStreamInfoResponse
+		if err := json.Unmarshal(answer.Data, &resp); err != nil || resp.Error == nil {
+			return resp.StreamInfo, err
+		}
+		return nil, resp.Error
+	}
+	info := func(ctx context.Context) (*server.StreamInfo, error) { return ask(ctx, "STREAM.INFO.", nil) }
+	if _, err := ask(t.Context(), "STREAM.CREATE.", streams.OfReplica(streams.ReplicaConfig{ID: orders}, []byte("secret"))); err != nil {
+		t.Fatal(err)
+	}
+	return &AppendTarget{
+		Ingest: &Ingest{
+			ID: orders, Replica: true, API: jsapi.New(jsapi.Config{Conn: conn, Standalone: true}), Secret: []byte("secret"), Info: info,
+			End: func(ctx context.Context) (geo.Offset, error) {
+				now, err := info(ctx)
+				if err != nil {
+					return 0, err
+				}
+				return geo.Offset(now.State.LastSeq), nil
+			},
+			Change: func(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
+				now, err := info(ctx)
+				if err != nil {
+					return err
+				}
+				next, err := edit(now)
+				if err == nil {
+					_, err = ask(ctx, "STREAM.UPDATE.", next)
+				}
+				return err
+			},
+		},
+		Dial: func(ctx context.Context, name string) (*wire.Conn, error) {
+			return wire.Dial(ctx, wire.Config{Name: name, Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() }})
+		},
+		Server: func() *server.Server { return nil }, Owner: new(Owner), Standalone: true, FastIngest: true, MaxMessage: int(maxPayload) + 1<<10,
+		Flusher: func() *private.Flusher { return nil }, RemoveFillers: func(context.Context) error { return nil },
+	}
+}
+
+// openAppender opens an Appender that is closed when the test ends.
+func openAppender(t *testing.T, l *AppendTarget, cfg AppenderConfig) *Appender {
+	t.Helper()
+	a, err := OpenAppender(t.Context(), l, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { a.Close() })
+	return a
+}
+
+func entriesToAppend(first, last geo.Offset) (entries []entry.Entry) {
+	for o := first; o <= last; o++ {
+		entries = append(entries, entry.Entry{Offset: o, Time: int64(o), Subject: []byte("orders.a"), Body: []byte{byte(o)}})
+	}
+	return entries
+}
+
+// awaitEnd waits until the log ends at want.
+func awaitEnd(t *testing.T, l *AppendTarget, want geo.Offset) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+		end, err := l.End(t.Context())
+		if err == nil && end == want {
+			return
+		}
+		if time.Since(began) > 10*time.Second {
+			t.Fatalf("the log ends at %d, %v, want %d", end, err, want)
+		}
+	}
+}
+
+func TestSecondWriterWithinBatchIsDetected(t *testing.T) {
+	l := targetOf(t, 1<<20)
+	l.Standalone = false
+	first := openAppender(t, l, AppenderConfig{})
+	first.linger = time.AfterFunc(time.Hour, func() {}) // the batch stays open
+	if err := first.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnd(t, l, 10)
+	second := openAppender(t, l, AppenderConfig{Last: 10})
+	if err := errors.Join(second.Append(t.Context(), entriesToAppend(11, 12), false), second.Settle(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 20), false), first.Settle(t.Context()))
+	var fenced *jsapi.FencedError
+	if !errors.As(err, &fenced) || fenced.Last != 12 || fenced.Offset != 11 {
+		t.Fatalf("got %v", err)
+	}
+	awaitEnd(t, l, 12)
+}
+
+func TestAppendBlocksWhileWindowIsFull(t *testing.T) {
+	l := targetOf(t, 32<<10)
+	a := openAppender(t, l, AppenderConfig{Window: 1 << 19})
+	peak := 0
+	for o := geo.Offset(1); o < 4000; o += 100 {
+		entries := entriesToAppend(o, o+99)
+		for i := range entries {
+			entries[i].Body = make([]byte, 5000)
+		}
+		if err := a.Append(t.Context(), entries, true); err != nil {
+			t.Fatal(err)
+		}
+		a.mu.Lock()
+		peak = max(peak, a.bytes)
+		a.mu.Unlock()
+	}
+	if err := a.Settle(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if peak > a.window || peak == 0 {
+		t.Fatalf("%d bytes were in flight in a window of %d", peak, a.window)
+	}
+}
+
+func TestAppenderTimesOutWithoutAcks(t *testing.T) {
+	a := openAppender(t, targetOf(t, 1<<20), AppenderConfig{})
+	a.mu.Lock()
+	a.batches = append(a.batches, &batch{number: 1, first: 1, last: 1, ended: true})
+	a.progress = time.Now().Add(-ackTimeout - time.Second)
+	a.mu.Unlock()
+	a.watch()
+	if err := a.Settle(t.Context()); !errors.Is(err, jsapi.ErrSilent) {
+		t.Fatalf("got %v", err)
+	}
+}
+
+// A stalled link is better than diverging offsets.
+func TestUnexpectedAckFailsAppender(t *testing.T) {
+	for name, resp := range map[string]response{
+		"other sequence":  {Seq: 12, Count: 10},
+		"fewer entries":   {Seq: 11, Count: 9},
+		"a duplicate":     {Seq: 11, Count: 10, Duplicate: true},
+		"missing entries": {Type: "gap"},
+	} {
+		a := &inFlight{id: orders, batches: []*batch{{number: 1, first: 2, last: 11, ended: true}}}
+		a.changed.L = &a.mu
+		if _, err := a.check(1, resp); !errors.Is(err, jsapi.ErrRefused) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+// The first entry of a chain has its own ack. If that is lost, the Appender probes the end and continues.
+func TestProbeRecoversLostAck(t *testing.T) {
+	t.Parallel()
+	l := targetOf(t, 1<<20)
+	a := openAppender(t, l, AppenderConfig{})
+	a.sending.Lock()
+	if err := a.begin(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.enter(1, 100, false); err != nil {
+		t.Fatal(err)
+	}
+	a.next++
+	subject, header, body := entriesToAppend(1, 1)[0].Expecting(nil)
+	if err := a.conn.PublishParts(wire.Pub{Subject: append([]byte(a.ingest), subject...), Header: header, Body: body}); err != nil { // no ack is asked for
+		t.Fatal(err)
+	}
+	a.sending.Unlock()
+	awaitEnd(t, l, 1)
+	if a.Applied() != 0 {
+		t.Fatal("an ack came")
+	}
+	if err := errors.Join(a.Settle(t.Context()), a.Append(t.Context(), entriesToAppend(2, 300), false), a.Settle(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnd(t, l, 300)
+}
+
+// One entry is dropped from an open chain.
+func TestProbeDetectsLostEntry(t *testing.T) {
+	a := openAppender(t, targetOf(t, 1<<20), AppenderConfig{})
+	if err := a.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {
+		t.Fatal(err)
+	}
+	a.sending.Lock()
+	a.next++ // as if offset 11 had been sent and lost
+	a.sending.Unlock()
+	if err := a.Append(t.Context(), entriesToAppend(12, 20), true); err != nil {
+		t.Fatal(err)
+	}
+	var fenced *jsapi.FencedError
+	if err := a.Settle(t.Context()); !errors.As(err, &fenced) || fenced.Last != 10 || fenced.Offset != 11 {
+		t.Fatalf("got %v", err)
+	}
+}

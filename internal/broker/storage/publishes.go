@@ -1,0 +1,58 @@
+package storage
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/private"
+)
+
+// The server stores producers' messages itself. The functions in this file change how it does that for one log.
+
+type (
+	// Tap observes the publishes to a log.
+	Tap = private.Tap
+	// Verdict is a Tap's decision on a message with Nats-Expected headers.
+	Verdict = private.Verdict
+	// Confirmer holds back the acknowledgements of a log.
+	Confirmer = private.Confirmer
+	// HeldAck is an acknowledgement that its producer has not received yet.
+	HeldAck = private.HeldAck
+)
+
+// InstallTap attaches the Tap that newTap returns to the server's copy of a log. It does nothing if there is no copy.
+func InstallTap(s *server.Server, id geo.CommitLog, newTap func() Tap) error {
+	stream, err := private.StreamOf(s, datadir.AppAccount, id.Stream())
+	if err != nil {
+		return nil
+	}
+	tap := newTap()
+	return tap.Install(stream)
+}
+
+// EnableGroupCommit lets the waiting messages of a standalone server's log share a write, and an fsync if it is synced.
+func EnableGroupCommit(s *server.Server, id geo.CommitLog) error {
+	return private.EnableGroupCommit(s, datadir.AppAccount, id.Stream())
+}
+
+// DiscardQueued drops the publishes that a log has received but not begun to store.
+func DiscardQueued(s *server.Server, id geo.CommitLog) error {
+	return private.DiscardQueued(s, datadir.AppAccount, id.Stream())
+}
+
+// RelaxSync stops a store from syncing every message.
+func RelaxSync(store server.StreamStore) error {
+	policy, err := private.PolicyOf(store)
+	if err != nil {
+		return err
+	}
+	policy.Relax()
+	return nil
+}
+
+// Flusher syncs the entries that an Appender has written with one fsync.
+type Flusher = private.Flusher
+
+// FlusherOf returns nil if the store does not sync every message, or the nats-server version is unsupported.
+func FlusherOf(store server.StreamStore) *Flusher { return private.FlusherOf(store) }

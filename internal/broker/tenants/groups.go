@@ -1,0 +1,52 @@
+package tenants
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
+)
+
+// ServeGroups answers the requests below prefix, which concern a virtual stream or create or update a consumer. If isGroup
+// reports that the consumer belongs to a consumer group, the client gets the existing consumer
+// unchanged: applications send this request whenever they start. Other requests go to JetStream.
+func (s *ClientStreams) ServeGroups(prefix string, isGroup func(stream, name string) bool) error {
+	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
+			return
+		}
+		_, names, _ := strings.Cut(endpoint, ".CREATE.")
+		stream, names, _ := strings.Cut(names, ".")
+		name, _, _ := strings.Cut(names, ".")
+		if caller.Account != datadir.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
+			s.forward(m, endpoint)
+			return
+		}
+		s.bind(m, stream, name)
+	})
+}
+
+// bind answers with the group's consumer if it delivers messages the way the request expects.
+func (s *ClientStreams) bind(m *nats.Msg, stream, name string) {
+	var have server.JSApiConsumerInfoResponse
+	answer, err := s.Request(m.Header, "CONSUMER.INFO."+stream+"."+name, nil)
+	if err != nil || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
+		s.refuse(m, &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: "the consumer of group " + name + " on " + stream + " is not available yet: try again"})
+		return
+	}
+	var request server.CreateConsumerRequest
+	err = json.Unmarshal(m.Data, &request)
+	want, topics := request.Config, jsapi.Filters(have.Config)
+	otherFilter := len(jsapi.Filters(&want)) > 0 && !slices.Equal(jsapi.Filters(&want), topics)
+	if err != nil || otherFilter || want.DeliverSubject != "" || want.HeadersOnly || want.AckPolicy != server.AckExplicit {
+		s.refuse(m, Refuse("%s is a consumer group: a pull consumer for %s with explicit acknowledgements; request that, or use another name", name, topics))
+		return
+	}
+	_ = m.Respond(answer) // the client may be gone
+}

@@ -1,0 +1,364 @@
+package virtual
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/wire"
+)
+
+const (
+	// lingerTimeout is how long the session of a durable consumer stays without clients.
+	// announceInterval is how often it reports that it has clients which do not wait.
+	lingerTimeout, announceInterval = time.Second, 4 * time.Second
+	// newPartInterval is how often an ephemeral consumer looks for a replica, or for its start in one, that was missing.
+	newPartInterval = 2 * time.Second
+)
+
+// tick follows changes of clients, groups and parts, and closes a session that is no longer used.
+func (s *session) tick() {
+	sender, err := s.srv.cfg.Broker.Sender()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	if err == nil {
+		s.sender = sender
+	}
+	now := time.Now()
+	s.dropAbandoned()
+	for _, src := range s.sources {
+		s.returnSurplus(src, now.Add(-surplusTimeout))
+	}
+	if s.ephemeral != nil {
+		s.tickEphemeral(now)
+	} else {
+		s.tickDurable(now)
+	}
+	s.advance()
+}
+
+func (s *session) tickDurable(now time.Time) {
+	linger := lingerTimeout + pullExpiry + replyTimeout
+	if len(s.unacked.order) > 0 {
+		linger = s.cfg.AckWait + ackAllGrace
+	}
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > linger {
+		s.closeLocked("")
+		return
+	}
+	if s.servesFetches() {
+		s.tickFetches()
+		return
+	}
+	if s.group != nil {
+		g := s.srv.groups.groupOf(&s.stream, s.name)
+		if g == nil {
+			s.closeLocked(statusConsumerDeleted)
+			return
+		}
+		if g.Life != s.group.Life || g.Name != s.group.Name { // it was deleted and created again, and may have another ack policy
+			s.closeLocked(statusLeadershipChange)
+			return
+		}
+		s.setGroup(g)
+		s.renewMembers(now)
+	}
+	if !s.resolved && len(s.waiting) == 0 { // its first request is about to be added, and may be a fetch
+		return
+	}
+	switch {
+	case !s.resolved: // requests are waiting for the first successful lookup
+		s.refresh(now)
+	case s.suspect && s.group == nil: // a source has failed, so the consumer may be gone; a group was checked above
+		s.refresh(now)
+	case s.mayHaveChanged() && now.Sub(s.refreshAt) > lingerTimeout:
+		s.refresh(now)
+	}
+}
+
+// renewMembers keeps the senders of waiting requests from timing out. A push subscriber sends only one request, and its
+// departure would then go unnoticed.
+func (s *session) renewMembers(now time.Time) {
+	if now.Sub(s.renewed) < memberTimeout/2 {
+		return
+	}
+	s.renewed = now
+	for _, r := range s.waiting {
+		s.srv.members.note(s.group.Name, s.sender.Connections(r.inbox), now)
+	}
+}
+
+// mayHaveChanged reports whether the consumer could have been replaced without any failure of a source.
+func (s *session) mayHaveChanged() bool {
+	if s.forward != nil {
+		return true
+	}
+	return s.group == nil && s.srv.cfg.Catalog.Group(s.name) != nil
+}
+
+func (s *session) tickEphemeral(now time.Time) {
+	cfg := &s.ephemeral.cfg
+	if !s.resolved {
+		return
+	}
+	if cfg.DeliverSubject != "" && s.sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
+		s.pushLocked(cfg, nil)
+	} else if cfg.DeliverSubject != "" && now.Sub(s.ephemeral.created) < tickInterval {
+		time.AfterFunc(10*time.Millisecond, s.tick) // many clients subscribe right after they have created the consumer
+	}
+	threshold := cfg.InactiveThreshold
+	if !s.merges() && s.delivered > 0 && cfg.DeliverSubject == "" {
+		threshold = max(threshold, cfg.AckWait) // the client may be processing messages
+	}
+	if s.paused() {
+		s.lastActive = now
+	}
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > threshold {
+		s.abort()
+		return
+	}
+	for _, src := range s.sources {
+		switch { // keep the backing consumer active
+		case now.Sub(src.usedAt) <= maxWatch+replyTimeout:
+		case src.inSnapshot():
+			s.sendPull(src, 1, 0, now)
+		default:
+			s.sendCheck(src, now)
+		}
+	}
+	if s.merges() {
+		s.ephemeral.cursor.upgrade(s, now)
+		s.srv.families.renew(s.ephemeral.cursor)
+	}
+	incomplete := now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0
+	if s.suspect || incomplete || s.ephemeral.needsBookmark() {
+		s.refresh(now)
+	}
+}
+
+// abort deletes an ephemeral consumer. An ordered consumer is then recreated by its client.
+func (s *session) abort() {
+	if !s.closed {
+		s.closeLocked(statusConsumerDeleted)
+		go s.srv.ephemerals.cleanUp(s)
+	}
+}
+
+// refresh starts a lookup of the consumer in the background, unless one is running.
+func (s *session) refresh(now time.Time) {
+	if s.refreshing || (s.ephemeral != nil && !s.resolved) {
+		return
+	}
+	suspect := s.suspect
+	s.suspect = false
+	s.refreshing = true
+	s.refreshAt = now
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
+		if s.ephemeral != nil {
+			s.srv.ephemerals.refreshEphemeral(ctx, s, suspect)
+		} else {
+			s.srv.consumers.refreshDurable(ctx, s)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.refreshing = false
+	}()
+}
+
+// canRelay reports whether a session can serve a native consumer. Its clients then keep receiving when it becomes a group.
+func canRelay(cfg *server.ConsumerConfig) bool {
+	return cfg.DeliverSubject == "" && cfg.AckPolicy == server.AckExplicit && cfg.PriorityPolicy == server.PriorityNone && cfg.MaxDeliver <= 0 &&
+		cfg.MaxRequestBatch == 0 && cfg.MaxRequestExpires == 0 && cfg.MaxRequestMaxBytes == 0
+}
+
+func (s *session) forwardTo(subject string) func(*request) {
+	return func(r *request) { _ = s.conn.Publish(subject, r.inbox, nil, r.body) } // the client retries
+}
+
+// setGroup updates the session to a group's definition and parts.
+func (s *session) setGroup(g *group.Definition) {
+	if g != s.group {
+		if s.group != nil && !maps.Equal(g.Starts, s.group.Starts) { // after a reset, earlier deliveries do not count
+			s.unacked = unackedLog{}
+		}
+		s.group = g
+		s.cfg = configOf(&s.stream, g)
+		s.pausedUntil = g.PausedUntil
+	}
+	for _, r := range slices.Clone(s.waiting) {
+		if r.push != nil && (!s.srv.groups.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+			s.finish(r, "") // groupMonitor adds it again if it is still valid
+		}
+	}
+	var parts []geo.CommitLog
+	progress := s.srv.cfg.Catalog.Progress(g, s.stream.Log)
+	for _, p := range progress {
+		parts = append(parts, p.Log)
+	}
+	s.setParts(parts, g.Name)
+	s.countBacklog(progress, time.Now())
+	activeWithoutWaiting := len(s.waiting) == 0 && s.lastActive.After(s.announced)
+	if activeWithoutWaiting || s.announced.IsZero() {
+		s.announce(time.Now())
+	}
+}
+
+// announce reports a client to the group. One that waits is also noticed by its probes.
+func (s *session) announce(now time.Time) {
+	if now.Sub(s.announced) < announceInterval {
+		return
+	}
+	s.announced = now
+	for _, src := range s.sources {
+		_ = s.conn.Publish(group.Joined(src.stream, src.consumer), "", nil, nil) // the next request repeats it
+	}
+}
+
+// setParts opens and closes sources so that the session reads these parts.
+func (s *session) setParts(parts []geo.CommitLog, consumer string) {
+	s.sources = slices.DeleteFunc(s.sources, func(src *source) bool {
+		src.obsolete = !slices.Contains(parts, src.part)
+		if !src.obsolete || src.pull.active() || len(src.queue) > 0 {
+			return false
+		}
+		s.closeSource(src)
+		return true
+	})
+	for _, part := range parts {
+		if !s.reads(part) {
+			s.openSource(&source{part: part}, consumer)
+		}
+	}
+}
+
+func (s *session) reads(part geo.CommitLog) bool { return s.sourceOf(part) != nil }
+
+// sourceOf returns the source on a part, or nil.
+func (s *session) sourceOf(part geo.CommitLog) *source {
+	for _, src := range s.sources {
+		if src.part == part {
+			return src
+		}
+	}
+	return nil
+}
+
+// addSources adds the backing consumers of an ephemeral consumer.
+func (s *session) addSources(sources []*source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	s.cfg = s.ephemeral.cfg
+	for _, src := range sources {
+		s.openSource(src, s.name)
+	}
+	s.resolved, s.refreshAt = true, time.Now()
+	s.advance()
+}
+
+func (s *session) openSource(src *source, consumer string) {
+	src.stream = src.part.Stream()
+	src.consumer = consumer
+	src.inbox = jsapi.NewInbox() + "."
+	src.usedAt = time.Now()
+	unsubscribe, err := s.srv.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
+	if err != nil {
+		return // the connection has failed, so the session is about to be closed
+	}
+	src.subscriptions = append(src.subscriptions, unsubscribe)
+	s.sources = append(s.sources, src)
+	if s.cfg.AckPolicy != server.AckAll {
+		return
+	}
+	if unsubscribe, err := s.observeAcks(src); err == nil {
+		src.subscriptions = append(src.subscriptions, unsubscribe)
+	}
+}
+
+func (s *session) closeSource(src *source) {
+	for _, unsubscribe := range src.subscriptions {
+		unsubscribe()
+	}
+	s.returnSurplus(src, time.Now())
+}
+
+func (s *session) parts() (parts []geo.CommitLog) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.sources {
+		parts = append(parts, src.part)
+	}
+	return parts
+}
+
+func (s *session) missingParts() []geo.CommitLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.missingPartsLocked()
+}
+
+func (s *session) missingPartsLocked() []geo.CommitLog {
+	return slices.DeleteFunc(s.srv.cfg.Catalog.Parts(s.stream.Log), s.reads)
+}
+
+// noteHealth takes the result of a check of an ephemeral consumer, and deletes it if it has been failing for too long.
+func (s *session) noteHealth(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.failingSince = time.Time{}
+		return
+	}
+	s.suspect = true
+	if s.failingSince.IsZero() {
+		s.failingSince = s.refreshAt
+	} else if time.Since(s.failingSince) > unavailableTimeout {
+		s.abort()
+	}
+}
+
+// countBacklog starts to count the backlog of the group's sources that have not delivered a message.
+func (s *session) countBacklog(progress []Progress, now time.Time) {
+	if len(progress) < 2 {
+		return
+	}
+	for _, p := range progress {
+		src := s.sourceOf(p.Log)
+		if src == nil || !src.needsCount(now) {
+			continue
+		}
+		first := src.countedAt.IsZero()
+		if first {
+			s.uncounted++
+		}
+		src.countedAt = now
+		g := s.group
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
+			defer cancel()
+			info := s.srv.groups.partInfo(ctx, &s.stream, g, p)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if src.received == 0 {
+				src.counted = info.NumPending
+			}
+			if first {
+				s.uncounted--
+				s.advance()
+			}
+		}()
+	}
+}

@@ -1,0 +1,167 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/jsapi"
+)
+
+// A message that was pulled, but that no application has received, is returned to its consumer. Sessions call
+// returnDeliveries, and members of groups send the same batch to group.ReturnSubject.
+
+const (
+	// surplusTimeout is how long a message that needs an acknowledgement is kept after its client has left.
+	surplusTimeout = 500 * time.Millisecond
+	// maxReturns limits the requests to return messages that a broker serves at once.
+	maxReturns = 64
+)
+
+// returnBatch lists deliveries of one consumer of a part.
+type returnBatch struct {
+	stream, consumer string
+	deliveries       []consumers.Delivery
+	replies          []string // the ack subject of each delivery
+}
+
+func (b *returnBatch) add(reply string, d jsapi.Delivery) {
+	b.deliveries = append(b.deliveries, consumers.Delivery{Offset: d.Stream, Count: d.Count})
+	b.replies = append(b.replies, reply)
+}
+
+// parseReturn parses a request whose subject ends with a stream and a consumer, and whose body lists their ack subjects.
+func parseReturn(m *nats.Msg) (returnBatch, error) {
+	tokens := strings.Split(m.Subject, ".")
+	b := returnBatch{stream: tokens[len(tokens)-2], consumer: tokens[len(tokens)-1]}
+	for reply := range strings.FieldsSeq(string(m.Data)) {
+		d, ok := jsapi.ParseDelivery([]byte(reply))
+		if !ok || !jsapi.IsDeliveryOf(reply, b.stream, b.consumer) {
+			return b, fmt.Errorf("%q is not the reply subject of a message that %s has received from %s; send one such subject on each line", reply, b.consumer, b.stream)
+		}
+		b.add(reply, d)
+	}
+	return b, nil
+}
+
+// returner gives deliveries back to their consumers.
+type returner struct{ *Server }
+
+// returnDeliveries makes messages available again, and takes back their deliveries. If it fails, they are redelivered
+// after the ack wait.
+func (r returner) returnDeliveries(b returnBatch) {
+	g := r.cfg.Catalog.Group(b.consumer)
+	if g == nil || g.DeliveryLimit() != 1 {
+		if r.returnHere(b) == nil || r.returnAtLeader(b) == nil {
+			return
+		}
+	}
+	// The group allows one delivery, or the consumer's leader runs an earlier release or has failed. The deliveries then
+	// remain counted, so the group raises its limit for them.
+	conn := r.cfg.API.Conn
+	exempt := g != nil && g.DeliveryLimit() > 0
+	for i, reply := range b.replies {
+		if exempt {
+			offset := strconv.AppendUint(nil, b.deliveries[i].Offset, 10)
+			_, err := conn.Request(group.CancelSubject(b.stream, b.consumer), offset, replyTimeout)
+			exempt = err == nil
+		}
+		_ = conn.Publish(reply, server.AckNak) // otherwise the ack wait ends
+	}
+}
+
+// returnHere fails unless this broker leads the consumer.
+func (r returner) returnHere(b returnBatch) error {
+	if err := consumers.Return(r.cfg.API.Server(), b.stream, b.consumer, b.deliveries); err != nil {
+		return err
+	}
+	// If the group has moved to another region, the messages are pending there.
+	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
+		body := []byte(strings.Join(replies, "\n"))
+		_ = r.cfg.API.Conn.PublishRequest(consumers.ReturnedSubject(b.stream, b.consumer), jsapi.NewInbox(), body) // otherwise the ack wait ends
+	}
+	return nil
+}
+
+// returnAtLeader forwards a batch to the broker that leads the consumer.
+func (r returner) returnAtLeader(b returnBatch) error {
+	ctx, cancel := context.WithTimeout(context.Background(), partTimeout)
+	defer cancel()
+	info, err := r.backingInfo(ctx, b.stream, b.consumer)
+	if err != nil {
+		return err
+	}
+	if info.Cluster == nil {
+		return consumers.ErrNotLeader
+	}
+	subject := leaderReturnSubject(brokerID(info.Cluster.Leader), b.stream, b.consumer)
+	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
+		response, err := r.cfg.API.Conn.RequestWithContext(ctx, subject, []byte(strings.Join(replies, "\n")))
+		if err != nil {
+			return err
+		}
+		if len(response.Data) > 0 {
+			return errors.New(string(response.Data))
+		}
+	}
+	return nil
+}
+
+func leaderReturnSubject(broker, stream, consumer string) string {
+	return peerPrefix + broker + ".return." + stream + "." + consumer
+}
+
+// serveReturns serves the requests of members and of other brokers to return messages, until ctx is cancelled.
+func (r returner) serveReturns(ctx context.Context) error {
+	conn := r.cfg.API.Conn
+	slots := make(chan struct{}, maxReturns)
+	members, err := conn.QueueSubscribe(group.ReturnSubject("*", "*"), "geomq", func(m *nats.Msg) {
+		slots <- struct{}{}
+		go func() {
+			defer func() { <-slots }()
+			b, err := parseReturn(m)
+			if err == nil {
+				r.returnDeliveries(b)
+			}
+			respond(m, err)
+		}()
+	})
+	if err != nil {
+		return err
+	}
+	defer members.Unsubscribe() // fails only with the connection
+	peers, err := conn.Subscribe(leaderReturnSubject(r.id, "*", "*"), func(m *nats.Msg) {
+		if !strings.HasPrefix(m.Reply, peerReplies) {
+			return
+		}
+		b, err := parseReturn(m)
+		if err == nil {
+			err = r.returnHere(b)
+		}
+		respond(m, err)
+	})
+	if err != nil {
+		return err
+	}
+	defer peers.Unsubscribe() // likewise
+	<-ctx.Done()
+	return nil
+}
+
+// respond replies with the text of an error, or with an empty message.
+func respond(m *nats.Msg, err error) {
+	var text []byte
+	if err != nil {
+		text = []byte(err.Error())
+	}
+	_ = m.Respond(text) // the sender may not wait for a reply
+}

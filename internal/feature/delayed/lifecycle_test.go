@@ -1,0 +1,63 @@
+package delayed
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/base/schedule"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+)
+
+type adminAt string
+
+func (url adminAt) Holder(context.Context, geo.Region) (*admin.Client, error) {
+	return admin.NewClient(string(url))
+}
+
+// assessTransactions plans a removal on a node that has to ask the log's leader.
+func assessTransactions(t *testing.T, leader http.HandlerFunc) ([]lifecycle.Consequence, error) {
+	server := httptest.NewServer(leader)
+	defer server.Close()
+	log := &logs.Log{
+		ID:     geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"},
+		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{schedule.Topic("ORDERS")}},
+	}
+	l := Lifecycle{Scheduler: New(Deps{Workers: oneLog{log: log}}), Peers: adminAt(server.URL), Transactions: true}
+	return l.Assess(t.Context(), lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: "us-east"})
+}
+
+func TestOnlyTransactionsThatStayOpenAreALoss(t *testing.T) {
+	t.Parallel()
+	for progress, want := range map[uint64]lifecycle.Severity{0: lifecycle.Loss, 1: lifecycle.Pending} {
+		var committed atomic.Uint64
+		got, err := assessTransactions(t, func(w http.ResponseWriter, _ *http.Request) {
+			open := committed.Add(progress) + 1
+			w.Header().Set("Content-Type", "application/json")
+			json.NewEncoder(w).Encode(admin.LaterBacklog{Transactions: 1, OldestTransaction: open, Through: open})
+		})
+		if err != nil || len(got) != 1 || got[0].Severity != want {
+			t.Errorf("with %d commits per poll: %+v, %v", progress, got, err)
+		}
+	}
+}
+
+func TestBacklogIsUnknownIfTheLeaderCannotCountIt(t *testing.T) {
+	if got, err := assessTransactions(t, http.NotFound); err == nil {
+		t.Errorf("got %+v, want an error", got)
+	}
+}
+
+type oneLog struct {
+	logs.Set
+	log *logs.Log
+}
+
+func (s oneLog) Logs() []*logs.Log { return []*logs.Log{s.log} }

@@ -1,0 +1,29 @@
+// Package machine is the state machine of delayed messages and transactions.
+//
+//	var m machine.Machine
+//	m.Take("us-east", 17, record) // every entry of every region's log, in offset order
+//	for _, task := range m.Due(time.Now(), "us-east", 500) {
+//		// execute the task, and append its outcome to this region's log
+//	}
+//
+// Each region has a log with its clients' pending messages and with its records about any region's messages. Every region
+// reads all of these logs. One region at a time executes the tasks of an origin: the origin itself, or its failover
+// region.
+// During a partition both may.
+//
+// # Guarantees
+//
+// The logs may be read in any interleaving, and entries may be repeated. Of a commit and a drop, the one that the executing
+// region reads first wins. Due returns a task once, until Retry or Again puts it back.
+//
+// A message whose drop was confirmed is never delivered, provided that callers follow this protocol:
+//
+//   - Before publishing, append an Intent, read it back, and check that the message is still pending. Withdraw the intent
+//     if the message was definitely not published.
+//   - Before publishing for another origin, append a Claim, collect Quorum.Claimed witnesses, and read as far as they have.
+//   - To confirm a drop, collect the Report of each region after it has appended Cancelled, and pass them to Quorum.Confirm.
+//
+// # Concurrency
+//
+// A Machine is not safe for concurrent use. It has no clock and does no I/O.
+package machine

@@ -1,0 +1,144 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/base/vote"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+)
+
+// voteTimeout is how long an operation waits for a majority.
+const voteTimeout = 15 * time.Second
+
+// errSuperseded reports that another decision was made during an operation.
+var errSuperseded = errors.New("another decision was made in the meantime")
+
+// Commands implements the region operations of admin.Operator.
+type Commands struct{ ctrl *Controller }
+
+// RebuildRegion implements admin.Operator.
+func (cmds *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
+	r := &rebuild{cmds, lifecycle.NewSteps(report, req.DryRun), req}
+	return r.run(ctx)
+}
+
+// propose runs a vote on an operator's decision about a region. It is withdrawn after voteTimeout.
+func (cmds *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", admin.ErrNotReady, voteTimeout))
+	defer cancel()
+	return cmds.ctrl.decider(region).want(ctx, &intent{decide: decide, override: by})
+}
+
+// may returns an error if this node cannot propose decisions, for example because its region was removed.
+func (cmds *Commands) may(ctx context.Context) error {
+	if why := cmds.ctrl.removed(); why != "" {
+		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+	}
+	if own := cmds.ctrl.Decisions.Of(cmds.ctrl.Config.Region); own.Impairment != "" {
+		next := "move its work to another region with geomq failover --from " + string(own.Region)
+		if own.State.Away() {
+			next = fmt.Sprintf("its work has already moved to %s", own.StandIn)
+		}
+		return fmt.Errorf("%w: %s cannot carry out this operation until it is repaired (%s); %s", admin.ErrRefused, own.Region, own.Impairment, next)
+	}
+	return cmds.ctrl.checkVoter(ctx)
+}
+
+// check rejects regions that are not part of the deployment.
+func (cmds *Commands) check(named ...geo.Region) error {
+	for _, region := range named {
+		if all := cmds.ctrl.regions(); !slices.Contains(all, region) {
+			return admin.NoRegion(region, all)
+		}
+	}
+	return nil
+}
+
+// awaitReachability waits until it is known whether these regions are reachable, which a starting node cannot tell yet.
+func (cmds *Commands) awaitReachability(ctx context.Context, report admin.Report, of ...geo.Region) error {
+	unsure := func() (some []geo.Region) {
+		cmds.ctrl.evaluator.query(func(m *states.Machine) { some = m.Unseen() })
+		return slices.DeleteFunc(some, func(v geo.Region) bool { return !slices.Contains(of, v) })
+	}
+	first := unsure()
+	if len(first) == 0 {
+		return nil
+	}
+	note := "no heartbeat yet since node " + cmds.ctrl.Config.Node + " started"
+	return lifecycle.NewSteps(report, false).Do(ctx, "check whether "+geo.Names(first)+" is reachable", 0, note, func(ctx context.Context, _ func(uint64)) error {
+		return lifecycle.Until(ctx, func() bool { return len(unsure()) == 0 })
+	})
+}
+
+// written returns the region's logs that producers write, on any of its brokers.
+func (cmds *Commands) written() (all []*logs.Log) {
+	for _, log := range cmds.ctrl.Workers.Logs() {
+		if log.IsOrigin() && !log.ID.Log.Internal() && !cmds.ctrl.Workers.Former(log) {
+			all = append(all, log)
+		}
+	}
+	return all
+}
+
+// acceptsWrites reports whether a log accepts producers. If another broker leads it, its stream's fence decides.
+func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
+	now := log.State()
+	if log.Leads.Load() || now.DownBroker != "" {
+		return now.Open && now.Fenced == "" && now.DownBroker == "", nil
+	}
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		return false, err
+	}
+	fenced, err := held.Fenced(ctx)
+	return !fenced, err
+}
+
+// checkReplicated returns an error if the region's disks hold entries that no other region has. A drain ensures that
+// for the tails of its own logs.
+func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region) error {
+	ctrl, region := cmds.ctrl, cmds.ctrl.Config.Region
+	for id, sum := range ctrl.Ledger.Counted() {
+		if open := sum.Entries - sum.Republished; open > 0 {
+			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", admin.ErrRefused, region, open, id, id, region)
+		}
+	}
+	for _, log := range ctrl.Workers.Logs() {
+		held, err := log.Lookup(ctx)
+		if err != nil {
+			continue // unreadable here anyway
+		}
+		extent, err := held.Extent(ctx)
+		if err != nil {
+			continue
+		}
+		if log.NoOrigin() && extent.Entries == 0 {
+			continue
+		}
+		others := slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return slices.Contains(without, r) })
+		if log.IsOrigin() {
+			if len(others) == 0 && extent.Entries > 0 {
+				return fmt.Errorf("%w: no other region would have %s", admin.ErrRefused, log.ID)
+			}
+			continue
+		}
+		replies, silent := log.QueryAll(ctx, others)
+		longest := geo.Offset(0)
+		for _, s := range replies {
+			longest = max(longest, s.Extent.Last)
+		}
+		if longest < extent.Last {
+			return fmt.Errorf("%w: no other reachable region has offsets %d…%d of %s; no response from %s", admin.ErrRefused, longest+1, extent.Last, log.ID, geo.Names(slices.Sorted(maps.Keys(silent))))
+		}
+	}
+	return nil
+}

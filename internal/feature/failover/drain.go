@@ -1,0 +1,262 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+	"geomq/mirror"
+)
+
+// DrainRegion implements admin.Operator.
+func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
+	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
+	if err := cmds.may(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
+	if !req.DryRun {
+		end, err := cmds.beginDrain()
+		if err != nil {
+			return admin.Outcome{}, err
+		}
+		defer end()
+	}
+	if err := d.check(); err != nil {
+		return admin.Outcome{}, err
+	}
+	if err := d.run(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
+	text := fmt.Sprintf("%s has handed its work over to %s and may be stopped; it fails back when it is restarted, or with `geomq failback %s`", req.Region, d.to, req.Region)
+	if d.late != nil {
+		text = fmt.Sprintf("%s has handed its work over to %s, but %v: before you stop it, wait until geomq group show names another region", req.Region, d.to, d.late)
+	}
+	if req.DryRun {
+		text = fmt.Sprintf("%s would hand its work over to %s", req.Region, d.to)
+	}
+	return admin.Outcome{Entries: d.entries, Text: text}, nil
+}
+
+// beginDrain serialises drains of the local region, including their checks. Otherwise a second drain that fails would
+// reopen the logs that the first has closed.
+func (cmds *Commands) beginDrain() (end func(), err error) {
+	if !cmds.ctrl.draining.TryLock() {
+		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", admin.ErrRefused, cmds.ctrl.Config.Region)
+	}
+	return cmds.ctrl.draining.Unlock, nil
+}
+
+// drain is one operation that hands over the local region's work.
+type drain struct {
+	*Commands
+	req     admin.DrainRegionRequest
+	steps   lifecycle.Steps
+	to      geo.Region // the failover region
+	entries uint64     // entries that other regions lacked
+	late    error      // why consumer groups have not moved, or nil
+}
+
+// check verifies that there is a failover region, and that all regions that must catch up are reachable.
+func (d *drain) check() error {
+	ctrl, region := d.ctrl, d.req.Region
+	if err := d.Commands.check(d.req.Without...); err != nil {
+		return err
+	}
+	now := ctrl.Decisions.Of(region)
+	if now.State != states.Up {
+		return fmt.Errorf("%w: %s%s", admin.ErrRefused, now, drainHint(now))
+	}
+	var silent []geo.Region
+	var ok bool
+	ctrl.evaluator.query(func(m *states.Machine) {
+		d.to, ok = m.Successor(region)
+		silent = m.Silent()
+	})
+	if !ok {
+		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", admin.ErrRefused, region)
+	}
+	for _, silent := range silent {
+		if slices.Contains(ctrl.regions(), silent) && !slices.Contains(d.req.Without, silent) {
+			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
+		}
+	}
+	return nil
+}
+
+// drainHint returns advice for a region that cannot be drained now.
+func drainHint(now states.Decision) string {
+	switch now.State {
+	case states.Drained:
+		return "; it may be stopped"
+	case states.Returning:
+		return fmt.Sprintf("; drain it after it has failed back, which geomq failback %s does now", now.Region)
+	case states.Joining:
+		return "; drain it once it has caught up"
+	}
+	return ""
+}
+
+// run closes the logs, waits for the replicas and hands over. On failure the logs are reopened.
+func (d *drain) run(ctx context.Context) (err error) {
+	ctrl, region := d.ctrl, d.req.Region
+	var closing states.Decision // zero if nothing was closed, as in a dry run
+	defer func() {
+		if err != nil {
+			ctrl.evaluator.abandon()
+		}
+	}()
+	if !d.req.DryRun {
+		ctrl.evaluator.setDrained(true)
+	}
+	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients go to other regions", func(ctx context.Context, _ func(uint64)) error {
+		closing, err = d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
+			if now.State != states.Up {
+				return now, fmt.Errorf("%w: %s", errSuperseded, now)
+			}
+			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: lifecycle.WithReason("an operator requested it", d.req.Reason)}, nil
+		})
+		if err != nil {
+			return err
+		}
+		return d.until(ctx, closing, func() (bool, error) { return d.closed(ctx), nil })
+	})
+	for _, own := range ctrl.Workers.Logs() {
+		if err != nil {
+			return err
+		}
+		if own.IsOrigin() && !own.ID.Log.Internal() {
+			err = d.awaitReplicas(ctx, closing, own)
+		}
+	}
+	if err == nil && !d.req.DryRun {
+		d.to, err = d.successor(ctx, closing)
+	}
+	if err != nil {
+		return err
+	}
+	return d.steps.Do(ctx, "hand over to "+string(d.to), 0, "", func(ctx context.Context, _ func(uint64)) error {
+		_, err := d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
+			if now.Term != closing.Term {
+				return now, fmt.Errorf("%w: %s", errSuperseded, now)
+			}
+			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: lifecycle.WithReason("it was drained", d.req.Reason)}, nil
+		})
+		if err == nil {
+			d.late = ctrl.Features.HandOver(ctx)
+		}
+		return cmp.Or(err, context.Cause(ctx))
+	})
+}
+
+// closed reports whether all logs of the region reject producers, and all accepted messages are stored.
+func (d *drain) closed(ctx context.Context) bool {
+	return !slices.ContainsFunc(d.written(), func(log *logs.Log) bool {
+		taking, err := acceptsWrites(ctx, log)
+		if err != nil || taking || log.Leads.Load() || log.State().DownBroker != "" {
+			return err != nil || taking
+		}
+		_, err = log.Stored().Fence(ctx) // already fenced; this waits for the log's final end
+		return err != nil
+	})
+}
+
+// until waits for done. It fails if the drain is superseded or no failover region remains.
+func (d *drain) until(ctx context.Context, closing states.Decision, done func() (bool, error)) error {
+	for {
+		if now := d.ctrl.Decisions.Of(d.req.Region); now.Term != closing.Term {
+			return fmt.Errorf("%w: %s", errSuperseded, now)
+		}
+		if _, err := d.ctrl.evaluator.successor(); err != nil {
+			return err
+		}
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if !sys.Sleep(ctx, lifecycle.PollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// successor returns a region whose own control log shows that it was serving after the local logs were closed. Cached
+// state may be stale, and two regions that are drained at once would then hand over to each other.
+func (d *drain) successor(ctx context.Context, closing states.Decision) (next geo.Region, err error) {
+	ctrl := d.ctrl
+	err = d.until(ctx, closing, func() (bool, error) {
+		asked, err := ctrl.evaluator.successor()
+		if err != nil || asked == "" || !ctrl.readAll(ctx, asked) {
+			return false, err
+		}
+		next, err = ctrl.evaluator.successor()
+		return next == asked, err
+	})
+	return next, err
+}
+
+// awaitReplicas waits until every required region has all entries of a log.
+func (d *drain) awaitReplicas(ctx context.Context, closing states.Decision, own *logs.Log) error {
+	lag, behind := d.lag(ctx, own)
+	d.entries += lag
+	name := "replicate " + own.ID.Stream() + " to all regions"
+	return d.steps.Do(ctx, name, lag, behind, func(ctx context.Context, _ func(uint64)) error {
+		return d.until(ctx, closing, func() (bool, error) {
+			left, behind := d.lag(ctx, own)
+			d.steps.Report(admin.Step{Name: name, State: admin.StepRunning, Done: lag - min(left, lag), Total: lag, Note: behind})
+			return left == 0, nil
+		})
+	})
+}
+
+// lag returns the largest lag of any region, and a note on the lagging regions. An unreachable region lags by at least
+// one.
+func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who string) {
+	extent, err := own.Stored().Extent(ctx)
+	if err != nil {
+		return 1, ""
+	}
+	var behind []geo.Region
+	for _, region := range own.Regions() {
+		if region == d.req.Region || slices.Contains(d.req.Without, region) {
+			continue
+		}
+		queries, cancel := context.WithTimeout(ctx, logs.QueryTimeout)
+		there, _, err := mirror.QueryHolder(queries, d.ctrl.Network, region, own.ID, d.req.Region)
+		cancel()
+		left := uint64(extent.Last - min(there.Extent.Last, extent.Last))
+		noReplica := !there.Exists && extent.Last > 0
+		if err != nil || there.Problem != "" || noReplica {
+			left = max(left, 1)
+		}
+		if left > 0 {
+			behind = append(behind, region)
+		}
+		longest = max(longest, left)
+	}
+	return longest, waitsFor(behind, d.ctrl.Silent())
+}
+
+const resumeHint = "; if a link is paused (geomq link ls), run geomq link resume"
+
+// waitsFor describes the regions that a drain is waiting for, and how to proceed without them.
+func waitsFor(behind, silent []geo.Region) string {
+	if len(behind) == 0 {
+		return ""
+	}
+	text := "waiting for " + geo.Names(behind)
+	away := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return !slices.Contains(silent, r) })
+	if lagging := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return slices.Contains(silent, r) }); len(lagging) > 0 {
+		text += resumeHint + ", or repeat the command with --without " + strings.ReplaceAll(geo.Names(lagging), " ", "")
+	}
+	if len(away) > 0 {
+		text += fmt.Sprintf("; no response from %s: cancel, and drain --without %s", geo.Names(away), strings.ReplaceAll(geo.Names(away), " ", ""))
+	}
+	return text
+}

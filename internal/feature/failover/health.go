@@ -1,0 +1,85 @@
+package failover
+
+import (
+	"fmt"
+	"time"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/logs"
+)
+
+// storageProbation is how long a restarted broker must run before its storage counts as working. On a failed disk it may start
+// repeatedly, and fail at its first write each time.
+const storageProbation = 3 * time.Second
+
+// HealthCheck implements Health.
+type HealthCheck struct {
+	Config  *configs.Config
+	Broker  *broker.Broker
+	Gate    *logs.Gate
+	Role    logs.Role
+	Workers logs.Set
+
+	failedAt time.Time // when the storage was last seen failing; zero once it has recovered
+}
+
+// Fault implements Health.
+func (h *HealthCheck) Fault() string {
+	switch {
+	case h.Gate.For(logs.GateDisk) != "" && h.Config.Role != configs.RoleWitness: // the reserve is enough for a witness's votes
+		return fmt.Sprintf("the storage of %s is full", h.Config.Node)
+	case h.storageFailed():
+		return fmt.Sprintf("the storage of %s has failed", h.Config.Node)
+	case !h.Role.Settled():
+		return "no master is elected"
+	case h.Role.CheckLeader() != nil:
+		return h.Config.Node + " is a slave"
+	case h.Config.Broker.Clustered():
+		if _, led := h.Broker.KnownLeader(geo.ControlLog(h.Config.Region)); !led {
+			return "its brokers have no quorum"
+		}
+	}
+	return ""
+}
+
+// storageFailed reports whether the broker refuses writes, or has not yet reopened the control log since it did.
+func (h *HealthCheck) storageFailed() bool {
+	if h.Broker.Failing() != nil {
+		h.failedAt = time.Now()
+	}
+	control := h.Workers.Find(geo.ControlLog(h.Config.Region))
+	if time.Since(h.failedAt) > storageProbation && (!control.IsOrigin() || control.Opened()) {
+		h.failedAt = time.Time{}
+	}
+	return !h.failedAt.IsZero()
+}
+
+// openTimeout is how long a log may stay closed before that is a fault. An ordinary recovery takes less.
+const openTimeout = 30 * time.Second
+
+// closedLogs tracks how long a node has been unready. The zero value is ready for use.
+type closedLogs struct {
+	since time.Time // zero while the node is ready
+}
+
+// fault names a closed log once the node has been unready for openTimeout, and otherwise returns "".
+func (c *closedLogs) fault(ready bool, all []*logs.Log) string {
+	if ready {
+		c.since = time.Time{}
+		return ""
+	}
+	if c.since.IsZero() {
+		c.since = time.Now()
+	}
+	if time.Since(c.since) < openTimeout {
+		return ""
+	}
+	for _, log := range all {
+		if log.IsOrigin() && !log.Opened() {
+			return fmt.Sprintf("%s has not opened within %s", log.ID, openTimeout)
+		}
+	}
+	return ""
+}

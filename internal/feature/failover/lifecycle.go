@@ -1,0 +1,41 @@
+package failover
+
+import (
+	"context"
+
+	"geomq/admin"
+	"geomq/internal/service/lifecycle"
+)
+
+// Operations extends Commands with their consequences for features.
+type Operations struct {
+	*Commands
+	Features *lifecycle.Registry
+}
+
+// AddRegion implements admin.Operator.
+func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
+	out, err := o.Commands.AddRegion(ctx, req, report)
+	if err == nil {
+		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
+	}
+	return out, err
+}
+
+// DrainRegion implements admin.Operator.
+func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
+	out, err := o.Commands.DrainRegion(ctx, req, report)
+	if err == nil {
+		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
+	}
+	return out, err
+}
+
+// RebuildRegion implements admin.Operator.
+func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
+	if !req.SetAside || o.ctrl.Restart.Requested() {
+		return o.Commands.RebuildRegion(ctx, req, report)
+	}
+	r := &rebuild{o.Commands, lifecycle.NewSteps(report, req.DryRun), req}
+	return r.setAside(ctx, o)
+}

@@ -1,0 +1,242 @@
+package groups
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/group"
+	"geomq/internal/feature/groups/deadletters"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+	"geomq/mirror"
+)
+
+// Deps are the dependencies of a Coordinator.
+type Deps struct {
+	Config    *configs.Config
+	Settings  logs.SettingsWatcher
+	Positions *Positions
+	Dead      *deadletters.Store
+	Lead      logs.Leadership
+	Regions   peers.Regions
+	Peers     Peers
+	Node      Node
+	Log       *slog.Logger
+	Workers   Workers
+	Queues    Queues
+	Events    logs.Recorder
+	Control   ControlLogs
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// LinkPaused reports whether an operator has paused a log's link.
+	LinkPaused(*logs.Log) bool
+}
+
+// Queues provides the current layout of a log at an origin, which an operator may have changed.
+type Queues interface {
+	SpreadOf(log configs.Log, origin geo.Region) geo.Spread
+}
+
+// Node is the node that runs the Coordinator.
+type Node interface {
+	// GroupsOf returns the groups that a team may use.
+	GroupsOf(team string) []string
+	// SendUpdate sends a position update to a region, or to a node by name, and returns the reply.
+	SendUpdate(ctx context.Context, to geo.Region, update []byte) (reply []byte, err error)
+	// StartLog starts a dead-letter log.
+	StartLog(configs.Log)
+}
+
+// Peers reaches the admin APIs of other regions.
+type Peers interface {
+	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
+}
+
+// Coordinator runs the consumer groups of a node.
+type Coordinator struct {
+	Deps
+	known     chan struct{} // closed after the initial position sync with other regions
+	knownOnce sync.Once
+
+	durables durableCache
+	expiry   expiryState
+	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu.
+	defining sync.Mutex
+
+	mu     sync.Mutex            // guards the following fields
+	purged map[string]geo.Offset // keyed by stream: the offset through which an operator purged it
+	logs   map[geo.CommitLog]*groupLog
+	// clients holds each region's latest definition with client settings, by group.
+	clients map[string]map[geo.Region]*group.Definition
+}
+
+// New returns a Coordinator. It is called before the node's logs are opened.
+func New(deps Deps) *Coordinator {
+	return &Coordinator{
+		Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{},
+		clients: map[string]map[geo.Region]*group.Definition{},
+		expiry:  expiryState{read: group.Cut{}, reports: map[geo.Region]group.Report{}},
+	}
+}
+
+// groupLog is a log and the local status of its groups.
+type groupLog struct {
+	*logs.Log
+	coord   *Coordinator
+	arrival arrival // replicas only
+
+	mu             sync.Mutex                  // guards the maps below, which are keyed by group
+	problems       map[string]string           // why reconciliation fails
+	stuck          map[string]string           // why a group is blocked
+	refusedLetters map[string]string           // why dead letters were refused
+	redelivered    map[string]uint64           // number of processed offsets that were redelivered
+	created        map[string]uint64           // the incarnation whose consumer is known to exist
+	waits          map[string]string           // the log that an ordered group must finish first
+	oldest         map[groupPart]oldestMessage // a cache for age
+}
+
+func (c *Coordinator) of(log *logs.Log) *groupLog {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.logs[log.ID]
+	if s == nil {
+		s = &groupLog{Log: log, coord: c, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]uint64{}, waits: map[string]string{}, oldest: map[groupPart]oldestMessage{}}
+		c.logs[log.ID] = s
+	}
+	return s
+}
+
+// ForgetLog drops the state of a log that was removed from this node.
+func (c *Coordinator) ForgetLog(id geo.CommitLog) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.logs, id)
+}
+
+// Replicas returns the store for a log's link. It pauses groups while late entries arrive.
+func (c *Coordinator) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, c.of(log)} }
+
+// RefusedDeadLetters describes the messages of a log that could not be dead-lettered, or returns "".
+func (c *Coordinator) RefusedDeadLetters(log *logs.Log) string {
+	l := c.of(log)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Values(l.refusedLetters)), "; ")
+}
+
+// define applies a definition, and starts the dead-letter logs that it needs.
+func (c *Coordinator) define(g *group.Definition) {
+	c.defining.Lock()
+	c.apply(g)
+	c.defining.Unlock()
+	c.startDeadLetterLogs(g)
+}
+
+// apply requires c.defining to be held.
+func (c *Coordinator) apply(g *group.Definition) {
+	c.Positions.Define(g)
+	Applications{c}.noteClient(g)
+	// Every broker protects the group from its own clients, also if it leads none of the logs.
+	if on := c.logsOf(g); len(on) > 0 && !g.Deleted {
+		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
+			c.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
+		}
+	} else if len(on) > 0 && g == c.Positions.Definition(g.Name) {
+		on[0].Store.Broker.UnprotectGroup(g.Name)
+	}
+}
+
+func (c *Coordinator) startDeadLetterLogs(g *group.Definition) {
+	for _, dead := range c.Dead.Logs.Ensure([]*group.Definition{g}) {
+		c.Node.StartLog(dead)
+	}
+}
+
+// logsOf returns the CommitLogs that a group consumes in this region.
+func (c *Coordinator) logsOf(g *group.Definition) (on []*logs.Log) {
+	for _, log := range c.Workers.Logs() {
+		if serves(log, g) {
+			on = append(on, log)
+		}
+	}
+	return on
+}
+
+// consumes returns the settings of g's consumer on a log, or nil if it has none there.
+func (c *Coordinator) consumes(log *logs.Log, g *group.Definition) *group.Definition {
+	if serves(log, g) {
+		return g
+	}
+	return c.Dead.Logs.Retries(&log.Config, g)
+}
+
+// activeLogs returns logsOf(g) and the dead-letter logs in which retries are waiting for g.
+func (c *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
+	on := c.logsOf(g)
+	for _, log := range c.Workers.Logs() {
+		if c.Dead.Logs.Retries(&log.Config, g) == nil {
+			continue
+		}
+		part := g.PartOf(log.ID, c.Config.Region)
+		if c.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), log.ID.Origin).Lag > 0 {
+			on = append(on, log)
+		}
+	}
+	return on
+}
+
+// NotePurge takes a control.LogDeleted record, so that purged messages do not count as expired.
+// Deletions of single messages are in the log's deletion journal instead.
+func (c *Coordinator) NotePurge(r control.Record) {
+	if strings.HasSuffix(r.Key, fmt.Sprintf("/before/%d", r.Offset+1)) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.purged[r.Log] = max(c.purged[r.Log], r.Offset)
+	}
+}
+
+func (c *Coordinator) purgedThrough(log geo.CommitLog) geo.Offset {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.purged[log.Stream()]
+}
+
+func (c *Coordinator) lookupGroup(name string) (*group.Definition, error) {
+	known := c.Positions.Definition(name)
+	if known == nil || known.Deleted {
+		return nil, noGroupError(name)
+	}
+	return known, nil
+}
+
+// lookupGroupFor is like lookupGroup for the caller of an operation. For a team, a group exists only if it consumes one
+// of the team's logs.
+func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.Definition, error) {
+	g, err := c.lookupGroup(name)
+	team := admin.TeamOf(ctx)
+	if err != nil || team == nil {
+		return g, err
+	}
+	for _, log := range c.Workers.Logs() {
+		if c.consumes(log, g) != nil && team.UsesGroup(name, log.ID.Log) {
+			return g, nil
+		}
+	}
+	return nil, noGroupError(name)
+}
+
+func noGroupError(name string) error {
+	return fmt.Errorf("%w: there is no group %s; see geomq group ls", admin.ErrNotFound, name)
+}

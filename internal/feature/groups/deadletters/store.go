@@ -1,0 +1,48 @@
+// Package deadletters stores the messages that consumer groups could not process. Each log has a dead-letter log: that
+// of ORDERS is ORDERS-DLQ, with the topic dead-letters.ORDERS.>. As with any log, each region writes its own, and all
+// regions replicate it.
+package deadletters
+
+import (
+	"context"
+	"sync"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+)
+
+// Store writes, lists and republishes a region's dead letters.
+type Store struct {
+	Config *configs.Config
+	Logs   *Logs
+	Writer Writer
+
+	Workers  logs.Set
+	Regions  peers.Reachability
+	Capacity logs.Capacity
+
+	added sync.Map // a counter for each group
+}
+
+// Writer modifies the region's own logs.
+type Writer interface {
+	// Open returns an error if this node cannot modify the log now.
+	Open(log *logs.Log) error
+	// Publish publishes to a log as a client would.
+	Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error
+	// Erase deletes entries in all regions.
+	Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error
+}
+
+// Log returns this region's dead-letter log for log, or nil.
+func (st *Store) Log(log geo.LogName) *logs.Log {
+	for _, l := range st.Workers.Logs() {
+		if l.IsOrigin() && l.ID.Log == log.DeadLetterLog() && takes(&l.Config, log) {
+			return l
+		}
+	}
+	return nil
+}

@@ -1,0 +1,282 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geo/states"
+	"geomq/internal/service/logs"
+)
+
+// Problems returns the groups that are stuck on this node, have lost messages to retention or damage in this
+// region, or wait here while their members are in a region that has not failed back yet.
+func (c *Coordinator) Problems() (all []admin.Problem) {
+	add := func(log, text string) {
+		all = append(all, admin.Problem{Kind: admin.ProblemGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
+	}
+	for _, l := range c.Workers.Logs() {
+		for _, text := range c.of(l).stuckGroups() {
+			add(l.ID.Stream(), text)
+		}
+	}
+	table, _ := c.Regions.States()
+	definitions, _ := c.Positions.Definitions()
+	for _, g := range definitions {
+		if g.Deleted || g.Ephemeral() {
+			continue
+		}
+		for _, s := range c.shares(g.Name) {
+			log, _, _ := strings.Cut(string(s.Part), "/")
+			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == c.Config.Region {
+				add(log, lossText(g.Name, s.Part, lost))
+			}
+			if text := skipText(g, s); text != "" && s.Turn.Region == c.Config.Region {
+				add(log, text)
+			}
+			if text := awaitingFailback(c.Config.Region, s, table); text != "" && g.Scope == group.Once {
+				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
+			}
+		}
+	}
+	return all
+}
+
+// shares returns the parts of a group's work, except those in removed regions and those of logs that left with a removed
+// region. Their positions are kept in case the region is added again, but no region updates them.
+func (c *Coordinator) shares(name string) []Share {
+	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(c.Settings.Current().Regions, r) }
+	return slices.DeleteFunc(c.Positions.Shares(name), func(s Share) bool {
+		stream, region, _ := strings.Cut(string(s.Part), "/")
+		id, err := geo.ParseCommitLog(stream)
+		logRemoved := err == nil && removed(id.Origin) && c.Workers.Find(id) == nil
+		return logRemoved || removed(geo.Region(region))
+	})
+}
+
+// awaitingFailback explains why a part assigned to self is stalled until a failback, or returns "".
+func awaitingFailback(self geo.Region, s Share, table states.Table) string {
+	serves := func(r geo.Region) bool { return table.Of(r).StandIn == r }
+	back := slices.IndexFunc(s.Members, func(r geo.Region) bool { return table.Of(r).State == states.Returning })
+	if s.Turn.Region != self || s.Lag == 0 || back < 0 || slices.ContainsFunc(s.Members, serves) {
+		return ""
+	}
+	home := s.Members[back]
+	return fmt.Sprintf("group %s is stalled on %s: it is assigned to %s, but its members are in %s; it fails back when %s has caught up and been healthy for at least failover.home_after, or now with: geomq failback %s",
+		s.Group, s.Part, self, home, home, home)
+}
+
+// Groups implements admin.GroupService.
+func (c *Coordinator) Groups(ctx context.Context) ([]admin.Group, error) {
+	definitions, _ := c.Positions.Definitions()
+	var all []admin.Group
+	for _, g := range definitions {
+		if !g.Deleted {
+			all = append(all, c.describe(ctx, g))
+		}
+	}
+	return all, nil
+}
+
+func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.Group {
+	shown := admin.Group{
+		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
+		Parts: []admin.GroupPart{}, DeadLettered: c.Dead.Added(g.Name),
+	}
+	if g.Paused(time.Now()) {
+		shown.PausedUntil = g.PausedUntil
+	}
+	if !g.Managed() {
+		shown.CreatedOn = g.Client.Stream
+	}
+	if g.Ephemeral() {
+		shown.Ephemeral = g.Client.Consumer
+	}
+	for _, wait := range g.Backoff {
+		shown.BackoffSeconds = append(shown.BackoffSeconds, wait.Seconds())
+	}
+	on := map[string]*logs.Log{}
+	for _, l := range c.Workers.Logs() {
+		on[l.ID.Stream()] = l
+	}
+	table, _ := c.Regions.States()
+	silent := c.Regions.Silent()
+	absent := func(r geo.Region) bool {
+		return slices.Contains(silent, r) || !slices.Contains(c.Settings.Current().Regions, r)
+	}
+	for _, s := range c.shares(g.Name) {
+		log, own, _ := strings.Cut(string(s.Part), "/")
+		part := admin.GroupPart{
+			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Lag, Repeats: s.Repeats, Twice: s.Twice,
+			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
+			Skipped: skipText(g, s),
+		}
+		switch worker := s.Turn.Region; {
+		case slices.Contains(silent, worker) || table.Of(worker).State == states.Down || table.Of(worker).Impairment != "":
+			part.LeftUnknown = fmt.Sprintf("%s is unavailable", worker)
+		case !s.Current || s.Life < g.Start(s.Part).Life:
+			part.LeftUnknown = fmt.Sprintf("%s has not reported it yet", worker)
+		}
+		if d := on[log]; d != nil && (own == "" || own == string(c.Config.Region)) {
+			c.of(d).annotate(g.Name, &part)
+		}
+		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
+			continue // no retries are waiting
+		}
+		if d := on[log]; d != nil && part.Left > 0 {
+			part.LagSeconds = c.of(d).age(ctx, cmp.Or(c.Dead.Logs.Retries(&d.Config, g), g), s.Part, part.Floor).Seconds()
+		}
+		shown.Parts = append(shown.Parts, part)
+	}
+	return shown
+}
+
+// groupPart identifies a group's position in a log. With scope everywhere, each region has its own.
+type groupPart struct {
+	group string
+	part  group.Part
+}
+
+// oldestMessage is when the first of a group's messages after an offset was stored.
+type oldestMessage struct {
+	after geo.Offset
+	time  time.Time
+}
+
+// age returns the age of the first of g's messages after floor, or 0 if it is unknown. Reading it may load a block.
+func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part, floor geo.Offset) time.Duration {
+	key := groupPart{g.Name, part}
+	l.mu.Lock()
+	oldest, known := l.oldest[key]
+	l.mu.Unlock()
+	if !known || oldest.after != floor {
+		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		held, err := l.Lookup(ctx)
+		if err != nil {
+			return 0
+		}
+		found, _, err := held.Matching(g.Filter(), geo.Range{First: floor + 1, Last: math.MaxInt64}, 1)
+		if err != nil || len(found) == 0 {
+			return 0
+		}
+		if oldest.time, err = held.OriginTime(ctx, found[0].First); err != nil {
+			return 0
+		}
+		l.mu.Lock()
+		l.oldest[key] = oldestMessage{floor, oldest.time}
+		l.mu.Unlock()
+	}
+	return max(time.Since(oldest.time), 0)
+}
+
+// setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
+func (l *groupLog) setProblem(group, text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	setOrDelete(l.problems, group, text)
+}
+
+// setOrDelete stores text under key, or deletes the key if text is empty.
+func setOrDelete(texts map[string]string, key, text string) {
+	if text == "" {
+		delete(texts, key)
+		return
+	}
+	texts[key] = text
+}
+
+// setStuck stores why a group is blocked and which of its dead letters were refused. It reports whether either was set
+// before.
+func (l *groupLog) setStuck(group, stuck, refused string) (was bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	was = l.stuck[group] != "" || l.refusedLetters[group] != ""
+	setOrDelete(l.stuck, group, stuck)
+	setOrDelete(l.refusedLetters, group, refused)
+	return was
+}
+
+func (l *groupLog) stuckGroups() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Values(l.stuck))
+}
+
+// clearReports drops the reports of a node that no longer leads the log and cannot update them.
+func (l *groupLog) clearReports() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	clear(l.problems)
+	clear(l.stuck)
+	clear(l.refusedLetters)
+	clear(l.waits)
+}
+
+// forgetGroup drops the status of a group that no longer consumes the log.
+func (l *groupLog) forgetGroup(group string) {
+	l.setRemoved(group)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.problems, group)
+	delete(l.stuck, group)
+	delete(l.refusedLetters, group)
+	delete(l.redelivered, group)
+	delete(l.waits, group)
+}
+
+// setCreated records that the current incarnation of a group has a consumer.
+func (l *groupLog) setCreated(g *group.Definition) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.created[g.Name] = g.Life
+}
+
+// setRemoved records that a group has no consumer.
+func (l *groupLog) setRemoved(group string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.created, group)
+	maps.DeleteFunc(l.oldest, func(key groupPart, _ oldestMessage) bool { return key.group == group })
+}
+
+// isCreated reports whether the current incarnation of a group is known to have a consumer.
+func (l *groupLog) isCreated(name string) bool {
+	g := l.coord.Positions.Definition(name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	life, created := l.created[name]
+	return created && g != nil && life == g.Life
+}
+
+// setWaitsFor stores the log that a group must finish first. An empty name clears it.
+func (l *groupLog) setWaitsFor(group, first string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	setOrDelete(l.waits, group, first)
+}
+
+// annotate adds this node's status of the group to part.
+func (l *groupLog) annotate(group string, part *admin.GroupPart) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	part.Problem = l.problems[group]
+	part.Again = l.redelivered[group]
+	part.WaitsFor = l.waits[group]
+	part.Stuck = cmp.Or(part.Stuck, l.stuck[group], l.refusedLetters[group])
+}
+
+// addRedelivered counts processed offsets that are delivered again.
+func (l *groupLog) addRedelivered(group string, offsets uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.redelivered[group] += offsets
+}

@@ -1,0 +1,249 @@
+package groups
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/logs"
+)
+
+const (
+	// File stores the group positions in a node's data directory.
+	File = "groups.json"
+	// syncInterval is the minimum interval between position updates to a region.
+	syncInterval = 300 * time.Millisecond
+	// relayInterval is the interval at which other regions' updates are relayed. This also repairs an update that one
+	// node of a cluster has missed, or that another node has overwritten with an older one.
+	relayInterval = 10 * time.Second
+	// sendTimeout limits one position update.
+	sendTimeout = 3 * time.Second
+	// initialSyncTimeout is how long a starting node waits for the assignments known to other regions.
+	initialSyncTimeout = 5 * time.Second
+)
+
+// ScopeOnce returns the names of the groups with scope once, which consume each log in one region at a time.
+func ScopeOnce(known []*group.Definition) (names []string) {
+	for _, g := range known {
+		if !g.Deleted && g.Scope == group.Once {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
+// region while the node was down. The node has started at that time.
+func (c *Coordinator) PauseAll(ctx context.Context, started time.Time) {
+	known, _ := c.Positions.Definitions()
+	for _, log := range c.Workers.Logs() {
+		if len(known) == 0 || c.ledElsewhereSince(ctx, log, started) {
+			continue
+		}
+		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return c.consumes(log, g) == nil })))
+	}
+}
+
+// ledElsewhereSince reports whether another broker of the cluster has led a log since before t. That broker has followed
+// the assignments, and its members must not be interrupted.
+func (c *Coordinator) ledElsewhereSince(ctx context.Context, log *logs.Log, t time.Time) bool {
+	if !c.Config.Broker.Clustered() {
+		return false
+	}
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		return false
+	}
+	leader, leaderErr := held.Leader(ctx)
+	ledFor, err := held.LedFor(ctx)
+	return leaderErr == nil && err == nil && leader != c.Config.Node && ledFor > time.Since(t)
+}
+
+// Pause pauses the existing consumers of the named groups on a log.
+func Pause(ctx context.Context, log *logs.Log, groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		log.Logger.Debug("could not pause consumers", "error", err)
+		return
+	}
+	consumers, _ := held.Consumers(ctx) // unlisted consumers are paused unconditionally
+	for _, group := range groups {
+		c, listed := consumers[group]
+		if c.Paused {
+			continue
+		}
+		if !listed {
+			if _, err := held.Durable(ctx, "", group); err == nil { // a client's consumer, which nothing would resume
+				continue
+			}
+		}
+		if err := held.PauseConsumer(ctx, group); err != nil { // the consumer may not exist
+			log.Logger.Debug("could not pause a consumer", "group", group, "error", err)
+		}
+	}
+}
+
+// serves reports whether g consumes the log.
+func serves(log *logs.Log, g *group.Definition) bool {
+	return !log.ID.Log.Internal() && g.Consumes(log.Config.Topics)
+}
+
+// syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
+// master's slaves by name. The channel is closed when they may have changed.
+func (c *Coordinator) syncTargets() (targets []geo.Region, changed <-chan struct{}) {
+	now, changed := c.Settings.Now()
+	for _, region := range now.Regions {
+		if region != c.Config.Region || c.Config.Broker.Clustered() {
+			targets = append(targets, region)
+		}
+	}
+	return append(targets, logs.Siblings(c.Config)...), changed
+}
+
+// Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
+// positions are stale.
+func (c *Coordinator) Run(ctx context.Context) {
+	initial, _ := c.syncTargets()
+	answered := map[geo.Region]chan struct{}{}
+	for _, target := range initial {
+		answered[target] = make(chan struct{}, 1)
+	}
+	var wakers sync.Map // a chan struct{} for each target
+	var syncing sync.WaitGroup
+	defer syncing.Wait()
+	syncing.Go(func() {
+		sys.Supervise(ctx, c.syncTargets, func(ctx context.Context, target geo.Region) {
+			wake := make(chan struct{}, 1)
+			wakers.Store(target, wake)
+			defer wakers.Delete(target)
+			c.syncWith(ctx, target, answered[target], wake)
+		})
+	})
+
+	waiting, cancel := context.WithTimeout(ctx, initialSyncTimeout) // an outdated position repeats messages, but skips none
+	for _, done := range answered {
+		select {
+		case <-done:
+		case <-waiting.Done():
+		}
+	}
+	cancel()
+	c.knownOnce.Do(func() { close(c.known) })
+	c.save()
+	for {
+		select {
+		case <-ctx.Done():
+			c.saveWith(c.Positions.SaveSnapshot) // an older version does not read the journal
+			return
+		case <-c.Positions.Dirty():
+		}
+		for _, wake := range wakers.Range {
+			signal(wake.(chan struct{}))
+		}
+		if sys.Sleep(ctx, syncInterval) {
+			c.save()
+		}
+	}
+}
+
+// syncWith exchanges positions with one target until ctx is cancelled. It signals answered once it has fetched them.
+func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered chan<- struct{}, wake <-chan struct{}) {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		c.Lead.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
+	})
+	c.fetchPositions(ctx, target)
+	signal(answered)
+}
+
+// signal sends on a channel, unless that would block.
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+func (c *Coordinator) save() { c.saveWith(c.Positions.Save) }
+
+func (c *Coordinator) saveWith(save func(file string) error) {
+	if c.Positions.isUnused() {
+		return
+	}
+	if err := save(filepath.Join(c.Config.Data, File)); err != nil {
+		c.Log.Warn("could not save consumer group positions", "error", err)
+	}
+}
+
+// fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
+// region sends only the positions that change.
+func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
+	for after := (*PositionKey)(nil); ctx.Err() == nil; {
+		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
+		answer, err := c.Node.SendUpdate(attempt, region, c.Positions.Request(after))
+		cancel()
+		var known Update
+		if err == nil {
+			known, err = c.Positions.Apply(answer)
+		}
+		if err != nil {
+			sys.Sleep(ctx, syncInterval)
+			continue
+		}
+		if !known.More || len(known.Shares) == 0 {
+			return
+		}
+		after = &known.Shares[len(known.Shares)-1].PositionKey
+	}
+}
+
+// sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
+// because it may become master.
+func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
+	var cursor Cursor
+	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(c.Config), region)
+	for ctx.Err() == nil {
+		all := sibling || time.Since(relayed) >= relayInterval
+		messages, next := c.Positions.Update(cursor, all)
+		err := c.sendAll(ctx, region, messages)
+		if err != nil {
+			c.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
+			sys.Sleep(ctx, syncInterval)
+			continue
+		}
+		cursor = next
+		if all {
+			relayed = time.Now()
+		}
+		var relayDue <-chan time.Time
+		if cursor.any != cursor.own { // there are changes that have not been relayed
+			relayDue = time.After(relayInterval - time.Since(relayed))
+		}
+		select {
+		case <-dirty:
+		case <-relayDue:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (c *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
+	for _, m := range messages {
+		short, cancel := context.WithTimeout(ctx, sendTimeout)
+		_, err := c.Node.SendUpdate(short, region, m)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

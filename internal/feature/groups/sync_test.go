@@ -1,0 +1,93 @@
+package groups
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/service/logs"
+	"geomq/internal/testkit"
+)
+
+// Starting the senders for 40 regions at once lets the race detector find shared state.
+func TestSyncStartsForManyRegions(t *testing.T) {
+	cfg := &configs.Config{Region: "r0", Data: t.TempDir()}
+	for i := range 40 {
+		cfg.Regions = append(cfg.Regions, geo.Region(fmt.Sprintf("r%d", i)))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	asked := make(chan geo.Region, 1000)
+	coord := New(Deps{
+		Config:   cfg,
+		Settings: testkit.FixedSettings{Config: cfg}, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
+		Node: echoNode{recipients: asked},
+	})
+	ended := make(chan struct{})
+	go func() { coord.Run(ctx); close(ended) }()
+	all := map[geo.Region]bool{}
+	for len(all) < len(cfg.Regions)-1 {
+		select {
+		case to := <-asked:
+			all[to] = true
+		case <-ctx.Done():
+			t.Fatalf("only %v were contacted", all)
+		}
+	}
+	cancel()
+	<-ended
+}
+
+// echoNode reports the recipient of each update, and replies with the update.
+type echoNode struct {
+	Node
+	recipients chan<- geo.Region
+}
+
+func (n echoNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
+	n.recipients <- to
+	return update, nil
+}
+
+// recordingNode applies the updates for one region to its positions.
+type recordingNode struct {
+	Node
+	to *Positions
+}
+
+func (n recordingNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
+	if to != n.to.self {
+		return encode(Update{From: to}), nil
+	}
+	return n.to.Handle(update), nil
+}
+
+// A node that has missed an update, or has received an outdated one last, depends on the relay. Otherwise an idle group
+// could wait forever for a region that does not know of its assignment.
+func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sender, relay, receiver := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
+		coord := New(Deps{
+			Config:    &configs.Config{Region: "eu-west", Data: t.TempDir()},
+			Settings:  testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
+			Positions: relay, Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Node: recordingNode{to: receiver},
+		})
+		go coord.Run(t.Context())
+		synctest.Wait()
+
+		turn := group.Turn{Number: 1, Region: "ap-south"}
+		sender.Report(PositionKey{Group: "billing", Part: "ORDERS@us-east"}, group.Progress{Life: 1, Turn: turn}, false, Backlog{})
+		updates, _ := sender.Update(Cursor{}, false)
+		relay.Handle(updates[0])
+		time.Sleep(relayInterval + time.Second)
+		if got := receiver.Shares("billing"); len(got) != 1 || got[0].Turn != turn {
+			t.Errorf("ap-south has %+v, want the assignment %v", got, turn)
+		}
+	})
+}

@@ -1,0 +1,63 @@
+package groups
+
+import (
+	"context"
+	"slices"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/feature/groups/deadletters"
+)
+
+// Traces reports the groups' state of individual messages, as known in this region.
+type Traces struct{ *Coordinator }
+
+// Of returns the state of e in each group that consumes it.
+func (t Traces) Of(ctx context.Context, e *admin.TracedEntry) ([]admin.TracedGroup, error) {
+	log, err := geo.ParseCommitLog(e.Log)
+	if err != nil {
+		return nil, nil
+	}
+	all := t.positionsOf(log, e)
+	if !slices.ContainsFunc(all, func(g admin.TracedGroup) bool { return g.State == admin.TracedDone }) {
+		return all, nil
+	}
+	// A position does not tell a processed message from one that became a dead letter.
+	failures, err := t.Dead.FailuresOf(ctx, log, e.Offset)
+	for i, g := range all {
+		definition, _ := t.lookupGroup(g.Name)
+		ownPosition := definition != nil && definition.Scope == group.Everywhere
+		all[i].DeadLettered = g.State == admin.TracedDone && slices.ContainsFunc(failures, func(f deadletters.Failure) bool {
+			return f.Group == g.Name && (!ownPosition || f.Region == g.Region)
+		})
+	}
+	return all, err
+}
+
+// positionsOf returns the state of e according to the groups' positions.
+func (t Traces) positionsOf(log geo.CommitLog, e *admin.TracedEntry) (all []admin.TracedGroup) {
+	definitions, _ := t.Positions.Definitions()
+	for _, g := range definitions {
+		if g.Deleted || !g.Filter().Matches(e.Subject) {
+			continue
+		}
+		regions := []geo.Region{log.Origin}
+		if g.Scope == group.Everywhere {
+			regions = t.Settings.Current().Regions
+		}
+		for _, region := range regions {
+			part := g.PartOf(log, region)
+			start := g.Start(part)
+			share := t.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
+			state := admin.TracedOpen
+			if e.Offset <= share.Began(start).Offset {
+				state = admin.TracedPassed
+			} else if share.Done.Contains(e.Offset) {
+				state = admin.TracedDone
+			}
+			all = append(all, admin.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
+		}
+	}
+	return all
+}

@@ -1,0 +1,72 @@
+package master
+
+import (
+	"context"
+	"log/slog"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/diskspace"
+	"geomq/internal/service/diskstall"
+	"geomq/internal/service/logs"
+	"geomq/mirror"
+)
+
+// Deps are the dependencies of a Member.
+type Deps struct {
+	Config  *configs.Config
+	Broker  *broker.Broker
+	Log     *slog.Logger
+	Queues  Queues
+	Workers Workers
+	// Restored reports that the data directory was restored from a copy, so the node may have forgotten promises.
+	Restored bool
+
+	Configured logs.Configured
+	Network    Network
+	Disk       *diskspace.Monitor
+	Stall      *diskstall.Detector
+	Balancer   Balancer
+	Readiness  logs.Readiness
+	// ServeLinks serves the links of other regions, which connect to the master.
+	ServeLinks func(context.Context) error
+}
+
+// Network queries the log positions of other nodes by name, and sends them election messages.
+type Network interface {
+	mirror.Querier
+	Notify(ctx context.Context, node geo.Region, request []byte) (reply []byte, err error)
+}
+
+// Balancer reports whether another node of the region has disk space for producers.
+type Balancer interface {
+	SpaceElsewhere(context.Context) bool
+}
+
+// Workers runs the region's own logs on a node.
+type Workers interface {
+	logs.Set
+	// OriginConfig returns the configuration of a log's origin stream.
+	OriginConfig(*logs.Log) (broker.LogConfig, error)
+	// Lead opens and runs a log as its origin until ctx is cancelled.
+	Lead(ctx context.Context, log *logs.Log)
+	// Copy replicates a log from the master until ctx is cancelled.
+	Copy(ctx context.Context, log *logs.Log)
+	// Pause runs change while the copy's link is paused.
+	Pause(ctx context.Context, log *logs.Log, change func(context.Context) error) error
+	// RepairStatus describes the repair of a copy that is in progress, or returns "".
+	RepairStatus(log *logs.Log) string
+}
+
+// Queues provides the queue layouts of logs.
+type Queues interface {
+	// Known returns the newest generation of a region's log.
+	Known(log geo.LogName, origin geo.Region) (g logs.Generation, known bool)
+	// Inherit applies the generation decided by earlier masters, overriding local state.
+	Inherit(logs.Generation)
+	// Adopt applies a newly decided generation.
+	Adopt(logs.Generation)
+	// ResetRoutes records that producers are not routed to any queue.
+	ResetRoutes()
+}

@@ -1,0 +1,252 @@
+package placement
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/diskspace"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+)
+
+const (
+	// balanceInterval is the interval between checks for uneven leadership.
+	balanceInterval = 10 * time.Second
+	// drainInterval is the interval at which a drained broker transfers leadership that it has regained.
+	drainInterval = time.Second
+	// drainTimeout limits a drain operation.
+	drainTimeout = 30 * time.Second
+	// leaveTimeout limits the transfer during shutdown. Other brokers take over the rest a second later.
+	leaveTimeout = 15 * time.Second
+)
+
+// BalancerDeps are the dependencies of a Balancer.
+type BalancerDeps struct {
+	Config    *configs.Config
+	Broker    *broker.Broker
+	Disk      *diskspace.Monitor
+	Log       *slog.Logger
+	Peers     *peers.Peers
+	Readiness logs.Readiness
+}
+
+// Balancer transfers the leadership of a node's broker. It implements admin.Drainer.
+type Balancer struct {
+	BalancerDeps
+	drain drain
+}
+
+// NewBalancer returns a Balancer for a node that is not drained.
+func NewBalancer(deps BalancerDeps) *Balancer { return &Balancer{BalancerDeps: deps} }
+
+// Drained returns when the drain began, or zero if the broker is not drained.
+func (b *Balancer) Drained() time.Time { return b.drain.since() }
+
+// drain is the broker's drain state. The zero value is not drained.
+type drain struct {
+	mu    sync.Mutex // guards began
+	began time.Time
+}
+
+func (d *drain) since() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.began
+}
+
+// set starts or ends the drain. A drain in progress keeps its start time.
+func (d *drain) set(on bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case !on:
+		d.began = time.Time{}
+	case d.began.IsZero():
+		d.began = time.Now()
+	}
+}
+
+// The steps of a drain.
+const (
+	stepLeave = "send clients to other brokers"
+	stepLeads = "transfer its leadership"
+	stepAgain = "return it to service"
+)
+
+// Drain implements admin.Drainer.
+func (b *Balancer) Drain(ctx context.Context, op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
+	if op.Node != b.Config.Node {
+		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, b.Config.Node, op.Node)
+	}
+	if op.Undo {
+		return b.undrain(op, report)
+	}
+	fit := b.eligibleLeaders(ctx)
+	if !b.Config.Broker.Clustered() || len(fit) == 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, b.Config.Region, b.Config.Node)
+	}
+	if op.DryRun {
+		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways move them gracefully"})
+		report(admin.Step{Name: stepLeads, State: admin.StepPlanned})
+		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", b.Config.Node, len(fit))}, nil
+	}
+	b.drain.set(true)
+	report(admin.Step{Name: stepLeave, State: admin.StepDone, Note: "gateways now move them gracefully"})
+	if err := b.handOver(ctx, fit, report); err != nil {
+		report(admin.Step{Name: stepLeads, State: admin.StepFailed, Note: err.Error()})
+		return admin.Outcome{}, err
+	}
+	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)}, nil
+}
+
+func (b *Balancer) undrain(op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
+	if op.DryRun {
+		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
+		return admin.Outcome{Text: b.Config.Node + " would return to service"}, nil
+	}
+	b.drain.set(false)
+	report(admin.Step{Name: stepAgain, State: admin.StepDone})
+	return admin.Outcome{Text: b.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
+}
+
+// handOver retries until the broker leads nothing, because others may still be catching up or electing a leader.
+func (b *Balancer) handOver(ctx context.Context, fit candidates, report admin.Report) error {
+	for deadline := time.Now().Add(drainTimeout); ; {
+		err := b.Broker.HandOver(ctx, fit.has, func(done, total int) {
+			state := admin.StepRunning
+			if done == total {
+				state = admin.StepDone
+			}
+			report(admin.Step{Name: stepLeads, State: state, Done: uint64(done), Total: uint64(total)})
+		})
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%w: %w; gateways still route its clients elsewhere, and it keeps trying", admin.ErrNotReady, err)
+		}
+		if !sys.Sleep(ctx, drainInterval/4) {
+			return errors.Join(ctx.Err(), err)
+		}
+	}
+}
+
+// Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
+// A broker that is drained or has a full disk transfers all.
+func (b *Balancer) Run(ctx context.Context) {
+	if !b.Config.Broker.Clustered() {
+		return
+	}
+	for looked := time.Now(); sys.Tick(ctx, drainInterval); {
+		drained := !b.drain.since().IsZero() || b.Disk.Refusal() != ""
+		if !drained && (time.Since(looked) < balanceInterval || b.Readiness.Unready() != nil) {
+			continue
+		}
+		looked = time.Now()
+		fit := sync.OnceValue(func() candidates { return b.eligibleLeaders(ctx) }) // lazily, because it fetches their full status
+		var err error
+		if !drained {
+			_, err = b.Broker.Rebalance(ctx, func(node string) bool { return fit().has(node) })
+		} else if len(fit()) > 0 {
+			err = b.Broker.HandOver(ctx, fit().has, func(int, int) {})
+		}
+		if err != nil && ctx.Err() == nil {
+			b.Log.Debug("could not transfer leadership, retrying", "error", err)
+		}
+	}
+}
+
+// Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
+func (b *Balancer) Leave() {
+	if !b.Config.Broker.Clustered() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+	for {
+		fit := b.eligibleLeaders(ctx)
+		if len(fit) == 0 {
+			return // the whole region is stopping
+		}
+		err := b.handOverOnce(ctx, fit)
+		if err == nil {
+			return
+		}
+		if !sys.Sleep(ctx, drainInterval/4) {
+			b.Log.Info("stopping while this broker is still a leader: others take over in a second", "error", err)
+			return
+		}
+	}
+}
+
+// handOverOnce gives up after a third of leaveTimeout, because the other brokers may have stopped meanwhile.
+func (b *Balancer) handOverOnce(ctx context.Context, fit candidates) error {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout/3)
+	defer cancel()
+	return b.Broker.HandOver(ctx, fit.has, func(int, int) {})
+}
+
+// candidates is the set of brokers that may become leaders.
+type candidates map[string]bool
+
+func (c candidates) has(node string) bool { return c[node] }
+
+// eligibleLeaders returns the region's other brokers that are ready and have free disk space.
+func (b *Balancer) eligibleLeaders(ctx context.Context) candidates {
+	ctx, cancel := context.WithTimeout(ctx, drainInterval)
+	defer cancel()
+	return b.others(ctx, func(node *admin.Client) bool {
+		return node.Ready(ctx) == nil && diskIn(ctx, node, admin.DiskOK, admin.DiskLow)
+	})
+}
+
+// others returns the region's other reachable nodes that satisfy should.
+func (b *Balancer) others(ctx context.Context, should func(*admin.Client) bool) candidates {
+	fit := candidates{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, peer := range b.Peers.Of(b.Config.Region) {
+		if peer.Name == b.Config.Node || peer.Admin == "" {
+			continue
+		}
+		asking.Go(func() {
+			client, err := b.Peers.Client(peer)
+			if err != nil {
+				return
+			}
+			defer client.Close()
+			if should(client) {
+				mu.Lock()
+				defer mu.Unlock()
+				fit[peer.Name] = true
+			}
+		})
+	}
+	asking.Wait()
+	return fit
+}
+
+// diskIn reports whether a node's disk is in one of the states.
+func diskIn(ctx context.Context, node *admin.Client, states ...admin.DiskState) bool {
+	status, err := node.Status(ctx, admin.ScopeLocal)
+	return err == nil && !slices.ContainsFunc(status.Disks, func(d admin.Disk) bool { return !slices.Contains(states, d.State) })
+}
+
+// HasSuccessor reports whether another broker could take over now.
+func (b *Balancer) HasSuccessor(ctx context.Context) bool {
+	return b.Config.Broker.Clustered() && len(b.eligibleLeaders(ctx)) > 0
+}
+
+// SpaceElsewhere reports whether another reachable node of the region has free disk space.
+func (b *Balancer) SpaceElsewhere(ctx context.Context) bool {
+	return len(b.others(ctx, func(node *admin.Client) bool { return diskIn(ctx, node, admin.DiskOK) })) > 0
+}

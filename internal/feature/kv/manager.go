@@ -1,0 +1,243 @@
+package kv
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+	"geomq/mirror"
+)
+
+const reconcileInterval = time.Second
+
+// Deps are the dependencies of a Manager.
+type Deps struct {
+	*Definitions
+	Config        *configs.Config
+	Settings      logs.Settings
+	Broker        *broker.Broker
+	Lead          logs.Leadership
+	Node          Node
+	Log           *slog.Logger
+	Workers       logs.Set
+	Network       Network
+	Regions       peers.Reachability
+	Peers         *peers.Peers
+	ClientStreams ClientStreams
+	Events        logs.Recorder
+	Capacity      logs.Capacity
+}
+
+// Network forwards a put to a region, where Manager.Store handles it.
+type Network interface {
+	Put(ctx context.Context, to geo.Region, m *nats.Msg) (reply []byte, err error)
+}
+
+// ClientStreams lists the streams that clients have created.
+type ClientStreams interface {
+	Show() []admin.ClientStreams
+}
+
+// Node provides the log operations that a Manager needs.
+type Node interface {
+	// Start starts the workers of a bucket's log and stops those of its previous logs.
+	Start(geo.Bucket, configs.Log, geo.CommitLog)
+	// Remove deletes the local copy of a previous log. Entries after through are moved to the ledger first.
+	Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error
+	// Close blocks publishing to a log. An empty reason unblocks it.
+	Close(ctx context.Context, id geo.CommitLog, why string) error
+	// Create creates a fenced origin log that starts like the given extent. Settle marks it as complete.
+	Create(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error)
+	Settle(id geo.CommitLog, end geo.Offset) error
+	// Blocked returns why the link of a log is paused or halted, or "".
+	Blocked(geo.CommitLog) string
+}
+
+// Manager reconciles the buckets in a node's region with their definitions.
+type Manager struct {
+	Deps
+	changed   chan struct{} // signals a new definition
+	forwarder *forwarder
+	cleaned   map[geo.Bucket]uint64  // owned by Run: the definition number whose previous logs have been removed
+	checked   map[geo.Bucket]checked // owned by Run
+
+	mu       sync.Mutex // guards problems
+	problems map[geo.Bucket]string
+}
+
+// New returns a Manager. The broker must be running.
+func New(deps Deps) *Manager {
+	mgr := &Manager{Deps: deps, changed: make(chan struct{}, 1), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
+	mgr.forwarder = &forwarder{manager: mgr, slots: make(chan struct{}, maxInFlight), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
+	return mgr
+}
+
+// Apply processes a record from any region's control log.
+func (mgr *Manager) Apply(r control.Record) {
+	var d Definition
+	if err := json.Unmarshal([]byte(r.Payload), &d); err != nil || d.Log().Log == "" {
+		mgr.Log.Warn("skipping an invalid bucket record", "region", r.Region, "text", r.Text, "error", err)
+		return
+	}
+	mgr.define(d)
+}
+
+// define applies a definition unless a newer one is known.
+func (mgr *Manager) define(d Definition) {
+	if !mgr.Update(d) {
+		return
+	}
+	mgr.Node.Start(d.Bucket, mgr.logOf(d), d.Log())
+	select {
+	case mgr.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Run reconciles the buckets until ctx is cancelled.
+func (mgr *Manager) Run(ctx context.Context) {
+	defer mgr.forwarder.stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-mgr.changed:
+		case <-timer.C:
+		}
+		for _, d := range mgr.All() {
+			mgr.setProblem(ctx, d, mgr.reconcile(ctx, d))
+		}
+		timer.Reset(reconcileInterval)
+	}
+}
+
+// setProblem stores a bucket's local error, and logs it if it has changed.
+func (mgr *Manager) setProblem(ctx context.Context, d Definition, err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if text != "" && text != mgr.problems[d.Bucket] && ctx.Err() == nil {
+		mgr.Log.Warn("could not reconcile a bucket, retrying", "bucket", d.Bucket, "error", err)
+	}
+	mgr.problems[d.Bucket] = text
+}
+
+// reconcile makes the bucket available to local clients and forwards their puts.
+func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
+	if mgr.cleaned[d.Bucket] != d.Number { // first, so that nothing is written to a log that has moved away
+		if err := mgr.removeOldLogs(ctx, d, func(id geo.CommitLog) bool { return d.Deleted || id.Origin == mgr.Config.Region }); err != nil {
+			return err
+		}
+	}
+	if d.Deleted {
+		return mgr.release(ctx, d)
+	}
+	mgr.Broker.Reserve(d.Bucket)
+	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
+		return err
+	}
+	if err := mgr.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
+		return err
+	}
+	log := mgr.Workers.Find(d.Log())
+	if log == nil || !mgr.managesStream(ctx, log) {
+		return nil
+	}
+	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
+	if err == nil && state.Log == d.Log().Stream() {
+		err = mgr.dropStale(ctx, d, log, state)
+	} else if err == nil && !mgr.ready(ctx, d, log) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := mgr.Broker.OpenBucket(ctx, d.Log()); err != nil || mgr.cleaned[d.Bucket] == d.Number {
+		return err
+	}
+	err = mgr.removeOldLogs(ctx, d, func(geo.CommitLog) bool { return true })
+	if err == nil {
+		mgr.cleaned[d.Bucket] = d.Number
+	}
+	return err
+}
+
+// ready reports whether the local copy can be served. It must have everything that clients have seen before, and must
+// not be catching up.
+func (mgr *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool {
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		return false // the link has not created it yet
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil || extent.Last < d.minOffset() {
+		return false
+	}
+	return log.IsOrigin() || mgr.lost(d.Home) || caughtUp(log, extent)
+}
+
+// caughtUp reports whether a replica with that extent has everything that its link's source has.
+func caughtUp(log *logs.Log, extent geo.Extent) bool {
+	s := log.Link.Status()
+	return s.State == mirror.StateStreaming && extent.Last >= s.Head.Last
+}
+
+// managesStream reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
+func (mgr *Manager) managesStream(ctx context.Context, log *logs.Log) bool {
+	return mgr.Config.Broker.Elects() || mgr.Lead.Writes(ctx, log)
+}
+
+// release makes a deleted bucket's name available to clients.
+func (mgr *Manager) release(ctx context.Context, d Definition) error {
+	if mgr.cleaned[d.Bucket] == d.Number {
+		return nil
+	}
+	err := errors.Join(mgr.forwarder.setEnabled(d.Bucket, false), mgr.Broker.CloseBucket(ctx, d.Bucket))
+	if err == nil {
+		mgr.Broker.Release(d.Bucket)
+		err = mgr.Broker.Admit([]geo.Topic{d.Bucket.Topic()})
+	}
+	if err == nil {
+		mgr.cleaned[d.Bucket] = d.Number
+	}
+	return err
+}
+
+// removeOldLogs deletes the bucket's previous logs. Entries that only this region had are moved to the ledger, unless
+// the bucket was deleted.
+func (mgr *Manager) removeOldLogs(ctx context.Context, d Definition, which func(geo.CommitLog) bool) error {
+	held, err := mgr.Broker.CommitLogs(ctx)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, h := range held {
+		if !d.outlives(h.ID) || !which(h.ID) {
+			continue
+		}
+		through := d.through(h.ID)
+		if d.Deleted {
+			through = h.Extent.Last
+		}
+		errs = append(errs, mgr.Node.Remove(ctx, h.ID, through, fmt.Sprintf("not included when bucket %s moved to %s", d.Bucket, d.Home)))
+	}
+	return errors.Join(errs...)
+}

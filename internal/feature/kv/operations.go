@@ -1,0 +1,227 @@
+package kv
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/service/checkpoint"
+	"geomq/internal/service/lifecycle"
+)
+
+// Operations implements admin.BucketService.
+type Operations struct{ *Manager }
+
+var _ admin.BucketService = Operations{}
+
+// CreateBucket implements admin.BucketService.
+func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketRequest, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.CheckLeader(); err != nil {
+		return admin.Outcome{}, err
+	}
+	s := lifecycle.NewSteps(report, op.DryRun)
+	known, is := o.Of(op.Bucket)
+	d := Definition{Bucket: op.Bucket, Number: known.Number + 1, Home: op.Home, History: op.History, Floor: known.Floor}
+	switch {
+	case is && !known.Deleted && (known.Home != op.Home || known.History != op.History):
+		return admin.Outcome{}, fmt.Errorf("%w: bucket %s already exists, with home %s and history %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
+	case is && !known.Deleted:
+		d = known // resume an interrupted operation
+	default:
+		if err := o.checkCreate(ctx, d); err != nil {
+			return admin.Outcome{}, err
+		}
+		if err := o.checkTeamBuckets(ctx, d.Bucket); err != nil {
+			return admin.Outcome{}, err
+		}
+		if d.Floor > 0 && !op.DryRun {
+			if err := o.createAfterFloor(ctx, d); err != nil {
+				return admin.Outcome{}, err
+			}
+		}
+	}
+	text := fmt.Sprintf("bucket %s is available in every region, with home %s", d.Bucket, d.Home)
+	err := o.record(ctx, s, d, text)
+	if err == nil {
+		err = o.awaitAvailable(ctx, s, d)
+	}
+	if op.DryRun {
+		text = fmt.Sprintf("bucket %s would be available in every region, with home %s", d.Bucket, d.Home)
+	}
+	return admin.Outcome{Text: text + ". NATS clients use the same name in all regions"}, err
+}
+
+// createAfterFloor creates the empty log of a bucket whose name was used before.
+func (o Operations) createAfterFloor(ctx context.Context, d Definition) error {
+	log, err := o.Node.Create(ctx, o.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
+	if err == nil {
+		err = log.Flush(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return o.Node.Settle(d.Log(), d.Floor)
+}
+
+// floor returns an offset above the bucket's revisions. The margin covers puts that the home accepts before it
+// learns of the deletion.
+func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
+	last := max(d.Floor, d.minOffset())
+	if log := o.Workers.Find(d.Log()); log != nil {
+		reply, _ := log.QueryAll(ctx, log.OtherRegions())
+		for _, there := range reply {
+			last = max(last, there.Extent.Last)
+		}
+		last = max(last, localEnd(ctx, log))
+	}
+	return last + checkpoint.Margin
+}
+
+// checkCreate returns an error if the bucket cannot be created.
+func (o Operations) checkCreate(ctx context.Context, d Definition) error {
+	if o.Config.Broker.Elects() {
+		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
+	}
+	if why := o.Capacity.Full(1); why != "" {
+		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+	}
+	all, err := o.clientStreams(ctx)
+	if err != nil {
+		return err
+	}
+	var there []string
+	for _, own := range all {
+		if slices.Contains(own.Streams, d.Bucket.Stream()) {
+			there = append(there, string(own.Region))
+		}
+	}
+	if len(there) > 0 {
+		return fmt.Errorf("%w: clients have created a local bucket %s in %s: copy the data you need and delete it there (nats kv del %s), or choose another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
+	}
+	return nil
+}
+
+// checkTeamBuckets refuses the name of a new bucket if a team uses it.
+func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) error {
+	all, err := o.clientStreams(ctx)
+	if err != nil {
+		return err
+	}
+	for _, own := range all {
+		for _, name := range own.Streams {
+			if team, is := strings.CutSuffix(name, "/"+bucket.Stream()); is {
+				return fmt.Errorf("%w: team %s has its own bucket %s in %s: take another name, or have the team delete it (nats kv del %s)", admin.ErrRefused, team, bucket, own.Region, bucket)
+			}
+		}
+	}
+	return nil
+}
+
+// clientStreams returns the streams that clients have created, by region.
+func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, error) {
+	here := admin.ClientStreams{Region: o.Config.Region}
+	local, err := o.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
+	if err != nil {
+		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", admin.ErrNotReady, here.Region, err)
+	}
+	for _, stream := range local {
+		here.Streams = append(here.Streams, stream.String())
+	}
+	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own admin.ClientStreams) bool { return own.Region == here.Region }), here), nil
+}
+
+// record appends a definition to the control log, which all regions read.
+func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition, text string) error {
+	return s.Do(ctx, "record the bucket", 1, "replicated to every region", func(ctx context.Context, _ func(uint64)) error {
+		payload, _ := json.Marshal(d) // cannot fail
+		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
+		select {
+		case <-o.Events.Record(r):
+			o.define(d)
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	})
+}
+
+// awaitAvailable blocks until the bucket is available in its home and then in every reachable region.
+func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Definition) error {
+	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
+		return lifecycle.Until(ctx, func() bool {
+			log := o.Workers.Find(d.Log())
+			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
+		})
+	})
+	for _, region := range o.Settings.Current().Regions {
+		if region == o.Config.Region || err != nil {
+			continue
+		}
+		note := ""
+		if slices.Contains(o.Regions.Silent(), region) {
+			note = "unreachable; it receives the bucket when it is back"
+		}
+		err = s.Do(ctx, "replicate the bucket to "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
+			problem, began := "", time.Now()
+			err := lifecycle.Until(ctx, func() bool {
+				there, why := o.availableIn(ctx, region, d)
+				problem = why
+				if why == "" {
+					began = time.Now()
+				}
+				return there || slices.Contains(o.Regions.Silent(), region) || time.Since(began) > problemTimeout
+			})
+			if err == nil && problem != "" {
+				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", admin.ErrNotReady, region, problem)
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// problemTimeout is how long an operation waits for another region that reports a problem.
+const problemTimeout = 10 * time.Second
+
+// availableIn reports whether the bucket is available in another region, or that region's problem.
+func (o Operations) availableIn(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
+	status, err := o.Peers.Status(ctx, region)
+	if err != nil {
+		return false, ""
+	}
+	for _, b := range status.Buckets {
+		for _, c := range b.Copies {
+			if b.Name == d.Bucket && b.Log == d.Log().Stream() && c.Region == region {
+				if c.State == admin.BucketWaiting {
+					return false, c.Problem
+				}
+				return true, ""
+			}
+		}
+	}
+	return false, ""
+}
+
+// DeleteBucket implements admin.BucketService.
+func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketRequest, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.CheckLeader(); err != nil {
+		return admin.Outcome{}, err
+	}
+	d, err := o.lookup(op.Bucket)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	d.Floor = o.floor(ctx, d)
+	d.Number, d.Deleted = d.Number+1, true
+	text := fmt.Sprintf("bucket %s and its contents are deleted in every region", d.Bucket)
+	if op.DryRun {
+		text = fmt.Sprintf("bucket %s and its contents would be deleted in every region", d.Bucket)
+	}
+	return admin.Outcome{Text: text}, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
+}

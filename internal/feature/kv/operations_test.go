@@ -1,0 +1,54 @@
+package kv
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/logs"
+	"geomq/internal/testkit"
+)
+
+func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
+	cfg := &configs.Config{Region: "us-east", Broker: configs.Broker{Nodes: []string{"us-east-1", "us-east-2"}}}
+	err := Operations{New(Deps{Config: cfg})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
+	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
+		t.Errorf("got %v", err)
+	}
+}
+
+type soleLead struct{ logs.Leadership }
+
+func (soleLead) CheckLeader() error { return nil }
+
+type everyLog struct{ logs.Set }
+
+func (everyLog) Find(geo.CommitLog) *logs.Log { return &logs.Log{} }
+
+func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
+	b, err := broker.Open(t.Context(), broker.Config{Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), Listen: "127.0.0.1:0", Secret: []byte("a secret that only this test uses")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	o := Operations{New(Deps{
+		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Workers: everyLog{},
+		Settings: testkit.FixedSettings{Config: &configs.Config{}},
+		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
+	})}
+	_, err = o.CreateBucket(t.Context(), admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})
+	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
+		t.Errorf("create: got %v, want a refusal that names the team", err)
+	}
+	if err := o.movable(t.Context(), Definition{Bucket: "conf", Home: "eu-west"}, admin.MoveBucketRequest{Bucket: "conf", Home: "us-east", Lost: true}); err != nil {
+		t.Errorf("move: %v", err)
+	}
+}
+
+type clientStreams []admin.ClientStreams
+
+func (s clientStreams) Show() []admin.ClientStreams { return s }

@@ -1,0 +1,72 @@
+package logadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/internal/service/ledger"
+	"geomq/mirror/verify"
+)
+
+// LedgerEntries implements admin.Archive.
+func (l Ledger) LedgerEntries(ctx context.Context, q admin.LedgerQuery) (admin.LedgerPage, error) {
+	filter := ledger.Filter{Pending: q.Open, After: q.After, Limit: q.Limit}
+	if q.Stream != "" {
+		id, err := geo.ParseCommitLog(q.Stream)
+		if err != nil {
+			return admin.LedgerPage{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		}
+		filter.Log = id
+	}
+	records, err := l.Store.Records.Ledger.List(ctx, filter)
+	if errors.Is(err, ledger.ErrUnknown) {
+		return admin.LedgerPage{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	if err != nil {
+		return admin.LedgerPage{}, err
+	}
+	page := admin.LedgerPage{Node: l.owner(), Records: []admin.LedgerRecord{}}
+	for i := range records {
+		page.Records = append(page.Records, l.ledgerRecord(&records[i]))
+	}
+	if len(records) == q.Limit {
+		page.Next = records[len(records)-1].ID
+	}
+	return page, nil
+}
+
+// LedgerEntry implements admin.Archive.
+func (l Ledger) LedgerEntry(ctx context.Context, id string) (admin.LedgerEntry, error) {
+	record, err := l.Store.Records.Ledger.Show(ctx, id)
+	if errors.Is(err, ledger.ErrUnknown) {
+		return admin.LedgerEntry{}, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+	}
+	if err != nil {
+		return admin.LedgerEntry{}, err
+	}
+	return admin.LedgerEntry{LedgerRecord: l.ledgerRecord(&record), Entry: admin.ViewEntry(record.Log.Stream(), &record.Entry)}, nil
+}
+
+// owner returns this node's name if each node of the region has its own ledger, or "".
+func (l Ledger) owner() string {
+	if !l.Config.Broker.Elects() {
+		return ""
+	}
+	return l.Config.Node
+}
+
+func (l Ledger) ledgerRecord(r *ledger.Record) admin.LedgerRecord {
+	e := &r.Entry
+	shown := admin.LedgerRecord{
+		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.owner(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
+		Found: r.At, Reason: r.Reason, Time: e.When(), Subject: string(e.Subject), Key: r.Key(),
+		Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
+	}
+	if r.Republished() {
+		shown.Again = &admin.Republished{ID: r.ID, As: r.RepublishedAs, At: r.RepublishedAt}
+	}
+	return shown
+}

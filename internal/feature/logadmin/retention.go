@@ -1,0 +1,44 @@
+package logadmin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"geomq/configs"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/ledger"
+)
+
+// Bounds of the interval between retention passes.
+
+const (
+	minRetentionInterval = 10 * time.Second
+	maxRetentionInterval = 10 * time.Minute
+)
+
+// RunRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
+func (l Ledger) RunRetention(ctx context.Context) {
+	for interval := minRetentionInterval; sys.Sleep(ctx, interval); {
+		interval = maxRetentionInterval
+		for _, log := range l.Configured.All() {
+			if age := log.Retention.MaxAge; age > 0 {
+				interval = min(interval, max(age/10, minRetentionInterval))
+			}
+		}
+		forgotten, err := l.Store.Records.Ledger.Forget(ctx, l.expired)
+		if forgotten > 0 {
+			l.Store.Records.Counts.Changed.Store(true)
+			l.Log.Info("removed expired entries from the ledger", "entries", forgotten)
+		}
+		if err != nil && ctx.Err() == nil {
+			l.Log.Warn("could not remove expired entries from the ledger, retrying", "error", err)
+		}
+	}
+}
+
+func (l Ledger) expired(r *ledger.Record) bool {
+	return slices.ContainsFunc(l.Configured.All(), func(log configs.Log) bool {
+		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
+	})
+}

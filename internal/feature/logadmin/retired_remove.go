@@ -1,0 +1,152 @@
+package logadmin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+)
+
+// RemoveLog implements admin.Retirer.
+func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogRequest, report admin.Report) (admin.Outcome, error) {
+	s := lifecycle.NewSteps(report, req.DryRun)
+	if err := o.checkTarget(req.Node); err != nil {
+		return admin.Outcome{}, err
+	}
+	held, err := o.removable(ctx, req.Log)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	alone := uint64(0)
+	for i := range held {
+		alone += o.soleEntries(ctx, &held[i])
+	}
+	if alone > 0 && !req.LastCopy {
+		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", admin.ErrRefused, alone, req.Log)
+	}
+	if err := o.describeRemoval(ctx, s, req); err != nil {
+		return admin.Outcome{}, err
+	}
+	var out admin.Outcome
+	var names []string
+	for i := range held {
+		h := &held[i]
+		names = append(names, h.ID.Stream())
+		out.Entries += h.Extent.Entries
+		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return o.remove(ctx, h.ID) })
+		if err != nil {
+			return admin.Outcome{}, err
+		}
+	}
+	if req.DryRun {
+		out.Text = fmt.Sprintf("%s would no longer store %s", req.Region, strings.Join(names, ", "))
+	} else {
+		out.Text = fmt.Sprintf("%s no longer stores %s", req.Region, strings.Join(names, ", "))
+		o.Events.Record(control.Record{
+			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, req.Log, o.Region),
+			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, req.Log, geo.Entries(out.Entries), lifecycle.Because(req.Reason)),
+		})
+	}
+	if req.Node == "" {
+		err = o.forward(ctx, s, func(node string) admin.Operation { req.Node = node; return req })
+	}
+	return out, err
+}
+
+// remove deletes a stream. A replica without an origin is retired first, or it would be fetched again.
+func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
+	if o.Former.Includes(id) {
+		if o.Lead.CheckLeader() == nil {
+			o.Events.Record(keptRecord(id, false))
+		}
+		if err := lifecycle.Until(ctx, func() bool { return o.Retired(id) && o.Workers.Find(id) == nil }); err != nil {
+			return err
+		}
+	}
+	if err := o.Node.Remove(ctx, id); err != nil {
+		return err
+	}
+	if kept, _ := o.Former.announced(id); kept && o.Lead.CheckLeader() == nil {
+		o.Events.Record(keptRecord(id, false))
+	}
+	return o.Service.Store.Records.Provisional.Drop(ctx, id)
+}
+
+func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req admin.RemoveLogRequest) error {
+	held, err := o.Broker.CommitLogs(ctx)
+	if err != nil {
+		return err
+	}
+	op := lifecycle.Operation{Kind: lifecycle.LogRemove, Region: req.Region, Log: geo.LogName(req.Log)}
+	for _, h := range held {
+		if h.Extent.Entries > 0 {
+			op.Stored = append(op.Stored, h.ID.Log)
+		}
+	}
+	o.Features.Describe(ctx, s, op)
+	return nil
+}
+
+// removable returns the streams of a log and its order, or the named stream, that this region is not configured to hold.
+func (o RetiredOperations) removable(ctx context.Context, log string) (all []broker.Held, err error) {
+	held, err := o.Broker.CommitLogs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	kept := ""
+	for _, h := range held {
+		owner, _ := h.ID.Log.CutOrder()
+		if string(owner) != log && h.ID.Stream() != log {
+			continue
+		}
+		if !o.Retired(h.ID) {
+			l := o.Workers.Find(h.ID)
+			denied := l != nil && l.Denied()
+			if denied || o.Former.Includes(h.ID) {
+				all = append(all, h)
+			} else {
+				kept = h.ID.Stream()
+			}
+			continue
+		}
+		if named, err := o.configuredOnPeers(ctx, h.ID); err != nil {
+			return nil, err
+		} else if named {
+			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", admin.ErrRefused, o.Region, h.ID)
+		}
+		all = append(all, h)
+	}
+	switch {
+	case len(all) > 0:
+		return all, nil
+	case kept != "":
+		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", admin.ErrRefused, o.Region, kept)
+	}
+	return nil, fmt.Errorf("%w: region %s has no data of %s", admin.ErrNotFound, o.Region, log)
+}
+
+// soleEntries returns the number of a log's entries that no other reachable region has.
+func (o RetiredOperations) soleEntries(ctx context.Context, held *broker.Held) uint64 {
+	if held.ID.Origin == logs.ViewRegion || held.ID.Log.Internal() {
+		return 0
+	}
+	others := slices.DeleteFunc(slices.Clone(o.Settings.Current().Regions), func(r geo.Region) bool { return r == o.Region })
+	replies, _ := o.Node.Retired(held.ID).QueryAll(ctx, others)
+	last := held.Extent.First - 1
+	for _, there := range replies {
+		if there.Exists {
+			last = max(last, there.Extent.Last)
+		}
+	}
+	if last >= held.Extent.Last {
+		return 0
+	}
+	return min(held.Extent.Entries, held.Extent.Epochs.Between(last, held.Extent.Last))
+}

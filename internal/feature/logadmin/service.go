@@ -1,0 +1,77 @@
+package logadmin
+
+import (
+	"context"
+	"log/slog"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+)
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	Config     *configs.Config
+	Settings   logs.Settings
+	Broker     *broker.Broker
+	Store      *logs.Store
+	Lead       logs.Leadership
+	Node       Node
+	Workers    Workers
+	Queues     Queues
+	Configured logs.Configured
+	Peers      *peers.Peers
+	Regions    Regions
+	Pending    *PendingPurges
+	Log        *slog.Logger
+	// Features are consulted by operations.
+	Features *lifecycle.Registry
+	// MaxEntry is the largest entry that producers may write.
+	MaxEntry int64
+}
+
+// Node is the part of a node that a Service uses.
+type Node interface {
+	// Retired returns a log that was removed from the region's configuration, or nil.
+	Retired(geo.CommitLog) *logs.Log
+	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
+	// deletions that this one has lost.
+	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
+	// CheckMember returns an error if the region was removed from the deployment.
+	CheckMember() error
+	// Removed notifies the node that entries were removed from a log.
+	Removed(context.Context, *logs.Log)
+}
+
+// Regions provides the state of the other regions.
+type Regions interface {
+	peers.Reachability
+	// SyncDecisions blocks until the control logs of the reachable regions have been read.
+	SyncDecisions(context.Context)
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// Writable returns the queues of a log that the region's producers write.
+	Writable(geo.LogName) []*logs.Log
+	// Problem returns why a log is not open or is stalled, or "".
+	Problem(geo.CommitLog) string
+}
+
+// Queues finds the region's origin queue for a subject.
+type Queues interface {
+	QueueFor(log geo.LogName, subject string) geo.CommitLog
+}
+
+// Service executes operations on log entries.
+type Service struct{ Deps }
+
+// New returns a Service.
+func New(deps Deps) *Service { return &Service{deps} }
+
+// Ledger executes operations on the ledger, which stores acknowledged entries that are no longer in any log.
+type Ledger struct{ *Service }

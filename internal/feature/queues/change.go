@@ -1,0 +1,173 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
+)
+
+// Operations implements admin.QueueOperator.
+type Operations struct{ *Manager }
+
+// Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
+// the operation is cancelled.
+func (o Operations) Queues(ctx context.Context, op admin.QueuesRequest, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.CheckLeader(); err != nil {
+		return admin.Outcome{}, err
+	}
+	s := lifecycle.NewSteps(report, op.DryRun)
+	if err := s.Retry(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
+		return admin.Outcome{}, err
+	}
+	log, next, err := o.wanted(op)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	now, _ := o.Known(op.Log, op.Region)
+	if now.Spread != next {
+		if err := o.changeable(ctx, log, now); err != nil {
+			return admin.Outcome{}, err
+		}
+		now = now.Next(next)
+		const decide = "decide"
+		note := fmt.Sprintf("%s permanently has the layout %q in %s", log.Name, next, op.Region)
+		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: op.Region, Log: log.Name})
+		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
+			return s.Retry(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
+		})
+		if errors.Is(err, broker.ErrTaken) {
+			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", admin.ErrRefused, log.Name)
+		}
+	}
+	if err == nil {
+		begin, total := "switch each queue to the new layout", uint64(len(now.Queues()))
+		err = s.Do(ctx, begin, total, "producers wait until all queues have switched", func(ctx context.Context, _ func(uint64)) error {
+			return o.await(ctx, now, func(done uint64, note string) {
+				report(admin.Step{Name: begin, State: admin.StepRunning, Done: done, Total: total, Note: note})
+			})
+		})
+	}
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	text := "%s has the layout %q in %s"
+	if s.Dry {
+		text = "%s would have the layout %q in %s"
+	}
+	text = fmt.Sprintf(text, log.Name, next, op.Region)
+	if note := o.Outdated(log); note != "" && !s.Dry {
+		text += "; " + note
+	}
+	return admin.Outcome{Text: text}, nil
+}
+
+// wanted returns the log that op names and its new layout, which is validated like a configuration.
+func (o Operations) wanted(op admin.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
+	cfg := *o.Settings.Current()
+	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
+		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)
+	})
+	if at < 0 {
+		return log, next, fmt.Errorf("%w: region %s has no log %s", admin.ErrNotFound, op.Region, op.Log)
+	}
+	log = cfg.Logs[at]
+	cfg.Logs = slices.Clone(cfg.Logs)
+	changed := &cfg.Logs[at]
+	changed.Queues = op.Queues
+	if now := o.SpreadOf(*changed, o.Config.Region); now.Several() {
+		changed.Key = configs.Key{Token: now.Key, Header: now.Header}
+	}
+	switch {
+	case op.KeyHeader != "":
+		changed.Key = configs.Key{Header: op.KeyHeader}
+	case op.KeyToken != nil:
+		changed.Key = configs.Key{Token: *op.KeyToken}
+	}
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return log, next, fmt.Errorf("%w: %w", admin.ErrRefused, problems)
+	}
+	return log, changed.Spread(), nil
+}
+
+// changeable rejects a change that would block producers.
+func (o Operations) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
+	if gone := o.away(now); gone != "" { // the other queues would stay blocked
+		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", admin.ErrRefused, log.Name, gone)
+	}
+	if why := o.Gate.Why(); why != "" {
+		return fmt.Errorf("%w: publishing is already blocked: %s", admin.ErrRefused, why)
+	}
+	held, err := o.Broker.CommitLogs(ctx) // includes the last known state of queues on unreachable brokers
+	for _, id := range now.CommitLogs(o.Config.Region) {
+		if err == nil && !o.Node.QueueOf(id).Opened() {
+			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is recovering"))
+		}
+		if err == nil { // its offsets are those of the stream that is being migrated
+			err = checkMigration(held, id)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	return ctx.Err()
+}
+
+// checkMigration returns an error if a stream is being migrated into the queue.
+func checkMigration(held []broker.Held, id geo.CommitLog) error {
+	for _, h := range held {
+		if h.ID == id && h.Taking != "" {
+			return fmt.Errorf("%s: %s", id, h.Taking)
+		}
+	}
+	return nil
+}
+
+// await blocks until all queues have reached the generation and the active ones accept messages. It fails if a newer
+// generation appears.
+func (o Operations) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
+	open := now.Spread.CommitLogs(now.Log, o.Config.Region)
+	for {
+		through := 0
+		for _, id := range now.CommitLogs(o.Config.Region) {
+			if o.arrived(ctx, id, now, open) {
+				through++
+			}
+		}
+		if through == len(now.Queues()) {
+			return nil
+		}
+		at(uint64(through), cmp.Or(o.away(now), "producers wait until all queues have switched"))
+		if newest, _ := o.Known(now.Log, o.Config.Region); newest.Number > now.Number {
+			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", admin.ErrRefused, now.Log, newest.Spread)
+		}
+		if !sys.Sleep(ctx, PollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (o Operations) arrived(ctx context.Context, id geo.CommitLog, now logs.Generation, open []geo.CommitLog) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	held, err := o.Broker.Lookup(ctx, id)
+	if err != nil {
+		return false
+	}
+	own, err := held.Extent(ctx)
+	if err != nil || own.Epochs.Generation() < now.Number {
+		return false
+	}
+	fenced, err := held.Fenced(ctx)
+	return err == nil && (!fenced || !slices.Contains(open, id) || o.Gate.Why() != "")
+}

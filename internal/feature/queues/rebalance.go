@@ -1,0 +1,119 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/service/lifecycle"
+)
+
+// Even implements admin.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
+// over the reachable brokers. Leadership of replicated queues is balanced automatically.
+func (o Operations) Even(ctx context.Context, op admin.RebalanceRequest, report admin.Report) (admin.Outcome, error) {
+	reachable, err := o.Broker.Neighbours()
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	log, known := o.Configured.Named(op.Log)
+	if !known {
+		return admin.Outcome{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, op.Region, op.Log)
+	}
+	shared := log.Mode == configs.ModeMultiMaster || log.Mode == configs.ModeSync
+	if !o.Config.Broker.Clustered() || !shared {
+		return admin.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", admin.ErrRefused, op.Log, op.Region)
+	}
+	moves, err := o.planMoves(ctx, op.Log, reachable)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	s := lifecycle.NewSteps(report, op.DryRun)
+	for _, m := range moves {
+		err := s.Do(ctx, "move "+m.id.Stream(), 0, fmt.Sprintf("from %s to %s", m.from, m.to), func(ctx context.Context, _ func(uint64)) error {
+			return o.move(ctx, m)
+		})
+		if err != nil {
+			return admin.Outcome{}, err
+		}
+	}
+	text := "%d queues of %s were moved; %d brokers of %s share them evenly"
+	if s.Dry {
+		text = "%d queues of %s would be moved, so that %d brokers of %s share them evenly"
+	}
+	return admin.Outcome{Text: fmt.Sprintf(text, len(moves), op.Log, len(reachable), op.Region)}, nil
+}
+
+// move relocates a copy to another broker.
+type move struct {
+	id       geo.CommitLog
+	from, to string
+}
+
+func (o Operations) move(ctx context.Context, m move) error {
+	held, err := o.Broker.Lookup(ctx, m.id)
+	switch {
+	case err != nil:
+		return err
+	case held.Home() != "":
+		return held.Move(ctx, m.to)
+	}
+	return held.MoveCopy(ctx, m.from, m.to)
+}
+
+// planMoves computes the moves from the current placement. Queues that do not exist here yet are ignored.
+func (o Operations) planMoves(ctx context.Context, log geo.LogName, reachable []string) (moves []move, err error) {
+	held, err := o.Broker.CommitLogs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	placement := map[geo.Region]map[geo.CommitLog][]string{}
+	for _, h := range held {
+		if h.ID.Log != log {
+			continue
+		}
+		if placement[h.ID.Origin] == nil {
+			placement[h.ID.Origin] = map[geo.CommitLog][]string{}
+		}
+		for _, c := range h.Copies {
+			if c.Offline || !slices.Contains(reachable, c.Broker) {
+				return nil, fmt.Errorf("%w: broker %s, which holds %s, is unreachable: start it first", admin.ErrRefused, c.Broker, h.ID)
+			}
+			placement[h.ID.Origin][h.ID] = append(placement[h.ID.Origin][h.ID], c.Broker)
+		}
+	}
+	for _, origin := range slices.Sorted(maps.Keys(placement)) {
+		moves = append(moves, balance(placement[origin], reachable)...)
+	}
+	return moves, nil
+}
+
+// balance returns the moves after which the brokers' queue counts differ by at most one. It updates placement, the
+// brokers of each queue.
+func balance(placement map[geo.CommitLog][]string, brokers []string) (moves []move) {
+	ids := slices.SortedFunc(maps.Keys(placement), func(a, b geo.CommitLog) int { return cmp.Compare(a.Stream(), b.Stream()) })
+	for {
+		load := map[string]int{}
+		for _, holders := range placement {
+			for _, broker := range holders {
+				load[broker]++
+			}
+		}
+		byLoad := func(a, b string) int { return cmp.Compare(load[a], load[b]) }
+		from, to := slices.MaxFunc(brokers, byLoad), slices.MinFunc(brokers, byLoad)
+		if load[from]-load[to] < 2 {
+			return moves
+		}
+		// from holds more queues than to, so it has one that to lacks.
+		at := slices.IndexFunc(ids, func(id geo.CommitLog) bool {
+			return slices.Contains(placement[id], from) && !slices.Contains(placement[id], to)
+		})
+		id := ids[at]
+		placement[id][slices.Index(placement[id], from)] = to
+		moves = append(moves, move{id, from, to})
+	}
+}

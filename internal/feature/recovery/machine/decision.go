@@ -1,0 +1,100 @@
+package machine
+
+import (
+	"time"
+
+	"geomq/geo"
+)
+
+// Decision is the caller's next action. Exactly one applies at a time.
+type Decision interface {
+	// String describes the decision for operators: what happened to which log, what it waits for, and what they can do.
+	String() string
+}
+
+type (
+	// Wait means to keep querying the regions in For, until one responds or Until has elapsed since the Machine was
+	// created. Until is 0 if there is no limit.
+	Wait struct {
+		Until time.Duration
+		For   []geo.Region
+		description
+	}
+	// PullBack means to fetch entries into the origin's fenced stream until it ends at Through. Entries must be on disk
+	// before an epoch table that depends on them is recorded.
+	PullBack struct {
+		// From are the holders that have everything up to Through, in order of preference.
+		From []geo.Region
+		// First is the first offset to fetch. If Table is nil, it directly follows the stream's end.
+		//
+		// Otherwise no holder has that offset any more, because retention removed everything before First. The caller
+		// then empties the stream (trims it to its end + 1), records Table, and skips to First−1. In this order,
+		// recovery can restart after an interruption at any point. If retention has removed everything, Through is
+		// First−1 and there is nothing to fetch.
+		Table          geo.Epochs
+		First, Through geo.Offset
+		description
+	}
+	// NewEpoch means to move Retire to the ledger, record Table, and skip Skip, in this order. The stream must be
+	// fsynced before Table is recorded.
+	NewEpoch struct {
+		// Epoch is the new epoch, the last in Table. Table extends the stream's current table.
+		Epoch geo.Epoch
+		Table geo.Epochs
+		// Retire are the origin's entries that an epoch unknown to it has excluded. It is usually empty.
+		Retire geo.Ranges
+		// Skip are the offsets after the stream's end that become holes. It may be empty.
+		Skip geo.Range
+		// Missing are offsets of earlier epochs that no reachable region has, and that no epoch explains. It is usually
+		// empty.
+		Missing geo.Ranges
+		Lost    Lost
+		// Nowhere are the offsets in the middle of the log that this recovery wrote off. Lost includes them.
+		Nowhere geo.Ranges
+		// Why is the reason for the new epoch.
+		Why string
+		description
+	}
+	// Finish means to skip up to Through. An earlier recovery recorded its epoch, but was interrupted before it skipped
+	// the offsets.
+	Finish struct {
+		Through geo.Offset
+		description
+	}
+	// WriteOff means to record the entries at Offsets as deleted, because all regions have responded and none has them.
+	// The deletions may be numbered only after every region has reported the deletions that it knows.
+	WriteOff struct {
+		Offsets geo.Ranges
+		description
+	}
+	// Rebuild means to rebuild the log: save the entries at Keep in the ledger, delete the stream and its seals, and
+	// create an empty stream. Other regions can serve the offsets Missing, which are missing in the middle of the log.
+	// After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
+	Rebuild struct {
+		Missing, Keep geo.Ranges
+		// From are the regions that have the remaining entries. They are queried again before anything is deleted.
+		From []geo.Region
+		description
+	}
+	// PutBack means to append the entries that a Rebuild saved, at their original offsets. First, the caller records
+	// Table unless it is nil, and skips from the stream's end to Range.
+	PutBack struct {
+		Table geo.Epochs
+		Range geo.Range
+		description
+	}
+	// Open means that producers may write.
+	Open struct{ description }
+)
+
+// Lost bounds the number of acknowledged entries that no reachable region has.
+type Lost struct {
+	// Known is set if the bounds are valid. They require the origin's checkpoint.
+	Known           bool
+	AtLeast, AtMost uint64
+}
+
+// description is the human-readable text of a decision.
+type description string
+
+func (s description) String() string { return string(s) }

@@ -1,0 +1,45 @@
+package recovery
+
+import (
+	"context"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/internal/service/checkpoint"
+)
+
+// leaderReports is the part of the result of Broker.Reports that Watch uses.
+type leaderReports interface {
+	Of(geo.CommitLog) broker.LeaderReport
+	News() <-chan struct{}
+}
+
+// Watch keeps the checkpoints of this region's open logs ahead of their ends until ctx is cancelled.
+func (m *Manager) Watch(ctx context.Context) { m.watch(ctx, m.Broker.Reports()) }
+
+func (m *Manager) watch(ctx context.Context, reports leaderReports) {
+	open := func() []checkpoint.WatchedLog { return m.watched(reports) }
+	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.MessagesReceived, Checkpoint: m.DataDir.Checkpoints.Seen, Log: m.Log}
+	if m.Config.Broker.Clustered() {
+		cfg.MessageCount, cfg.Updates = nil, reports.News()
+	}
+	checkpoint.WatchTails(ctx, cfg)
+}
+
+// watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
+func (m *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
+	for _, l := range m.Workers.Origins() {
+		if !l.IsOrigin() || !l.Opened() {
+			continue
+		}
+		log := checkpoint.WatchedLog{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
+		if report := reports.Of(l.ID); report.Recent() && !l.Leads.Load() {
+			log.Reported, log.ReportedAt = report.End, report.At
+		}
+		if l.Pinned && l.Leads.Load() {
+			log.Share = l.shareCheckpoint
+		}
+		open = append(open, log)
+	}
+	return open
+}

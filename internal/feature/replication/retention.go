@@ -1,0 +1,104 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/service/logs"
+	"geomq/mirror"
+)
+
+const (
+	// minRetentionInterval and maxRetentionInterval bound the time between two runs of localRetention.
+	minRetentionInterval = time.Second
+	maxRetentionInterval = time.Minute
+	// retentionSlack is how far an origin's retention may be behind max_age.
+	retentionSlack = time.Minute
+)
+
+// localRetention applies max_age to a replica while no origin does. A replica normally follows its origin's first
+// offset. The limits on size need no enforcement meanwhile, because the log does not grow.
+type localRetention struct{ *Copy }
+
+// run removes expired entries until ctx is cancelled.
+func (r localRetention) run(ctx context.Context) {
+	if r.IsOwn() || r.ID.Compacted() {
+		return
+	}
+	lastLogged := ""
+	for ctx.Err() == nil {
+		reconfigured := r.Reconfigured()
+		table, decided := r.manager.Tuning.Decisions.Now()
+		var due <-chan time.Time
+		if origin := table.Of(r.ID.Origin); r.applies(origin) {
+			next, err := r.trim(ctx, origin)
+			if err != nil && ctx.Err() == nil && err.Error() != lastLogged {
+				lastLogged = err.Error()
+				r.Logger.Warn("could not remove expired entries, retrying", "error", err)
+			}
+			due = time.After(min(max(next, minRetentionInterval), maxRetentionInterval))
+		}
+		select {
+		case <-due:
+		case <-decided:
+		case <-reconfigured:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// applies reports whether the replica must apply max_age itself, given the state of its origin.
+func (r localRetention) applies(origin states.Decision) bool {
+	if r.Current().Retention.MaxAge == 0 {
+		return false
+	}
+	if r.NoOrigin() {
+		return true
+	}
+	if _, delays := r.Config.Awaited(); delays {
+		return false // the failover region is delivering these messages, however late
+	}
+	return origin.State == states.Down || origin.State == states.Drained
+}
+
+// trim removes the expired entries, and returns the time until the next one expires.
+func (r localRetention) trim(ctx context.Context, origin states.Decision) (next time.Duration, err error) {
+	if link := r.Link.Status(); link.State == mirror.StateStreaming && link.Origin {
+		return 0, nil // a drained origin that is still running
+	}
+	held, err := r.Lookup(ctx)
+	if errors.Is(err, mirror.ErrNoLog) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return 0, err
+	}
+	maxAge := r.Current().Retention.MaxAge
+	first := extent.First
+	next = maxRetentionInterval
+	for e, err := range logs.Entries(ctx, held, extent.Range()) {
+		if err != nil {
+			return 0, err
+		}
+		// Regions may have different limits. An origin that kept older entries than this region would has a longer one.
+		if !r.NoOrigin() && origin.Since.Sub(e.When()) > maxAge+retentionSlack {
+			break
+		}
+		if left := maxAge - time.Since(e.When()); left > 0 {
+			next = left
+			break
+		}
+		first = e.Offset + 1
+	}
+	if first == extent.First {
+		return next, nil
+	}
+	return next, held.TrimInSteps(ctx, first, func(geo.Offset) {})
+}

@@ -1,0 +1,34 @@
+package replication
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/service/logs"
+)
+
+func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
+	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
+	for failoverRegion, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
+		tuning := NewTuning(TuningDeps{
+			Config: cfg, Settings: fixedSettings{cfg}, Lead: logs.StandaloneRole{},
+			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: failoverRegion}},
+		})
+		out, err := tuning.PauseLinks(t.Context(), admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
+		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
+			t.Errorf("the failover region of us-east is %s: %q, %v", failoverRegion, out.Text, err)
+		}
+	}
+}
+
+type fixedSettings struct{ cfg *configs.Config }
+
+func (s fixedSettings) Current() *configs.Config { return s.cfg }
+
+type fixedDecisions states.Table
+
+func (d fixedDecisions) Now() (states.Table, <-chan struct{}) { return states.Table(d), nil }

@@ -1,0 +1,208 @@
+package sequences
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/base/sys"
+	"geomq/internal/broker/sequence"
+	"geomq/internal/service/logs"
+)
+
+// Node is what a Registry needs from its node.
+type Node interface {
+	// Config returns the running configuration.
+	Config() *configs.Config
+	// Sources returns the logs that clients can read as one stream.
+	Sources() []configs.Log
+	// Removed returns the former regions.
+	Removed() []geo.Region
+	// ReadControlLogs calls each for the stored records of all current and former regions.
+	ReadControlLogs(ctx context.Context, each func(control.Record)) error
+	// InGossip reports whether gossip knows a node.
+	InGossip(region geo.Region, node string) bool
+	// CheckMaster returns an error if this node is a slave.
+	CheckMaster() error
+	// StartLog starts the missing workers of a log.
+	StartLog(context.Context, configs.Log) error
+	// Find returns a log of this node, or nil.
+	Find(geo.CommitLog) *logs.Log
+}
+
+// ControlLog is this region's control log; see controllog.Writer.
+type ControlLog interface {
+	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (done <-chan struct{})
+	Last(key string) (r control.Record, known bool)
+}
+
+const (
+	retryInterval = 250 * time.Millisecond
+	// openPollInterval is short because a consumer waits.
+	openPollInterval = 5 * time.Millisecond
+)
+
+// Registry implements broker.Sequences.
+type Registry struct {
+	node    Node
+	control ControlLog
+	log     *slog.Logger
+
+	loaded  chan struct{} // closed once the stored control logs have been read
+	needLog chan struct{} // see Wake
+
+	mu       sync.Mutex // guards the fields below
+	ordered  map[geo.LogName]bool
+	segments map[orderID][]sequence.Segment // copy on write
+	starts   map[nodeID]start
+	writes   map[geo.LogName]<-chan struct{} // the last request to the control log for each log
+}
+
+// orderID identifies one region's order of a log.
+type orderID struct {
+	log    geo.LogName
+	region geo.Region
+}
+
+// NewRegistry returns an empty Registry.
+func NewRegistry(node Node, controlLog ControlLog, log *slog.Logger) *Registry {
+	return &Registry{
+		node: node, control: controlLog, log: log, loaded: make(chan struct{}), needLog: make(chan struct{}, 1),
+		ordered: map[geo.LogName]bool{}, segments: map[orderID][]sequence.Segment{}, starts: map[nodeID]start{}, writes: map[geo.LogName]<-chan struct{}{},
+	}
+}
+
+// FindOrderLogs notes the order logs in a data directory. Like all logs, they must be known before the broker starts.
+func (reg *Registry) FindOrderLogs(data string) error {
+	stored, err := broker.Topics(data)
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	for id := range stored {
+		if log, is := id.Log.CutOrder(); is {
+			reg.ordered[log] = true
+		}
+	}
+	return err
+}
+
+// OrderLogs returns the configurations of the order logs.
+func (reg *Registry) OrderLogs() (all []configs.Log) {
+	reg.mu.Lock()
+	none := len(reg.ordered) == 0
+	reg.mu.Unlock()
+	if none {
+		return nil
+	}
+	cfg := reg.node.Config()
+	sources := reg.node.Sources()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	for i := range sources {
+		if reg.ordered[sources[i].Name] {
+			all = append(all, cfg.OrderLog(&sources[i]))
+		}
+	}
+	return all
+}
+
+// Run reads the stored control logs, and then starts the order logs that become necessary, until ctx is cancelled.
+func (reg *Registry) Run(ctx context.Context) {
+	for reg.node.ReadControlLogs(ctx, reg.Read) != nil { // the broker may have no leader yet
+		if !sys.Sleep(ctx, retryInterval) {
+			return
+		}
+	}
+	close(reg.loaded)
+	for {
+		var retry <-chan time.Time
+		for _, log := range reg.OrderLogs() {
+			if err := reg.node.StartLog(ctx, log); err != nil && ctx.Err() == nil {
+				reg.log.Error("could not start an order log, retrying", "log", log.Name, "error", err)
+				retry = time.After(time.Minute)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-reg.needLog:
+		case <-retry:
+		}
+	}
+}
+
+// Wake makes Run check for order logs to start. Call it when Node.Sources has grown without a reload.
+func (reg *Registry) Wake() {
+	select {
+	case reg.needLog <- struct{}{}:
+	default:
+	}
+}
+
+// Read applies a record of any region's control log, with First set. Records may arrive repeatedly and in any order.
+func (reg *Registry) Read(r control.Record) {
+	switch r.Kind {
+	case control.NodeStarted:
+		reg.readStart(r)
+	case control.SequenceSegment:
+		if err := reg.readSegment(r); err != nil {
+			reg.log.Error("skipping an invalid segment of sequence numbers", "from", r.Region, "error", err)
+		}
+	}
+}
+
+// Load implements broker.Sequences.
+func (reg *Registry) Load(ctx context.Context) error {
+	select {
+	case <-reg.loaded:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%s has not read its control logs yet", reg.Region())
+	}
+}
+
+// Region implements broker.Sequences.
+func (reg *Registry) Region() geo.Region { return reg.node.Config().Region }
+
+// Regions implements broker.Sequences.
+func (reg *Registry) Regions() []geo.Region {
+	return slices.Concat(reg.node.Config().Sites(), reg.node.Removed())
+}
+
+func (reg *Registry) ownOrderLog(log geo.LogName) geo.CommitLog {
+	return geo.CommitLog{Log: log.OrderLog(), Queue: geo.SoleQueue, Origin: reg.Region()}
+}
+
+// CheckWritable implements broker.Sequences.
+func (reg *Registry) CheckWritable(log geo.LogName) error {
+	id := reg.ownOrderLog(log)
+	if err := reg.node.CheckMaster(); err != nil {
+		return fmt.Errorf("only the master can write %s: %w", id, err)
+	}
+	if own := reg.node.Find(id); own != nil && own.Gate.Why() != "" {
+		return fmt.Errorf("%s cannot be written: %s", id, own.Gate.Why())
+	}
+	return nil
+}
+
+// AwaitOpen implements broker.Sequences.
+func (reg *Registry) AwaitOpen(ctx context.Context, log geo.LogName) error {
+	id := reg.ownOrderLog(log)
+	for {
+		if err := reg.CheckWritable(log); err != nil {
+			return err
+		}
+		if own := reg.node.Find(id); own != nil && own.Opened() {
+			return nil
+		}
+		if !sys.Sleep(ctx, openPollInterval) {
+			return fmt.Errorf("%s, which has the sequence numbers, is not open yet; see geomq status", id)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/service/diskspace"
+	"geomq/internal/service/diskstall"
+	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
+)
+
+// listTimeout limits listing the local broker's logs. failingListTimeout applies to a broker that rejects writes: it
+// may not be running, and callers time out after two seconds.
+const (
+	listTimeout        = 2 * time.Second
+	failingListTimeout = 500 * time.Millisecond
+)
+
+// Deps are the dependencies of a Collector.
+type Deps struct {
+	Logs     logs.Configured
+	Settings logs.Settings
+	Boot     string
+	Broker   *broker.Broker
+	Records  *logs.Records
+	Lead     logs.Role
+	Gate     *logs.Gate
+	Disk     *diskspace.Monitor
+	Stall    *diskstall.Detector
+
+	Workers    Workers
+	Gossip     *peers.Gossip
+	Membership Membership
+	Decisions  peers.Decisions
+	History    History
+	Placement  Placement
+	Balancer   Balancer
+	// Extend lets other features add to the status.
+	Extend func(status *admin.Status, held []broker.Held)
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	StatusLogs() []*Log
+}
+
+// Membership reports whether a region was added or removed.
+type Membership interface {
+	Of(geo.Region) states.Membership
+}
+
+// History reports when a region's last node shut down cleanly.
+type History interface {
+	Stopped(geo.Region) time.Time
+}
+
+// Placement describes the brokers' copies of logs.
+type Placement interface {
+	Describe(broker.Held) []admin.Copy
+	// StallReason returns why a log's brokers accept no writes, or "". Stalls returns that for each open log.
+	StallReason(broker.Held) string
+	Stalls([]*logs.Log) []error
+}
+
+// Balancer reports when the broker's drain began, or zero.
+type Balancer interface {
+	Drained() time.Time
+}
+
+// Collector builds the status of its node.
+type Collector struct {
+	Deps
+	refresher refresher
+}
+
+// New returns a Collector.
+func New(deps Deps) *Collector { return &Collector{Deps: deps} }
+
+// Close stops background work. No status may be requested afterwards.
+func (c *Collector) Close() { c.refresher.close() }
+
+// Local implements admin.Backend.
+func (c *Collector) Local() admin.Status { return c.unlessStalled(c.collectAll) }
+
+func (c *Collector) collectAll() admin.Status {
+	all := c.Workers.StatusLogs()
+	status, held := c.local(all, c.refresher.start(all, c.Records))
+	status.Links = c.Links()
+	c.Extend(&status, held)
+	return status
+}
+
+// LocalOf implements admin.LogShower.
+func (c *Collector) LocalOf(stream string) admin.Status {
+	return c.unlessStalled(func() admin.Status { return c.collectLog(stream) })
+}
+
+func (c *Collector) collectLog(stream string) admin.Status {
+	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
+	one := slices.DeleteFunc(slices.Clone(c.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
+	ctx, cancel := context.WithTimeout(c.refresher.context(), refreshWait)
+	defer cancel()
+	status, held := c.local(one, func() { refreshAll(ctx, one) })
+	var others admin.Status
+	if len(status.Logs) == 0 {
+		c.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
+	}
+	status.Retired = others.Retired
+	return status
+}
+
+// local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
+// are ready.
+func (c *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broker.Held) {
+	status := admin.Status{At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node, Regions: c.withAbsent(c.Regions())}
+	limit := listTimeout
+	if c.Broker.Failing() != nil {
+		limit = failingListTimeout
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	held, err := c.Broker.CommitLogs(ctx)
+	refreshed()
+	if err != nil {
+		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", c.Logs.Region, c.Logs.Node, err))
+	}
+	status.Logs = c.logs(shown, held, err != nil)
+	return status, held
+}
+
+// unlessStalled returns the result of collect, or a reduced status if the disk is stalled. A writer that waits for the
+// disk holds locks of the broker and of features, so collect may block. If it does so before the stall is detected, it
+// is abandoned at the detection.
+func (c *Collector) unlessStalled(collect func() admin.Status) admin.Status {
+	stalled := c.Stall.Stalled()
+	select {
+	case <-stalled:
+		return c.stalledStatus()
+	default:
+	}
+	result := make(chan admin.Status, 1)
+	panicked := make(chan string, 1)
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				panicked <- fmt.Sprintf("%v\n%s", cause, debug.Stack())
+			}
+		}()
+		result <- collect()
+	}()
+	select {
+	case status := <-result:
+		return status
+	case cause := <-panicked:
+		panic(cause) // in the caller's goroutine, where the HTTP server fails only the request
+	case <-stalled:
+		return c.stalledStatus()
+	}
+}
+
+// stalledStatus returns the part of the status that needs neither the broker nor a feature that writes to the disk.
+func (c *Collector) stalledStatus() admin.Status {
+	disk := c.Disk.Now()
+	disk.Region = c.Logs.Region
+	disk.Node = c.Logs.Node
+	disk.Directory = c.Logs.Data
+	disk.State = admin.DiskStalled
+	disk.Since = c.Stall.Since()
+	status := admin.Status{
+		At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node,
+		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []admin.Disk{disk},
+		ToleranceSeconds: c.Settings.Current().Status.Tolerance.Seconds(),
+	}
+	for _, l := range c.Workers.StatusLogs() {
+		log := c.configured(l)
+		log.Unknown = true
+		if l.IsOwn() {
+			log.Problem = c.Stall.Reason()
+		}
+		status.Logs = append(status.Logs, log)
+	}
+	return status
+}

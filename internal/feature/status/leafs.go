@@ -1,0 +1,67 @@
+package status
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/internal/base/sys"
+	"geomq/internal/service/logs"
+)
+
+const pollInterval = 10 * time.Second
+
+// LeafDeps are the dependencies of a LeafMonitor.
+type LeafDeps struct {
+	Config     *configs.Config
+	Broker     *broker.Broker
+	Configured logs.Configured
+	Log        *slog.Logger
+}
+
+// LeafMonitor polls the broker for its leaf nodes.
+type LeafMonitor struct {
+	LeafDeps
+
+	mu  sync.Mutex // guards all
+	all []admin.Leaf
+}
+
+// NewLeafMonitor returns a LeafMonitor.
+func NewLeafMonitor(deps LeafDeps) *LeafMonitor { return &LeafMonitor{LeafDeps: deps} }
+
+// Show returns the result of the last poll.
+func (m *LeafMonitor) Show() []admin.Leaf {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.all
+}
+
+// Run polls until ctx is cancelled.
+func (m *LeafMonitor) Run(ctx context.Context) {
+	for m.Config.Listen.Leaf != "" && ctx.Err() == nil {
+		seen, err := m.Broker.Leafs(ctx, m.Configured.Topics())
+		if err == nil {
+			m.update(seen)
+		} else if ctx.Err() == nil {
+			m.Log.Warn("could not list leaf nodes, retrying", "error", err)
+		}
+		sys.Sleep(ctx, pollInterval)
+	}
+}
+
+func (m *LeafMonitor) update(seen []broker.Leaf) {
+	var all []admin.Leaf
+	for _, l := range seen {
+		all = append(all, admin.Leaf{
+			Region: m.Config.Region, Node: m.Config.Node, Name: l.Name, ID: l.ID, Domain: l.Domain, Streams: l.Streams, Unknown: l.Unknown,
+		})
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.all = all
+}

@@ -1,0 +1,185 @@
+package status
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/internal/service/logs"
+	"geomq/mirror"
+)
+
+// Log is a log with the sources of its status.
+type Log struct {
+	*logs.Log
+	Queue  Queue
+	Copy   Copy
+	Tuner  Tuner
+	Worker Worker
+
+	mu   sync.Mutex // guards seen
+	seen details
+}
+
+// Worker reports the state of the tasks that run for a log.
+type Worker interface {
+	// Problem returns why the log is not open or is stalled, StuckWork any pending work that needs an operator, and
+	// Advice a suggested configuration change. Each returns "" if there is none.
+	Problem() string
+	StuckWork() string
+	Advice() string
+	// Delayed returns the log's delayed messages, or nil.
+	Delayed() *admin.Waiting
+	// Confirmation returns the state of the option confirm, or nil.
+	Confirmation() *admin.Confirmation
+	// AddedAtRuntime reports whether the log was added after startup, in which case readiness does not depend on it.
+	AddedAtRuntime() bool
+}
+
+// Queue provides a log's queue state.
+type Queue interface {
+	// Label identifies the queue within its log.
+	Label() string
+	// Spread returns the log's current layout. Former reports whether the queue was removed from it.
+	Spread() geo.Spread
+	Former() bool
+	// BrokerDown reports whether the queue's only broker is unreachable.
+	BrokerDown() bool
+}
+
+// Copy provides the state of the local copy of a log.
+type Copy interface {
+	// WaitReason returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
+	WaitReason() (why, cause string, since time.Time)
+	// ShowScrub adds the scrub progress.
+	ShowScrub(*admin.Log)
+}
+
+// Tuner adds a link's settings and bottlenecks.
+type Tuner interface {
+	Show(link *admin.Link, flow mirror.Flow)
+}
+
+// logs describes the shown logs, using the broker's listing.
+func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
+	held := make(map[geo.CommitLog]broker.Held, len(listed))
+	for _, h := range listed {
+		held[h.ID] = h
+	}
+	lost := c.Records.Counts.Counted()
+	for _, l := range shown {
+		log := c.describe(l)
+		if sum, ok := lost[l.ID]; ok {
+			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
+			if c.Logs.Broker.Elects() {
+				log.Ledger.Nodes = []string{c.Logs.Node}
+			}
+		}
+		log.Unknown = unknown
+		if now, ok := held[l.ID]; ok {
+			log.Unknown = now.Role == ""
+			log = c.measure(l, log, now)
+			log.Copies, log.Term = c.Placement.Describe(now), c.Broker.Term(now)
+		}
+		c.Lead.Show(l.Log, &log)
+		all = append(all, log)
+	}
+	return all
+}
+
+// configured returns the part of a log's status that follows from its configuration.
+func (c *Collector) configured(l *Log) admin.Log {
+	role := admin.RoleReplica
+	if l.IsOwn() {
+		role = admin.RoleOrigin
+	}
+	return admin.Log{
+		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
+		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Regions(), NoOrigin: l.NoOrigin(), First: 1,
+		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
+		State:     admin.LogWaiting,
+		Retention: admin.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
+	}
+}
+
+// describe returns the part of a log's status that needs no broker request.
+func (c *Collector) describe(l *Log) admin.Log {
+	log := c.configured(l)
+	log.Problem = l.Worker.Problem()
+	if logs.IsConflict(l.State().Err) {
+		log.State = admin.LogConflict
+	}
+	if l.IsOwn() && !l.ID.Log.Internal() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
+		log.Note = l.Worker.Advice()
+	}
+	if left := cmp.Or(l.State().Incomplete, l.Worker.StuckWork()); left != "" {
+		log.Problem = left
+	}
+	state := l.State()
+	log.Opening = state.Recovery
+	log.Fenced = state.Fenced
+	log.Taking = state.Migration
+	log.Waiting = l.Worker.Delayed()
+	log.Confirm = l.Worker.Confirmation()
+	return log
+}
+
+// measure adds the broker's current or last known state.
+func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
+	extent := held.Extent
+	log.First = extent.First
+	log.Last = extent.Last
+	log.Entries = extent.Entries
+	log.Bytes = extent.Bytes
+	log.LastTime = extent.LastTime
+	log.Epoch = extent.Epochs.Latest().Number
+	log.Epochs = extent.Epochs
+	log.Subjects = held.Subjects
+	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
+	if log.State == admin.LogWaiting && l.State().DownBroker == "" {
+		if why := c.Placement.StallReason(held); why != "" {
+			log.Problem = why
+		} else {
+			log.State = l.state(held.Fenced)
+			switch {
+			case log.State == admin.LogFenced && held.Retired != "":
+				log.State = admin.LogRetired
+			case log.State == admin.LogFenced && held.Taking != "":
+				log.State, log.Problem = admin.LogMigrating, ""
+			}
+		}
+	}
+	if log.State == admin.LogOpen && log.Fenced != "" { // the current leader has unfenced it
+		log.Problem, log.Fenced = strings.TrimPrefix(log.Problem, log.Fenced), ""
+	}
+	if !l.IsOwn() && l.Leads.Load() { // a halted slave copy does not affect the master's clients
+		if s := l.Link.Status(); s.State == mirror.StateHalted {
+			log.State, log.Problem = admin.LogHalted, s.Reason
+		}
+	}
+	seen := l.cached()
+	log.SealedTo = seen.sealed
+	log.Deletions = seen.deletions
+	log.Gaps = seen.gaps
+	l.Copy.ShowScrub(&log)
+	return log
+}
+
+// state returns the state of a log whose stream exists.
+func (l *Log) state(fenced bool) admin.LogState {
+	switch {
+	case !l.IsOrigin():
+		return admin.LogOpen
+	case !l.Opened():
+		return admin.LogOpening
+	case l.Queue.Former():
+		return admin.LogClosed
+	case fenced && !l.ID.Control():
+		return admin.LogFenced
+	}
+	return admin.LogOpen
+}

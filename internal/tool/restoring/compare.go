@@ -1,0 +1,143 @@
+package restoring
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/broker/snapshot"
+)
+
+// Difference is one way in which a restored region differs from its backup.
+type Difference struct {
+	Stream, Text string
+	// Unexpected means that neither the stream's settings nor a documented rule explains it.
+	Unexpected bool
+}
+
+func (d Difference) String() string { return d.Stream + ": " + d.Text }
+
+// checksum covers a sequence of messages.
+type checksum struct {
+	hasher entry.Hasher
+	sum    entry.Digest
+	count  uint64
+}
+
+func (c *checksum) add(m *entry.Entry) {
+	c.sum = entry.Combine([]entry.Digest{c.sum, c.hasher.Entry(m)})
+	c.count++
+}
+
+// compare reads every broker's copy of a stream and compares it with the backup.
+func (c Config) compare(ctx context.Context, brokers []*broker.Broker, s *stream) (found []Difference, err error) {
+	add := func(unexpected bool, texts ...string) {
+		for _, text := range texts {
+			if d := (Difference{s.String(), text, unexpected}); !slices.Contains(found, d) {
+				found = append(found, d)
+			}
+		}
+	}
+	copies := 0
+	for _, b := range brokers {
+		got, err := b.Archives().Stream(ctx, s.Team, s.Name)
+		if errors.Is(err, snapshot.ErrNoStream) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		copies++
+		expected, unexpected, err := snapshot.CompareSettings(s.Stream.Stream, got)
+		if err != nil {
+			return nil, err
+		}
+		add(false, expected...)
+		add(true, unexpected...)
+		if got.Last < s.Last {
+			add(true, fmt.Sprintf("it ends at sequence %d instead of %d", got.Last, s.Last))
+			continue
+		}
+		if expected, unexpected, err = c.compareMessages(ctx, b.Archives(), s); err != nil {
+			return nil, err
+		}
+		add(false, expected...)
+		add(true, unexpected...)
+	}
+	if copies == 0 {
+		add(true, "it is missing")
+	}
+	return found, nil
+}
+
+// compareMessages reads the backup again only if the checksums differ.
+func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives, s *stream) (expected, unexpected []string, err error) {
+	var got checksum
+	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
+		got.add(m)
+		return nil
+	})
+	if err != nil || got.sum == s.written.sum {
+		return nil, nil, err
+	}
+	const missing, altered, added = "missing", "altered", "not in the backup"
+	counts, spans := map[string]int{}, map[string]geo.Range{}
+	note := func(reason string, o geo.Offset) {
+		counts[reason]++
+		spans[reason] = geo.Range{First: cmp.Or(spans[reason].First, o), Last: o}
+	}
+	aged := uint64(0)
+	next, stop := iter.Pull2(c.messages(ctx, s))
+	defer stop()
+	want, failed, more := next()
+	// skipTo accounts for the messages of the backup before an offset, which the restored stream lacks.
+	skipTo := func(o geo.Offset) error {
+		for ; more && failed == nil && want.Offset < o; want, failed, more = next() {
+			switch _, isLog := s.Log(); {
+			case isLog:
+				note(missing, want.Offset)
+			case s.settings.MaxAge() > 0 && time.Since(want.When()) >= s.settings.MaxAge():
+				aged++
+			default:
+				note(cmp.Or(s.settings.RemovalReason(want), missing), want.Offset)
+			}
+		}
+		return failed
+	}
+	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
+		if err := skipTo(m.Offset); err != nil {
+			return err
+		}
+		if !more || want.Offset > m.Offset {
+			note(added, m.Offset)
+			return nil
+		}
+		if got.hasher.Entry(want) != got.hasher.Entry(m) {
+			note(altered, m.Offset)
+		}
+		want, failed, more = next()
+		return nil
+	})
+	if err == nil {
+		err = skipTo(s.Last + 1)
+	}
+	if s.Role == "" { // more may have expired during the restore
+		s.expired = max(s.expired, aged)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		if reason == missing || reason == altered || reason == added {
+			unexpected = append(unexpected, fmt.Sprintf("messages %s: %d, in sequences %s", reason, counts[reason], spans[reason]))
+		} else {
+			expected = append(expected, fmt.Sprintf("%d of %d messages were removed, in sequences %s: %s", counts[reason], s.Messages, spans[reason], reason))
+		}
+	}
+	return expected, unexpected, err
+}

@@ -1,0 +1,124 @@
+package restoring
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/backup"
+	"geomq/backup/store"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+	"geomq/internal/feature/export"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func openBroker(t *testing.T) (*broker.Broker, jetstream.JetStream) {
+	b := must(broker.Open(t.Context(), broker.Config{Name: "a-1", Cluster: "a", Data: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Secret: []byte("secret")}))
+	t.Cleanup(func() { b.Close() })
+	conn := must(nats.Connect(b.URL()))
+	t.Cleanup(conn.Close)
+	return b, must(jetstream.New(conn))
+}
+
+// brokerSource is a backup.Source for a broker without a node.
+type brokerSource struct{ *broker.Broker }
+
+func (b brokerSource) Region(ctx context.Context) (saved.Region, error) {
+	streams, err := b.Archives().Streams(ctx)
+	return saved.Region{Region: "a", Streams: streams}, err
+}
+
+func (b brokerSource) Stream(ctx context.Context, s saved.Stream) (saved.Stream, error) {
+	return b.Archives().Stream(ctx, s.Team, s.Name)
+}
+
+func (b brokerSource) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error) {
+	var buf bytes.Buffer
+	out := export.NewFrameWriter(&buf)
+	if err := b.Archives().Messages(ctx, s.Team, s.Name, r, func(e *entry.Entry) error { return out.Add(e) }); err != nil {
+		return nil, err
+	}
+	return io.NopCloser(&buf), out.Close()
+}
+
+// TestCompareNamesEachDifference changes a restored stream and compares it again.
+func TestCompareNamesEachDifference(t *testing.T) {
+	ctx := t.Context()
+	cfg := jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}
+	fill := func(js jetstream.JetStream, messages int) jetstream.Stream {
+		s := must(js.CreateStream(ctx, cfg))
+		for range messages {
+			must(js.Publish(ctx, "stock", nil))
+		}
+		return s
+	}
+	from, js := openBroker(t)
+	must(fill(js, 5).CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader"}))
+	r := Config{Store: must(store.Open(ctx, t.TempDir()))}
+	r.Index = must(backup.Make(ctx, backup.Config{Source: brokerSource{from}, Store: r.Store}))
+
+	to, js := openBroker(t)
+	streams := must(r.streams(&configs.Config{}, true))
+	if found := must(r.restoreAll(ctx, []*broker.Broker{to}, streams, &backup.Progress{})); len(found) > 0 {
+		t.Fatalf("differences of an exact restore: %v", found)
+	}
+	expect := func(change error, want ...string) {
+		t.Helper()
+		var got []string
+		for _, d := range must(r.compare(ctx, []*broker.Broker{to}, streams[0])) {
+			got = append(got, fmt.Sprint(d.Unexpected, " ", d.Text))
+		}
+		for i := range want {
+			want[i] = "true " + want[i]
+		}
+		if change != nil || !slices.Equal(got, want) {
+			t.Errorf("%v: differences %q, want %q", change, got, want)
+		}
+	}
+	const noReader = "consumer reader is missing"
+	restored := must(js.Stream(ctx, "STOCK"))
+	must(restored.UpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", MaxDeliver: 3}))
+	expect(nil, "setting max_deliver of consumer reader differs")
+	expect(restored.DeleteConsumer(ctx, "reader"), noReader)
+	expect(restored.DeleteMsg(ctx, 5), noReader, "messages missing: 1, in sequences 5")
+	expect(restored.DeleteMsg(ctx, 2), noReader, "messages missing: 2, in sequences 2…5")
+	expect(js.DeleteStream(ctx, "STOCK"), "it is missing")
+	cfg.Description = "another stream"
+	fill(js, 4)
+	expect(nil, "its setting description differs", noReader, "it ends at sequence 4 instead of 5")
+	fill(js, 1)
+	expect(nil, "its setting description differs", noReader, "messages altered: 5, in sequences 1…5")
+}
+
+// TestSourceSkipsSequencesThatItsMirrorHas covers a mirror that is backed up after its source has grown.
+func TestSourceSkipsSequencesThatItsMirrorHas(t *testing.T) {
+	r := Config{Index: &backup.Index{Streams: []backup.Stream{
+		{Stream: saved.Stream{Name: "C", First: 1, Last: 3, Messages: 3, Sources: map[string]uint64{"B > >": 12}, Config: []byte(`{"sources":[{"name":"B"}]}`)}},
+		{Stream: saved.Stream{Name: "B", First: 1, Last: 9, Messages: 9, Config: []byte(`{"mirror":{"name":"A"}}`)}},
+		{Stream: saved.Stream{Name: "A", First: 8, Last: 7, Config: []byte(`{}`)}},
+	}}}
+	got := ""
+	for _, s := range must(r.streams(&configs.Config{}, true)) {
+		got += fmt.Sprintf("%s %d-%d ", s.Name, s.First, s.Last)
+	}
+	if want := "A 13-12 B 1-12 C 1-3 "; got != want {
+		t.Errorf("streams %q, want %q", got, want)
+	}
+}
