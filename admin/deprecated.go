@@ -1,10 +1,5 @@
 package admin
 
-import (
-	"context"
-	"time"
-)
-
 // Deprecated: Use [Problem].
 type Trouble = Problem
 
@@ -95,20 +90,8 @@ type RegionVerdict = RegionAssessment
 // Deprecated: Use [LogAssessment].
 type LogVerdict = LogAssessment
 
-// Deprecated: Use [Assessment.Critical].
-func (a *Assessment) Grave() bool { return a.Critical() }
-
-// Deprecated: Use [Status.Dashboard].
-func (s *Status) Desk() Dashboard { return s.Dashboard() }
-
-// Deprecated: Use [Status.CriticalProblems].
-func (s *Status) Waking() []Problem { return s.CriticalProblems() }
-
 // Deprecated: Use [Bottleneck].
 type Holding = Bottleneck
-
-// Deprecated: Use [Link.Bottleneck].
-func (l *Link) Holding(at time.Time) Bottleneck { return l.Bottleneck(at) }
 
 // Deprecated: Use [UniqueEntries].
 type Alone = UniqueEntries
@@ -130,11 +113,6 @@ const LinkNoRoom = LinkDiskFull
 
 // Deprecated: Use [LogMigrating].
 const LogTaking = LogMigrating
-
-// Deprecated: Use [Client.Delayed].
-func (c *Client) Later(ctx context.Context, name string, limit int) (list DelayedList, err error) {
-	return c.Delayed(ctx, name, limit)
-}
 
 // Deprecated: Use [Operation].
 type Order = Operation

@@ -24,7 +24,7 @@ import (
 )
 
 // serving matches the functions that serve the dashboard and metrics, or collect data for them.
-const serving = `^geomq/admin|^net/http\.\(\*conn\)\.serve|prometheus|^geomq/mirror\.\(\*(meter|starving)\)|^geomq/internal/feature/status|\.WatchLag`
+const serving = `^geomq/internal/admin|^net/http\.\(\*conn\)\.serve|prometheus|^geomq/mirror\.\(\*(meter|starving)\)|^geomq/internal/feature/status|\.WatchLag`
 
 // BenchmarkDashboardCost measures the CPU that an open dashboard and a metrics scrape every 15 s use
 // while eu-west replicates 100,000 messages a second. It includes us-east, which is in the same process.

@@ -18,7 +18,7 @@ var (
 		"geomq/node", "geomq/configs", "geomq/admin", "geomq/geo", "geomq/mirror", "geomq/dedupe",
 	}
 	// namesOnlyPackages keep their exported names, but not their signatures.
-	namesOnlyPackages = []string{"geomq/broker", "geomq/backup"}
+	namesOnlyPackages = []string{"geomq/broker", "geomq/backup", "geomq/backup/store"}
 )
 
 // qualifiedName matches a package-level name of this module, and captures the import path.

@@ -20,7 +20,7 @@ import (
 // routeLines describes the HTTP routes of nodes, gateways and the NATS monitoring port.
 func routeLines(t *testing.T, m *goModule) (lines []string) {
 	for server, path := range map[string]string{
-		"admin":             "geomq/admin",
+		"admin":             "geomq/internal/admin/apiserver",
 		"admin/gatewayhttp": "geomq/internal/admin/gatewayhttp",
 		"monitoring":        "geomq/internal/broker/access",
 	} {
@@ -34,7 +34,7 @@ func routeLines(t *testing.T, m *goModule) (lines []string) {
 }
 
 // muxTypes are ServeMux and the types that wrap it.
-var muxTypes = []string{"*net/http.ServeMux", "*geomq/admin.router"}
+var muxTypes = []string{"*net/http.ServeMux", "*geomq/internal/admin/apiserver.router"}
 
 // routePattern returns the constant pattern that node passes to a ServeMux, or that is its key in a
 // table of handlers.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"go/types"
 	"os"
 	"slices"
 	"strings"
@@ -25,11 +26,7 @@ const callersFile = "testdata/callers.txt"
 //
 //	go test ./cmd/geomq -run TestReleasedInterfaceIsUnchanged -update
 func TestReleasedInterfaceIsUnchanged(t *testing.T) {
-	text, err := os.ReadFile(callersFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	recorded := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
+	recorded := readRecorded(t)
 	module := loadModule(t)
 	api := describeAPI(t, module, recorded)
 	current := slices.Concat(commandLines("", newRoot(newCLI(nil).app)), exitCodeLines(), optionLines(), eventLines(),
@@ -45,6 +42,30 @@ func TestReleasedInterfaceIsUnchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A package that users can import must be one whose names are recorded.
+func TestPackagesOutsideInternalAreStable(t *testing.T) {
+	module := loadModule(t)
+	api := describeAPI(t, module, readRecorded(t))
+	for path := range module.packages {
+		dir, inModule := strings.CutPrefix(path, "geomq/")
+		if !inModule || dir == "cmd/geomq" || slices.Contains(strings.Split(dir, "/"), "internal") {
+			continue
+		}
+		if !slices.ContainsFunc(api.queue, func(p *types.Package) bool { return p.Path() == path }) {
+			t.Errorf("%s is not stable: move it into internal, or add it to stablePackages", path)
+		}
+	}
+}
+
+// readRecorded returns the lines of callersFile.
+func readRecorded(t *testing.T) []string {
+	text, err := os.ReadFile(callersFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
 }
 
 // linesNotIn returns the lines that have no equivalent in list.

@@ -1,52 +1,44 @@
 package testkit
 
 import (
+	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// allowed lists the other layers that each layer may import. Every layer may import "base". A package in an unlisted
-// layer fails the test.
-var allowed = map[string][]string{
-	"base":       {},
-	"geo":        {},
-	"backup":     {"geo", "mirror", "broker", "configs", "admin", "shared", "feature", "node"},
-	"dedupe":     {"geo"},
-	"mirror":     {"geo", "dedupe"},
-	"broker":     {"geo"},
-	"configs":    {"geo"},
-	"client":     {"geo", "dedupe"},
-	"clienttest": {"geo", "admin", "configs", "node", "lab", "dev"},
-	"admin":      {"geo", "mirror"},
-	"shared":     {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
-	"feature":    {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared"},
-	"protocol":   {"geo", "configs", "admin", "client"},
-	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared", "feature", "protocol"},
-	"bench":      {"geo", "admin", "broker", "configs", "client", "node", "lab", "dev"},
-	"lab":        {"geo", "configs"},
-	"drill":      {"geo", "admin", "client", "protocol"},
-	"dev":        {"geo", "admin", "broker", "configs", "node", "lab"},
-	"cmd":        {"geo", "mirror", "configs", "admin", "client", "feature", "node", "dev", "bench", "backup", "drill"},
-	"testkit":    {"geo", "configs", "lab"},
-	"test":       {"geo", "admin", "client", "lab", "configs", "testkit"},
-	"deploy":     {},
+// layers lists the layers from the bottom up. A package belongs to the layer with the longest directory that contains it.
+// It may import its own layer, the first layer, and the layers in imports.
+var layers = []struct{ name, dirs, imports string }{
+	{"base", "geo internal/base", ""},
+	{"dedupe", "dedupe", ""},
+	{"configs", "configs", ""},
+	{"broker", "broker internal/broker", ""},
+	{"mirror", "mirror", "dedupe"},
+	{"client", "client", "dedupe"},
+	{"api", "internal/admin/api", "mirror"},
+	{"admin", "admin internal/admin", "api mirror"},
+	{"service", "internal/service", "api broker configs dedupe mirror"},
+	{"feature", "internal/feature", "api broker configs dedupe mirror service"},
+	{"node", "node", "admin broker configs feature mirror service"},
+	{"backup", "backup", "admin broker feature mirror service"},
+	{"tool", "internal/tool", "admin backup broker client configs feature node service"},
+	{"clienttest", "client/clienttest", "admin configs node tool"},
+	{"cmd", "cmd", "admin backup client configs feature mirror node tool"},
+	{"test", "test internal/testkit", "admin client configs tool"},
+	{"deploy", "deploy", ""},
 }
 
-// layers assigns directories to layers. Any other package under internal is a feature, and the layer of the remaining
-// packages is their top-level directory.
-var layers = map[string][]string{
-	"base":       {"internal/base/jserr", "internal/base/sys"},
-	"shared":     {"internal/service/checkpoint", "internal/service/diskspace", "internal/service/diskstall", "internal/service/integrity", "internal/service/lifecycle", "internal/service/logs", "internal/service/peers"},
-	"clienttest": {"client/clienttest"},         // it links the server, which package client must not
-	"dev":        {"internal/tool/dev"},         // it starts nodes, which a feature must not
-	"protocol":   {"internal/feature/rocketmq"}, // a client of the broker, which a feature is not
-	"bench":      {"internal/tool/bench"},
-	"lab":        {"internal/tool/lab"},
-	"drill":      {"internal/tool/drill"},
-	"testkit":    {"internal/testkit"},
+// exceptions lists the imports that the layers do not allow.
+var exceptions = []string{
+	"internal/service/peers imports internal/admin/apiclient", // it connects features to other nodes
+	"internal/feature/alerts imports internal/admin/assess",   // it reports the problems
+	"internal/feature/rocketmq imports client",                // it is a client of the broker
 }
+
+// sharedBrokerPackages are the packages in internal/broker that other layers may import.
+var sharedBrokerPackages = []string{"datadir", "native", "sequence", "snapshot", "wire"}
 
 // private is the only package that may use nats-server's internals.
 const private = "geomq/internal/broker/private"
@@ -65,11 +57,11 @@ var privateUsers = []string{
 	"geomq/internal/broker/storage",   // the entries of logs
 }
 
-// foreign lists the packages that may import each third-party library.
+// foreign lists the layers that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "shared", "feature", "protocol", "test", "bench", "drill"},
-	"github.com/hashicorp/memberlist":  {"geo"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "service", "feature", "test", "tool"},
+	"github.com/hashicorp/memberlist":  {"base"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},
 	"go.yaml.in/yaml":                  {"configs"},
@@ -86,43 +78,61 @@ func TestDependenciesPointInward(t *testing.T) {
 	}
 	for line := range strings.Lines(string(out)) {
 		fields := strings.Fields(line)
-		from := layer(fields[0])
-		may, known := allowed[from]
-		if !known {
-			t.Errorf("%s is not listed in allowed", fields[0])
+		from := fields[0]
+		fromLayer, _ := layerOf(from)
+		if fromLayer == "" {
+			t.Errorf("%s belongs to no layer", from)
 		}
 		for _, to := range fields[1:] {
-			if strings.HasPrefix(to, "geomq/") && layer(to) != from && layer(to) != "base" && !slices.Contains(may, layer(to)) {
-				t.Errorf("%s imports %s", fields[0], to)
-			}
-			if to == private && !slices.Contains(privateUsers, fields[0]) {
-				t.Errorf("%s imports %s, which only %v may", fields[0], private, privateUsers)
-			}
-			if to == "unsafe" && from == "broker" && fields[0] != private {
-				t.Errorf("%s imports unsafe, which only %s may", fields[0], private)
-			}
-			if from == "feature" && strings.HasPrefix(to, "geomq/") && layer(to) == from && !strings.HasPrefix(to, fields[0]+"/") {
-				t.Errorf("%s imports another feature, %s", fields[0], to)
-			}
-			for library, users := range foreign {
-				if strings.HasPrefix(to, library) && !slices.Contains(users, from) {
-					t.Errorf("%s imports %s, which only %v may", fields[0], to, users)
-				}
+			if rule := brokenRule(from, to); rule != "" {
+				t.Errorf("%s imports %s, but %s", from, to, rule)
 			}
 		}
 	}
 }
 
-func layer(path string) string {
-	path = strings.TrimPrefix(path, "geomq/")
-	for name, dirs := range layers {
-		if slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }) {
-			return name
+// brokenRule returns the rule that forbids package from to import package to, or "".
+func brokenRule(from, to string) string {
+	fromLayer, allowed := layerOf(from)
+	if to == "unsafe" && fromLayer == "broker" && from != private {
+		return "only " + private + " may"
+	}
+	for library, users := range foreign {
+		if strings.HasPrefix(to, library) && !slices.Contains(users, fromLayer) {
+			return fmt.Sprintf("only the layers %v may", users)
 		}
 	}
-	top, _, _ := strings.Cut(path, "/")
-	if top == "internal" {
-		return "feature"
+	edge := strings.TrimPrefix(from, "geomq/") + " imports " + strings.TrimPrefix(to, "geomq/")
+	if !strings.HasPrefix(to, "geomq/") || slices.Contains(exceptions, edge) {
+		return ""
 	}
-	return top
+
+	toLayer, _ := layerOf(to)
+	brokerPackage, inBroker := strings.CutPrefix(to, "geomq/internal/broker/")
+	switch {
+	case to == private && !slices.Contains(privateUsers, from):
+		return fmt.Sprintf("only %v may", privateUsers)
+	case inBroker && fromLayer != "broker" && !slices.Contains(sharedBrokerPackages, brokerPackage):
+		return "other layers must use package broker"
+	case fromLayer == "feature" && toLayer == "feature" && !strings.HasPrefix(to, from+"/"):
+		return "a feature must not import another feature"
+	case !slices.Contains(allowed, toLayer):
+		return fmt.Sprintf("the layer %s may import only %v", fromLayer, allowed)
+	}
+	return ""
+}
+
+// layerOf returns the layer of a package, and the layers that the package may import.
+func layerOf(path string) (name string, allowed []string) {
+	longest := 0
+	for _, layer := range layers {
+		for dir := range strings.FieldsSeq(layer.dirs) {
+			if strings.HasPrefix(path+"/", "geomq/"+dir+"/") && len(dir) > longest {
+				longest = len(dir)
+				name = layer.name
+				allowed = append(strings.Fields(layer.imports), layer.name, layers[0].name)
+			}
+		}
+	}
+	return name, allowed
 }

@@ -6,12 +6,21 @@ import (
 	"go/token"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // maxFiles limits the files in which a type has methods. A type that needs more has too many responsibilities.
 const maxFiles = 5
+
+// spread lists the types that may have methods in more files.
+var spread = []string{
+	// Released types, whose methods cannot move.
+	"internal/admin/api.Status", "internal/admin/apiclient.Client", "internal/admin/apiserver.Server",
+	// Pure types, with a file for each step.
+	"internal/base/vote.Machine", "internal/feature/recovery/machine.Machine", "internal/tool/layout.Plan",
+}
 
 func TestMethodsOfATypeAreInFewFiles(t *testing.T) {
 	files := map[string]map[string]bool{} // keyed by type
@@ -43,7 +52,7 @@ func TestMethodsOfATypeAreInFewFiles(t *testing.T) {
 		t.Fatalf("%d types with methods are too few to be all", len(files))
 	}
 	for name, in := range files {
-		if len(in) > maxFiles {
+		if len(in) > maxFiles && !slices.Contains(spread, name) {
 			t.Errorf("%s has methods in %d files, the limit is %d: split it into several types", name, len(in), maxFiles)
 		}
 	}

@@ -75,7 +75,7 @@ func suites(all []test) ([]*suite, error) {
 
 	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
 	mostlyFakeTime := func(t test) bool {
-		return t.in("admin", "geo", "mirror", "internal") && !t.in("internal/tool/dev", "internal/tool/bench", "internal/tool/lab", "internal/testkit")
+		return t.in("geo", "mirror", "internal/admin", "internal/base", "internal/service", "internal/feature", "internal/broker/sequence")
 	}
 
 	list := []*suite{

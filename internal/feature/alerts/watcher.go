@@ -2,7 +2,7 @@
 //
 // # Guarantees
 //
-// Alerts cover the critical problems of admin.Status, which the dashboard and geomq_troubles also show, and regions
+// Alerts cover the critical problems of api.Status, which the dashboard and geomq_troubles also show, and regions
 // whose data has been at risk for a long time. Each alert is sent once, by one node. Nodes are ranked: the first
 // reachable one checks most often, and the others check so rarely that they only send what higher-ranked nodes could
 // not. Sent alerts are recorded in control logs, which every node reads, also after a restart.
@@ -26,9 +26,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/service/logs"
 )
 
@@ -46,7 +47,7 @@ const (
 
 // fireScores overrides fireScore for problems that usually resolve themselves. The delays match those of the Prometheus
 // alert rules.
-var fireScores = map[admin.ProblemKind]int{admin.ProblemLog: 24, admin.ProblemRisk: 12}
+var fireScores = map[api.ProblemKind]int{api.ProblemLog: 24, api.ProblemRisk: 12}
 
 // Watcher monitors a deployment and sends alerts. All fields must be set before Run.
 type Watcher struct {
@@ -71,12 +72,12 @@ type Settings interface {
 
 // Nodes lists the nodes known to gossip, including this one.
 type Nodes interface {
-	Peers() []admin.Node
+	Peers() []api.Node
 }
 
 // Deployment provides the combined status of all reachable nodes.
 type Deployment interface {
-	All(context.Context) admin.Status
+	All(context.Context) api.Status
 }
 
 // failure is a notification that the webhook did not accept.
@@ -89,8 +90,8 @@ type failure struct {
 // alertRecord is the payload of a control.AlertSent record. Seq increases with each notification about an alert, which
 // orders the records of different regions without clocks.
 type alertRecord struct {
-	Seq     int           `json:"turn"`
-	Problem admin.Problem `json:"trouble"`
+	Seq     int         `json:"turn"`
+	Problem api.Problem `json:"trouble"`
 }
 
 // firing reports whether the last notification announced a problem.
@@ -145,11 +146,11 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // rank returns the number of reachable nodes that sort before this one.
 func (w *Watcher) rank() int {
-	nodes := slices.DeleteFunc(slices.Clone(w.Nodes.Peers()), func(n admin.Node) bool { return !n.Answering && !n.Self })
-	slices.SortFunc(nodes, func(a, b admin.Node) int {
+	nodes := slices.DeleteFunc(slices.Clone(w.Nodes.Peers()), func(n api.Node) bool { return !n.Answering && !n.Self })
+	slices.SortFunc(nodes, func(a, b api.Node) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Name, b.Name))
 	})
-	return max(0, slices.IndexFunc(nodes, func(n admin.Node) bool { return n.Self }))
+	return max(0, slices.IndexFunc(nodes, func(n api.Node) bool { return n.Self }))
 }
 
 func (w *Watcher) check(ctx context.Context, to configs.Alerts) {
@@ -173,14 +174,14 @@ func (w *Watcher) check(ctx context.Context, to configs.Alerts) {
 }
 
 // evaluate returns the alerts that are due.
-func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
+func (w *Watcher) evaluate(s *api.Status) (due []Alert) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.scores == nil {
 		w.scores = map[string]int{}
 	}
 	present := map[string]bool{}
-	for _, t := range s.CriticalProblems() {
+	for _, t := range assess.Critical(s) {
 		id := alertID(t)
 		if present[id] {
 			continue
@@ -236,20 +237,20 @@ func (w *Watcher) recordSent(a Alert) {
 const keyPrefix = "alert/"
 
 // alertID identifies a problem independently of the times and numbers in its text.
-func alertID(t admin.Problem) string {
+func alertID(t api.Problem) string {
 	return fmt.Sprintf("%s/%s/%s", t.Kind, t.Region, cmp.Or(t.Log, t.Node))
 }
 
 // observable reports whether the status can show that t is resolved. It cannot while t's region, its node or its
 // replicas are unreachable.
-func observable(s *admin.Status, t admin.Problem) bool {
-	if t.Kind == admin.ProblemRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionAssessment) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
+func observable(s *api.Status, t api.Problem) bool {
+	if t.Kind == api.ProblemRisk && slices.ContainsFunc(s.Verdict.Regions, func(v api.RegionAssessment) bool { return v.Region == t.Region && v.Safe == api.Uncertain }) {
 		return false
 	}
 	for _, r := range s.Regions {
 		if r.Name == t.Region {
-			return r.State == admin.RegionUp &&
-				!slices.ContainsFunc(r.Nodes, func(n admin.Node) bool { return n.Name == t.Node && !n.Answering })
+			return r.State == api.RegionUp &&
+				!slices.ContainsFunc(r.Nodes, func(n api.Node) bool { return n.Name == t.Node && !n.Answering })
 		}
 	}
 	return true

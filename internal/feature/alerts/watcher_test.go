@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 )
 
 // deployment simulates three single-node regions in fake time. Regions in cut are partitioned from the others.
@@ -27,10 +27,10 @@ type deployment struct {
 	nodes  map[geo.Region]*Watcher
 	stop   map[geo.Region]func()
 	cut    map[geo.Region]bool
-	lost   map[geo.Region]bool    // declared down by a majority
-	full   map[geo.Region]bool    // disks
-	risk   admin.RegionAssessment // assessment of us-east
-	logs   []admin.Log
+	lost   map[geo.Region]bool  // declared down by a majority
+	full   map[geo.Region]bool  // disks
+	risk   api.RegionAssessment // assessment of us-east
+	logs   []api.Log
 	broken map[geo.Region]bool // the region cannot reach the webhook
 	sent   []string
 	log    []control.Record
@@ -61,13 +61,13 @@ func (fakeNode) Running() *configs.Config {
 	return &configs.Config{Alerts: configs.Alerts{Webhook: "http://localhost"}}
 }
 
-func (n fakeNode) All(context.Context) admin.Status { return n.status(n.self) }
+func (n fakeNode) All(context.Context) api.Status { return n.status(n.self) }
 
-func (n fakeNode) Peers() (all []admin.Node) {
+func (n fakeNode) Peers() (all []api.Node) {
 	n.Lock()
 	defer n.Unlock()
 	for _, r := range regions {
-		all = append(all, admin.Node{Region: r, Name: "n", Self: r == n.self, Answering: n.reaches(n.self, r)})
+		all = append(all, api.Node{Region: r, Name: "n", Self: r == n.self, Answering: n.reaches(n.self, r)})
 	}
 	return all
 }
@@ -120,27 +120,27 @@ func (d *deployment) heal(region geo.Region) {
 	}
 }
 
-func (d *deployment) status(self geo.Region) admin.Status {
+func (d *deployment) status(self geo.Region) api.Status {
 	d.Lock()
 	defer d.Unlock()
-	s := admin.Status{At: time.Now(), Region: self, Node: "n"}
+	s := api.Status{At: time.Now(), Region: self, Node: "n"}
 	for _, r := range regions {
-		region := admin.Region{Name: r, State: admin.RegionUp, Configured: true}
+		region := api.Region{Name: r, State: api.RegionUp, Configured: true}
 		if d.lost[r] && self != r {
 			region.Standing = states.Decision{State: states.Down, Since: d.began}
 		}
 		if !d.reaches(self, r) {
-			region.State = admin.RegionUnreachable
+			region.State = api.RegionUnreachable
 			if !d.lost[r] || self == r {
 				region.Standing = states.Decision{State: states.Suspect, Since: d.began}
 			}
 		} else if d.full[r] {
-			s.Disks = append(s.Disks, admin.Disk{Region: r, Node: "n", State: admin.DiskFull})
+			s.Disks = append(s.Disks, api.Disk{Region: r, Node: "n", State: api.DiskFull})
 		}
 		s.Regions = append(s.Regions, region)
 	}
 	s.Logs = d.logs
-	s.Scope, s.Verdict.Regions = admin.ScopeAll, []admin.RegionAssessment{d.risk}
+	s.Scope, s.Verdict.Regions = api.ScopeAll, []api.RegionAssessment{d.risk}
 	return s
 }
 
@@ -165,14 +165,14 @@ func (d *deployment) after(t *testing.T, pause time.Duration, want ...string) {
 func TestRefusingAndAsynchronousLogsAlertSeparately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
-		enter := func(state admin.ConfirmState) {
-			d.logs = []admin.Log{{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: admin.LogOpen, Confirm: &admin.Confirmation{State: state}}}
+		enter := func(state api.ConfirmState) {
+			d.logs = []api.Log{{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: api.LogOpen, Confirm: &api.Confirmation{State: state}}}
 		}
-		enter(admin.ConfirmRefusing)
+		enter(api.ConfirmRefusing)
 		d.after(t, 35*time.Second, "ap-south: refusing/us-east/ORDERS@us-east over=false")
-		enter(admin.ConfirmAsynchronous)
+		enter(api.ConfirmAsynchronous)
 		d.after(t, 35*time.Second, "ap-south: unconfirmed/us-east/ORDERS@us-east over=false")
-		enter(admin.ConfirmSynchronous)
+		enter(api.ConfirmSynchronous)
 		d.after(t, 3*time.Minute, "ap-south: refusing/us-east/ORDERS@us-east over=true", "ap-south: unconfirmed/us-east/ORDERS@us-east over=true")
 	})
 }
@@ -201,8 +201,8 @@ func TestAlertFiresOnceAndResolves(t *testing.T) {
 func TestAlertForRegionAtRisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
-		behind := func(seconds float64) admin.RegionAssessment {
-			return admin.RegionAssessment{Region: "us-east", Safe: admin.Unsafe, Logs: []admin.LogAssessment{{Reason: "behind", Seconds: &seconds}}}
+		behind := func(seconds float64) api.RegionAssessment {
+			return api.RegionAssessment{Region: "us-east", Safe: api.Unsafe, Logs: []api.LogAssessment{{Reason: "behind", Seconds: &seconds}}}
 		}
 		d.risk = behind(29)
 		d.after(t, time.Hour)
@@ -210,9 +210,9 @@ func TestAlertForRegionAtRisk(t *testing.T) {
 		d.after(t, 45*time.Second)
 		d.after(t, 20*time.Second, "ap-south: risk/us-east/ over=false")
 		d.after(t, time.Hour)
-		d.risk = admin.RegionAssessment{Region: "us-east", Safe: admin.Uncertain} // the other regions are unreachable
+		d.risk = api.RegionAssessment{Region: "us-east", Safe: api.Uncertain} // the other regions are unreachable
 		d.after(t, time.Hour)
-		d.risk = admin.RegionAssessment{Region: "us-east", Safe: admin.Safe}
+		d.risk = api.RegionAssessment{Region: "us-east", Safe: api.Safe}
 		d.after(t, 3*time.Minute, "ap-south: risk/us-east/ over=true")
 	})
 }

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 const (
@@ -35,7 +35,7 @@ type Alert struct {
 	// ID is the same when the alert fires and when it is resolved.
 	ID       string `json:"id"`
 	Resolved bool   `json:"over"`
-	admin.Problem
+	api.Problem
 }
 
 // Message is the body for JSON webhooks. Chat services receive its Text.

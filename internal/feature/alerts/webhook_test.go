@@ -13,8 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
@@ -22,8 +22,8 @@ import (
 var message = Message{
 	At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Region: "eu-west", Node: "eu-west-1",
 	Alerts: []Alert{
-		{ID: "link/ap-south/ORDERS@us-east", Problem: admin.Problem{Kind: admin.ProblemLink, Grave: true, Region: "ap-south", Log: "ORDERS@us-east", Text: `it has stopped: <!channel> & <@all>`}},
-		{ID: "disk/us-east/n1", Resolved: true, Problem: admin.Problem{Kind: admin.ProblemDisk, Grave: true, Region: "us-east", Text: "its disk is full"}},
+		{ID: "link/ap-south/ORDERS@us-east", Problem: api.Problem{Kind: api.ProblemLink, Grave: true, Region: "ap-south", Log: "ORDERS@us-east", Text: `it has stopped: <!channel> & <@all>`}},
+		{ID: "disk/us-east/n1", Resolved: true, Problem: api.Problem{Kind: api.ProblemDisk, Grave: true, Region: "us-east", Text: "its disk is full"}},
 	},
 }
 
@@ -120,7 +120,7 @@ func TestErrorsDoNotLeakTheToken(t *testing.T) {
 }
 
 func TestTestAlertHasItsOwnHeading(t *testing.T) {
-	m := Message{Alerts: []Alert{{ID: TestID, Resolved: true, Problem: admin.Problem{Text: "nothing is wrong"}}}}
+	m := Message{Alerts: []Alert{{ID: TestID, Resolved: true, Problem: api.Problem{Text: "nothing is wrong"}}}}
 	if text := m.Text(); !strings.HasPrefix(text, "geomq\nTest alert:\n- nothing is wrong\n(") {
 		t.Error(text)
 	}
@@ -129,7 +129,7 @@ func TestTestAlertHasItsOwnHeading(t *testing.T) {
 func TestLongMessageIsTruncated(t *testing.T) {
 	m := Message{Node: "n", Region: "r"}
 	for range 300 {
-		m.Alerts = append(m.Alerts, Alert{Problem: admin.Problem{Text: strings.Repeat("日志", 500)}})
+		m.Alerts = append(m.Alerts, Alert{Problem: api.Problem{Text: strings.Repeat("日志", 500)}})
 	}
 	if text := m.Text(); len(text) > 2048 || !utf8.ValidString(text) || !strings.Contains(text, "more: geomq status") {
 		t.Errorf("%d bytes: %s", len(text), text)

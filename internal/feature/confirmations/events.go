@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -17,19 +17,19 @@ const startupDelay = 3 * time.Second
 
 // stateEvent is the payload of a control.LogConfirmation record. Regions is 0 if the option has been disabled.
 type stateEvent struct {
-	Regions     int                `json:"regions"`
-	Fallback    string             `json:"fallback,omitempty"`
-	State       admin.ConfirmState `json:"state,omitempty"`
-	RPOZero     bool               `json:"rpo_zero,omitempty"`
-	Unconfirmed geo.Range          `json:"unconfirmed,omitzero"`
-	Confirmed   geo.Offset         `json:"confirmed,omitempty"`
-	Why         string             `json:"why,omitempty"`
-	Until       time.Time          `json:"admitted_until,omitzero"`
+	Regions     int              `json:"regions"`
+	Fallback    string           `json:"fallback,omitempty"`
+	State       api.ConfirmState `json:"state,omitempty"`
+	RPOZero     bool             `json:"rpo_zero,omitempty"`
+	Unconfirmed geo.Range        `json:"unconfirmed,omitzero"`
+	Confirmed   geo.Offset       `json:"confirmed,omitempty"`
+	Why         string           `json:"why,omitempty"`
+	Until       time.Time        `json:"admitted_until,omitzero"`
 
 	at time.Time
 }
 
-func eventOf(state admin.Confirmation) stateEvent {
+func eventOf(state api.Confirmation) stateEvent {
 	return stateEvent{
 		Regions: state.Regions, Fallback: state.Fallback, State: state.State, RPOZero: state.RPOZero,
 		Unconfirmed: state.Unconfirmed, Confirmed: state.Confirmed, Why: state.Why, Until: state.AdmittedUntil,
@@ -37,7 +37,7 @@ func eventOf(state admin.Confirmation) stateEvent {
 }
 
 // describes reports whether a state differs from the event only in details.
-func (e stateEvent) describes(state admin.Confirmation) bool {
+func (e stateEvent) describes(state api.Confirmation) bool {
 	sameSettings := e.Regions == state.Regions && e.Fallback == state.Fallback && e.Until.Equal(state.AdmittedUntil)
 	return sameSettings && e.State == state.State && e.RPOZero == state.RPOZero
 }
@@ -89,7 +89,7 @@ func (s *Service) lastEvent(id geo.CommitLog) (event stateEvent, known bool) {
 }
 
 // Show returns the state of a log's copy for the status, or nil if the log does not have the option.
-func (s *Service) Show(log *logs.Log) *admin.Confirmation {
+func (s *Service) Show(log *logs.Log) *api.Confirmation {
 	if q := s.find(log.ID); q != nil {
 		if state := q.show(); state != nil {
 			return state
@@ -101,13 +101,13 @@ func (s *Service) Show(log *logs.Log) *admin.Confirmation {
 	case log.NoOrigin(), known && event.Regions == 0 && !settings.Enabled():
 		return nil
 	case event.Regions > 0:
-		return &admin.Confirmation{
+		return &api.Confirmation{
 			Regions: event.Regions, Fallback: event.Fallback, State: event.State, RPOZero: event.RPOZero && settings.Enabled(),
 			Unconfirmed: event.Unconfirmed, Why: event.Why, Since: event.at, AdmittedUntil: event.Until, Reported: true,
 		}
 	case settings.Enabled():
-		return &admin.Confirmation{
-			Regions: settings.Regions, Fallback: string(settings.Fallback), State: admin.ConfirmUnknown, Reported: true,
+		return &api.Confirmation{
+			Regions: settings.Regions, Fallback: string(settings.Fallback), State: api.ConfirmUnknown, Reported: true,
 			Why: fmt.Sprintf("%s has not reported that it applies the option confirm", log.ID.Origin),
 		}
 	}
@@ -115,7 +115,7 @@ func (s *Service) Show(log *logs.Log) *admin.Confirmation {
 }
 
 // setState stores the leader's assessment.
-func (q *queue) setState(state admin.Confirmation) {
+func (q *queue) setState(state api.Confirmation) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	state.Since = time.Now().UTC()
@@ -126,7 +126,7 @@ func (q *queue) setState(state admin.Confirmation) {
 }
 
 // show returns the current state, or nil unless this node leads the log.
-func (q *queue) show() *admin.Confirmation {
+func (q *queue) show() *api.Confirmation {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.state == nil {

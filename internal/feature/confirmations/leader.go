@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -144,10 +144,10 @@ func (l *leader) hasCaughtUp() (caughtUp bool) {
 }
 
 // assess returns the log's state, without the fields that Show adds.
-func (l *leader) assess(async bool) (state admin.Confirmation) {
+func (l *leader) assess(async bool) (state api.Confirmation) {
 	previous, _ := l.service.lastEvent(l.ID)
 	l.queue.inspect(func(t *tracker, now time.Time) {
-		state = admin.Confirmation{Regions: t.Regions, Fallback: string(t.Fallback), State: admin.ConfirmSynchronous}
+		state = api.Confirmation{Regions: t.Regions, Fallback: string(t.Fallback), State: api.ConfirmSynchronous}
 		if now.Before(t.admittedUntil) {
 			state.AdmittedUntil = t.admittedUntil
 		}
@@ -168,13 +168,13 @@ func (l *leader) assess(async bool) (state admin.Confirmation) {
 		cause := t.outage(now)
 		switch {
 		case async && cause == noObstacle:
-			state.State = admin.ConfirmAsynchronous
+			state.State = api.ConfirmAsynchronous
 			state.Why = "its replicas are still catching up"
 		case async:
-			state.State = admin.ConfirmAsynchronous
+			state.State = api.ConfirmAsynchronous
 			state.Why = t.explain(cause, now)
 		case cause != noObstacle && !t.allowsAsync(now):
-			state.State = admin.ConfirmRefusing
+			state.State = api.ConfirmRefusing
 			state.Why = t.explain(cause, now)
 		case !known && !state.RPOZero:
 			state.Why = "too few regions have reported their positions"
@@ -188,16 +188,16 @@ func (l *leader) assess(async bool) (state admin.Confirmation) {
 }
 
 // isNews reports whether a state needs an event.
-func (l *leader) isNews(state admin.Confirmation) bool {
+func (l *leader) isNews(state api.Confirmation) bool {
 	var connecting, isLagging bool
 	l.queue.inspect(func(t *tracker, now time.Time) {
 		connecting = now.Sub(l.started) < t.silence
 		isLagging = t.outage(now) == lagging
 	})
 	switch {
-	case state.State == admin.ConfirmSynchronous && !state.RPOZero && connecting:
+	case state.State == api.ConfirmSynchronous && !state.RPOZero && connecting:
 		return false // a new leader usually learns within a round trip that the replicas are complete
-	case state.State == admin.ConfirmRefusing && isLagging && l.recorded != nil && l.recorded.State != admin.ConfirmAsynchronous:
+	case state.State == api.ConfirmRefusing && isLagging && l.recorded != nil && l.recorded.State != api.ConfirmAsynchronous:
 		return false // a link that is too slow causes this every few seconds; the status and the metrics show it
 	case l.recorded != nil:
 		return !l.recorded.describes(state)
@@ -207,15 +207,15 @@ func (l *leader) isNews(state admin.Confirmation) bool {
 }
 
 // record writes the event for a state. The channel is closed when it is in the control log.
-func (l *leader) record(state admin.Confirmation) (written <-chan struct{}) {
+func (l *leader) record(state api.Confirmation) (written <-chan struct{}) {
 	var text string
 	switch {
-	case state.State == admin.ConfirmAsynchronous:
+	case state.State == api.ConfirmAsynchronous:
 		state.Unconfirmed.First = state.Confirmed + 1
 		state.Unconfirmed.Last = max(state.Unconfirmed.Last, state.Unconfirmed.First)
 		text = fmt.Sprintf("%s acknowledges messages without a confirmation, from offset %d on, because %s; they would be lost with %s",
 			l.ID, state.Unconfirmed.First, state.Why, l.Region)
-	case state.State == admin.ConfirmRefusing:
+	case state.State == api.ConfirmRefusing:
 		text = fmt.Sprintf("%s refuses publishes, because %s; to continue asynchronously, run geomq log admit %[1]s", l.ID, state.Why)
 	case !state.RPOZero:
 		text = fmt.Sprintf("%s waits for confirmations, but %s", l.ID, state.Why)
@@ -223,7 +223,7 @@ func (l *leader) record(state admin.Confirmation) (written <-chan struct{}) {
 		text = fmt.Sprintf("%s has RPO 0: every acknowledged message is in %s", l.ID, otherRegions(state.Regions))
 	}
 	hadExposure := l.exposed.First > 0 && l.exposed.Last >= l.exposed.First
-	if hadExposure && state.State != admin.ConfirmAsynchronous {
+	if hadExposure && state.State != api.ConfirmAsynchronous {
 		text += fmt.Sprintf("; the asynchronous period covered offsets %s", l.exposed)
 	}
 	if state.RPOZero {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/jserr"
 )
 
@@ -32,7 +32,7 @@ type queue struct {
 	changed           chan struct{}
 	timedOut, refused uint64
 	// state is the leader's assessment. It is nil on other nodes.
-	state *admin.Confirmation
+	state *api.Confirmation
 }
 
 // Enabled implements broker.Confirmer.

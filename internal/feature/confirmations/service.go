@@ -13,12 +13,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -241,7 +241,7 @@ func (s *Service) Await(ctx context.Context, id geo.CommitLog, offset geo.Offset
 	q := s.queueOf(id)
 	for {
 		event, _ := s.lastEvent(id)
-		ok, changed := q.mayAcknowledge(offset, event.State == admin.ConfirmAsynchronous)
+		ok, changed := q.mayAcknowledge(offset, event.State == api.ConfirmAsynchronous)
 		if ok {
 			return nil
 		}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 )
 
 // Archive serves recent events and records operations.
@@ -20,12 +20,12 @@ type Archive struct {
 	Recorder Recorder
 }
 
-var _ admin.AuditService = Archive{}
+var _ api.AuditService = Archive{}
 
-// KeepOrder implements admin.AuditService. Each operation has its own key, so that interrupted ones remain visible.
+// KeepOrder implements api.AuditService. Each operation has its own key, so that interrupted ones remain visible.
 // Region operations are rare and never expire.
-func (a Archive) KeepOrder(r admin.OperationRecord) {
-	if r.Verb == (admin.BackupDoneRequest{}).Verb() { // a state, which must outlast the retention of operations
+func (a Archive) KeepOrder(r api.OperationRecord) {
+	if r.Verb == (api.BackupDoneRequest{}).Verb() { // a state, which must outlast the retention of operations
 		completed, _ := json.Marshal(r.Began)
 		a.Recorder.Record(control.Record{Kind: control.BackupCompleted, Key: string(control.BackupCompleted), Text: r.Text, Payload: control.Payload(completed)})
 		return
@@ -45,7 +45,7 @@ func (a Archive) KeepOrder(r admin.OperationRecord) {
 	})
 }
 
-// LastBackup implements admin.BackupHistory.
+// LastBackup implements api.BackupHistory.
 func (a Archive) LastBackup() (completed time.Time) {
 	if r, _ := a.Recorder.Writer.Last(string(control.BackupCompleted)); len(r.Payload) > 0 {
 		_ = json.Unmarshal([]byte(r.Payload), &completed) // KeepOrder wrote it
@@ -53,12 +53,12 @@ func (a Archive) LastBackup() (completed time.Time) {
 	return completed
 }
 
-// Events implements admin.Archive.
-func (a Archive) Events(_ context.Context, after admin.EventCursor, limit int) (admin.EventPage, error) {
+// Events implements api.Archive.
+func (a Archive) Events(_ context.Context, after api.EventCursor, limit int) (api.EventPage, error) {
 	found, next, more := a.Recent.After(after, limit)
-	page := admin.EventPage{Events: []admin.Event{}, Next: next, More: more}
+	page := api.EventPage{Events: []api.Event{}, Next: next, More: more}
 	for _, e := range found {
-		shown := admin.Event{
+		shown := api.Event{
 			Region: e.Origin, Offset: e.Offset, Time: e.At, Node: e.Node, Kind: string(e.Kind), Key: e.Key, Log: e.Log, Text: e.Text,
 		}
 		if e.Kind == control.RegionOperation || e.Kind == control.OperationRequested || e.Kind == control.LogRepaired { // other payloads are internal

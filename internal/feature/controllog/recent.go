@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 )
 
 // Event is one record of a control log.
@@ -49,8 +49,8 @@ func (rec *Recent) Forget(origin geo.Region) {
 
 // After returns up to limit events after a cursor, oldest first, and the next cursor. more reports whether further
 // events exist.
-func (rec *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
-	next = admin.EventCursor{}
+func (rec *Recent) After(c api.EventCursor, limit int) (found []Event, next api.EventCursor, more bool) {
+	next = api.EventCursor{}
 	maps.Copy(next, c)
 	found = rec.sortedAfter(c)
 	if more = len(found) > limit; more {
@@ -64,7 +64,7 @@ func (rec *Recent) After(c admin.EventCursor, limit int) (found []Event, next ad
 
 // sortedAfter returns the events after a cursor, sorted by time, because a starting node reads the control logs one by
 // one. Events of one origin keep their order even if its clock went backwards.
-func (rec *Recent) sortedAfter(c admin.EventCursor) (found []Event) {
+func (rec *Recent) sortedAfter(c api.EventCursor) (found []Event) {
 	type dated struct {
 		Event
 		at time.Time

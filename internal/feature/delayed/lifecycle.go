@@ -7,12 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 
 // AdminDialer connects to the admin API of another node in a region.
 type AdminDialer interface {
-	Holder(context.Context, geo.Region) (*admin.Client, error)
+	Holder(context.Context, geo.Region) (*peers.Client, error)
 }
 
 // Lifecycle implements lifecycle.Feature for delayed messages, or for transactions if Transactions is set.
@@ -158,11 +159,11 @@ func (l Lifecycle) assessDeleted(ctx context.Context, op lifecycle.Operation) ([
 }
 
 // regionBacklog asks whichever node of the local region leads the log.
-func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (admin.LaterBacklog, error) {
+func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (api.LaterBacklog, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*backlogTimeout)
 	defer cancel()
 	backlog, err := l.LaterBacklog(ctx, log.ID.Stream())
-	if !errors.Is(err, admin.ErrElsewhere) {
+	if !errors.Is(err, api.ErrElsewhere) {
 		return backlog, err
 	}
 	peer, err := l.Peers.Holder(ctx, log.Region)
@@ -173,20 +174,20 @@ func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (admin.Late
 	return peer.LaterBacklog(ctx, log.ID.Stream())
 }
 
-// LaterBacklog implements admin.BacklogCounter.
-func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog admin.LaterBacklog, err error) {
+// LaterBacklog implements api.BacklogCounter.
+func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog api.LaterBacklog, err error) {
 	all := l.Scheduler.Workers.Logs()
 	at := slices.IndexFunc(all, func(log *logs.Log) bool {
 		_, is := log.Config.Awaited()
 		return is && log.ID.Stream() == stream
 	})
 	if at < 0 {
-		return backlog, fmt.Errorf("%w: %q is not a log of delayed messages in this region; see geomq log ls", admin.ErrNotFound, stream)
+		return backlog, fmt.Errorf("%w: %q is not a log of delayed messages in this region; see geomq log ls", api.ErrNotFound, stream)
 	}
 	log := all[at]
 	w := l.Scheduler.of(log.ID.Log)
 	if w == nil {
-		return backlog, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID.Log)
+		return backlog, fmt.Errorf("%w: this node does not lead %s", api.ErrElsewhere, log.ID.Log)
 	}
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
@@ -205,15 +206,15 @@ func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog adm
 			return backlog, nil
 		}
 		if !sys.Sleep(ctx, lifecycle.PollInterval) {
-			return admin.LaterBacklog{}, fmt.Errorf("%w: offsets %s have not been read yet; try again", admin.ErrNotReady, unread)
+			return api.LaterBacklog{}, fmt.Errorf("%w: offsets %s have not been read yet; try again", api.ErrNotReady, unread)
 		}
 	}
 }
 
-func countBacklog(w *logWorker, origin geo.Region, deleted geo.Ranges) admin.LaterBacklog {
+func countBacklog(w *logWorker, origin geo.Region, deleted geo.Ranges) api.LaterBacklog {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	backlog, now := admin.LaterBacklog{Through: uint64(w.machine.Read(origin))}, time.Now()
+	backlog, now := api.LaterBacklog{Through: uint64(w.machine.Read(origin))}, time.Now()
 	for m := range w.machine.All(origin) {
 		switch {
 		case deleted.Contains(m.Offset):

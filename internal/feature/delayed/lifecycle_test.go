@@ -8,18 +8,20 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
+	"geomq/internal/service/peers"
 )
 
 type adminAt string
 
-func (url adminAt) Holder(context.Context, geo.Region) (*admin.Client, error) {
-	return admin.NewClient(string(url))
+func (url adminAt) Holder(context.Context, geo.Region) (*peers.Client, error) {
+	return apiclient.NewClient(string(url))
 }
 
 // assessTransactions plans a removal on a node that has to ask the log's leader.
@@ -41,7 +43,7 @@ func TestOnlyTransactionsThatStayOpenAreALoss(t *testing.T) {
 		got, err := assessTransactions(t, func(w http.ResponseWriter, _ *http.Request) {
 			open := committed.Add(progress) + 1
 			w.Header().Set("Content-Type", "application/json")
-			json.NewEncoder(w).Encode(admin.LaterBacklog{Transactions: 1, OldestTransaction: open, Through: open})
+			json.NewEncoder(w).Encode(api.LaterBacklog{Transactions: 1, OldestTransaction: open, Through: open})
 		})
 		if err != nil || len(got) != 1 || got[0].Severity != want {
 			t.Errorf("with %d commits per poll: %+v, %v", progress, got, err)

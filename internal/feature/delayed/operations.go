@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service/logs"
 )
 
-// Operations implements admin.DelayedService.
+// Operations implements api.DelayedService.
 type Operations struct{ *Scheduler }
 
 // lateAfter is the lateness from which a problem is reported.
@@ -25,7 +25,7 @@ const lateAfter = 30 * time.Second
 
 // Show returns the pending messages of a log, or nil if this node does not lead it. Only the region that publishes them
 // reports lateness.
-func (s *Scheduler) Show(log *logs.Log) *admin.Waiting {
+func (s *Scheduler) Show(log *logs.Log) *api.Waiting {
 	w := s.of(log.ID.Log)
 	if w == nil || log.NoOrigin() { // no region delivers those
 		return nil
@@ -33,11 +33,11 @@ func (s *Scheduler) Show(log *logs.Log) *admin.Waiting {
 	return w.status(log.ID.Origin)
 }
 
-func (w *logWorker) status(origin geo.Region) *admin.Waiting {
+func (w *logWorker) status(origin geo.Region) *api.Waiting {
 	table, _ := w.scheduler.Regions.States()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	shown := &admin.Waiting{Messages: w.machine.Count(origin)}
+	shown := &api.Waiting{Messages: w.machine.Count(origin)}
 	if origin == w.Region {
 		shown.UnconfirmedDrops = w.unconfirmed
 	}
@@ -76,8 +76,8 @@ func (w *logWorker) problem() string {
 	return ""
 }
 
-// Later implements admin.DelayedService.
-func (o Operations) Later(ctx context.Context, name string, limit int) (list admin.DelayedList, err error) {
+// Later implements api.DelayedService.
+func (o Operations) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
 	if stream, _, listOne := strings.Cut(name, "/"); listOne {
 		return o.listOne(ctx, stream, name)
 	}
@@ -108,7 +108,7 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 	if !found {
 		return list, o.notFound(name)
 	}
-	slices.SortStableFunc(list.Messages, func(a, b admin.DelayedMessage) int { return a.Due.Compare(b.Due) })
+	slices.SortStableFunc(list.Messages, func(a, b api.DelayedMessage) int { return a.Due.Compare(b.Due) })
 	list.Messages = list.Messages[:min(limit, len(list.Messages))]
 	return list, nil
 }
@@ -129,7 +129,7 @@ func (s *Scheduler) loadedWorker(ctx context.Context, log geo.LogName) *logWorke
 }
 
 // list adds up to limit of the pending messages of one origin to a list.
-func (w *logWorker) list(ctx context.Context, origin geo.Region, limit int, to *admin.DelayedList) error {
+func (w *logWorker) list(ctx context.Context, origin geo.Region, limit int, to *api.DelayedList) error {
 	some, count := w.soonest(origin, limit, w.deleted(ctx, origin))
 	to.Waiting += count
 	for _, m := range some {
@@ -146,7 +146,7 @@ func (w *logWorker) list(ctx context.Context, origin geo.Region, limit int, to *
 }
 
 // listOne lists a single message if it is pending, or returns its outcome.
-func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.DelayedList, err error) {
+func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list api.DelayedList, err error) {
 	log, _, _ := strings.Cut(stream, "@")
 	w := s.of(geo.LogName(log))
 	if w == nil {
@@ -154,10 +154,10 @@ func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list admi
 	}
 	position, err := machine.ParsePosition(name, w.ID.Log)
 	if err != nil {
-		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return list, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	if w.known(position.Origin) < position.Offset {
-		return list, fmt.Errorf("%w: %s has not read a message at %s", admin.ErrNotFound, w.Region, name)
+		return list, fmt.Errorf("%w: %s has not read a message at %s", api.ErrNotFound, w.Region, name)
 	}
 	w.mu.Lock()
 	m, waits := w.machine.Find(position)
@@ -170,7 +170,7 @@ func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list admi
 	if errors.Is(err, errGone) {
 		return list, nil
 	}
-	return admin.DelayedList{Waiting: 1, Messages: []admin.DelayedMessage{shown}}, err
+	return api.DelayedList{Waiting: 1, Messages: []api.DelayedMessage{shown}}, err
 }
 
 // selects reports whether name refers to the log of pending messages id, or to its target log. An empty name selects
@@ -188,14 +188,14 @@ func selects(name string, target geo.LogName, id geo.CommitLog) bool {
 func (s *Scheduler) notFound(name string) error {
 	for _, log := range s.Workers.Logs() {
 		if target, is := log.Config.Awaited(); is && selects(name, target, log.ID) {
-			return fmt.Errorf("%w: this node does not lead the log of delayed messages", admin.ErrElsewhere)
+			return fmt.Errorf("%w: this node does not lead the log of delayed messages", api.ErrElsewhere)
 		}
 	}
 	named, _, _ := strings.Cut(name, "@")
 	if log, known := s.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, s.Region) {
-		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, s.Region, named, log.Regions[0])
+		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", api.ErrNotFound, s.Region, named, log.Regions[0])
 	}
-	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), s.Region)
+	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", api.ErrNotFound, cmp.Or(name, "any log"), s.Region)
 }
 
 // deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they
@@ -233,8 +233,8 @@ func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (s
 	return some[:min(limit, len(some))], count
 }
 
-func (w *logWorker) show(ctx context.Context, m machine.Waiting) (admin.DelayedMessage, error) {
-	shown := admin.DelayedMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
+func (w *logWorker) show(ctx context.Context, m machine.Waiting) (api.DelayedMessage, error) {
+	shown := api.DelayedMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
 	e, err := w.published(ctx, m.Position)
 	if err != nil {
 		return shown, fmt.Errorf("show %s: %w", w.messageName(m.Position), err)
@@ -246,38 +246,38 @@ func (w *logWorker) show(ctx context.Context, m machine.Waiting) (admin.DelayedM
 	return shown, nil
 }
 
-// DropLater implements admin.DelayedService.
-func (o Operations) DropLater(ctx context.Context, op admin.DropDelayedRequest, report admin.Report) (admin.Outcome, error) {
+// DropLater implements api.DelayedService.
+func (o Operations) DropLater(ctx context.Context, op api.DropDelayedRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	if log, _ := o.Configured.Named(id.Log); log.Later > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq delayed ls prints", admin.ErrBadRequest, id.Log)
+		return api.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq delayed ls prints", api.ErrBadRequest, id.Log)
 	}
 	w := o.of(id.Log)
 	if w == nil {
-		return admin.Outcome{}, o.notFound(op.Log)
+		return api.Outcome{}, o.notFound(op.Log)
 	}
 	position := machine.Position{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {
 		if !w.waits(position) {
-			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(position))
+			return api.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", api.ErrNotFound, w.messageName(position))
 		}
-		return admin.Outcome{Entries: 1, Text: w.messageName(position) + " would be dropped"}, nil
+		return api.Outcome{Entries: 1, Text: w.messageName(position) + " would be dropped"}, nil
 	}
 	answer := w.submit(ctx, schedule.Drop, position, "")
 	switch {
 	case answer.Error != nil && answer.Error.ErrCode == schedule.CodeUnknown:
-		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.messageName(position), answer.Error.Description)
+		return api.Outcome{}, fmt.Errorf("%w: %s: %s", api.ErrNotFound, w.messageName(position), answer.Error.Description)
 	case answer.Error != nil && answer.Error.Code >= 500: // not a refusal: the drop may take effect
-		return admin.Outcome{}, fmt.Errorf("%s: %s", w.messageName(position), answer.Error.Description)
+		return api.Outcome{}, fmt.Errorf("%s: %s", w.messageName(position), answer.Error.Description)
 	case answer.Error != nil:
-		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
+		return api.Outcome{}, fmt.Errorf("%w: %s", api.ErrRefused, answer.Error.Description)
 	case answer.Outcome == schedule.Sent:
-		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.messageName(position))
+		return api.Outcome{}, fmt.Errorf("%w: %s was already delivered", api.ErrRefused, w.messageName(position))
 	case answer.Outcome == schedule.Lapsed:
-		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.messageName(position))
+		return api.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", api.ErrRefused, w.messageName(position))
 	}
-	return admin.Outcome{Entries: 1, Text: w.messageName(position) + " was dropped, and will not be delivered"}, nil
+	return api.Outcome{Entries: 1, Text: w.messageName(position) + " was dropped, and will not be delivered"}, nil
 }

@@ -11,11 +11,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/admin/api"
 	"geomq/internal/broker/snapshot"
 	"geomq/internal/service/logs"
 )
@@ -25,7 +25,7 @@ var StateFiles = []string{"regions", groupsFile, "buckets.json"}
 
 const groupsFile = "groups.json"
 
-// Saver implements admin.BackupSource.
+// Saver implements api.BackupSource.
 type Saver struct {
 	Settings logs.Settings
 	Version  string
@@ -43,7 +43,7 @@ func Deployment(secret []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// Saved implements admin.BackupSource.
+// Saved implements api.BackupSource.
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
@@ -95,7 +95,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 	return files, nil
 }
 
-// SavedStream implements admin.BackupSource.
+// SavedStream implements api.BackupSource.
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
 	if id, isLog := found.Log(); isLog {
@@ -106,8 +106,8 @@ func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stre
 	return found, mapError(err)
 }
 
-// SavedMessages implements admin.BackupSource.
-func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writer) error {
+// SavedMessages implements api.BackupSource.
+func (s Saver) SavedMessages(ctx context.Context, q api.SavedQuery, to io.Writer) error {
 	out := NewFrameWriter(to)
 	err := s.Broker.Archives().Messages(ctx, q.Team, q.Stream, q.Range, func(e *entry.Entry) error { return out.Add(e) })
 	if err == nil {
@@ -118,7 +118,7 @@ func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writ
 
 func mapError(err error) error {
 	if errors.Is(err, snapshot.ErrNoStream) {
-		return fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+		return fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	}
 	return err
 }

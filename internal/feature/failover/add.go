@@ -6,22 +6,22 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
-// AddRegion implements admin.Operator.
-func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
+// AddRegion implements api.Operator.
+func (cmds *Commands) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := cmds.awaitAdditions(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	current := ctrl.Registry.Of(req.Region)
 	c := &change{Commands: cmds, steps: lifecycle.NewSteps(report, req.DryRun), membership: states.Membership{
@@ -30,19 +30,19 @@ func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest,
 	if slices.Contains(ctrl.Registry.Parties(), req.Region) {
 		c.membership = current
 		if current.Number == 0 {
-			return admin.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", admin.ErrRefused, req.Region)
+			return api.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", api.ErrRefused, req.Region)
 		}
 	} else if err := c.mayAdd(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := c.run(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("%s is part of the deployment and receives %s. Check its progress with: geomq link ls", req.Region, c.logs())
 	if req.DryRun {
 		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, c.logs())
 	}
-	return admin.Outcome{Text: text}, nil
+	return api.Outcome{Text: text}, nil
 }
 
 // mayAdd returns an error if the region cannot be added.
@@ -51,11 +51,11 @@ func (c *change) mayAdd(ctx context.Context) error {
 	known, _ := ctrl.Registry.Changes().With(c.membership)
 	next := with(ctrl.Settings.Running(), known)
 	if problems := next.Validate(); len(problems) > 0 {
-		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", admin.ErrRefused, ctrl.Config.Node, problems)
+		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", api.ErrRefused, ctrl.Config.Node, problems)
 	}
 	if len(ctrl.nodesOf(region)) == 0 {
 		return fmt.Errorf("%w: no node of %s is known: start it first, with a configuration that names the regions %s, has the same logs and gossip.key as here, and this node's gossip address (%s) in gossip.join",
-			admin.ErrRefused, region, geo.Names(next.Regions), ctrl.Gossip.Addr())
+			api.ErrRefused, region, geo.Names(next.Regions), ctrl.Gossip.Addr())
 	}
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
@@ -64,7 +64,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 		configuredRegions = slices.Sorted(slices.Values(known.Regions(configuredRegions)))
 	}
 	if configuredRegions != nil && !slices.Equal(configuredRegions, slices.Sorted(slices.Values(next.Regions))) {
-		return fmt.Errorf("%w: the configuration of %s lists the regions %s, but must list %s: change it, and restart its nodes", admin.ErrRefused, region, geo.Names(configuredRegions), geo.Names(next.Regions))
+		return fmt.Errorf("%w: the configuration of %s lists the regions %s, but must list %s: change it, and restart its nodes", api.ErrRefused, region, geo.Names(configuredRegions), geo.Names(next.Regions))
 	}
 	for _, log := range next.Logs {
 		if !slices.Contains(log.Regions, region) {
@@ -74,9 +74,9 @@ func (c *change) mayAdd(ctx context.Context) error {
 			there, _, err := mirror.QueryHolder(ctx, ctrl.Network, region, id, ctrl.Config.Region)
 			switch {
 			case err != nil:
-				return fmt.Errorf("%w: the node of %s does not respond: %w", admin.ErrRefused, region, err)
+				return fmt.Errorf("%w: the node of %s does not respond: %w", api.ErrRefused, region, err)
 			case !there.Exists:
-				return fmt.Errorf("%w: %s has no %s yet: wait until its node is ready, add the log to its configuration, or exclude the log: --spare %s", admin.ErrRefused, region, id, log.Name)
+				return fmt.Errorf("%w: %s has no %s yet: wait until its node is ready, add the log to its configuration, or exclude the log: --spare %s", api.ErrRefused, region, id, log.Name)
 			}
 		}
 	}

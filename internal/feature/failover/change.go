@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -56,7 +56,7 @@ func (c *change) run(ctx context.Context) error {
 			return c.awaitApplied(ctx, party)
 		})
 		if err == nil && !c.steps.Dry && !ctrl.Registry.HasApplied(party) {
-			c.steps.Report(admin.Step{Name: name, State: admin.StepDone, Note: "not yet: it is unreachable, and applies the change when it returns"})
+			c.steps.Report(api.Step{Name: name, State: api.StepDone, Note: "not yet: it is unreachable, and applies the change when it returns"})
 		}
 	}
 	return err
@@ -153,7 +153,7 @@ func (c *change) keepsMajority() error {
 		after = append(after, region)
 	}
 	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(ctrl.regions(), r) }) {
-		return fmt.Errorf("%w: %s is the only region", admin.ErrRefused, region)
+		return fmt.Errorf("%w: %s is the only region", api.ErrRefused, region)
 	}
 	for _, voters := range [][]geo.Region{before, after} {
 		reachable, majority := reachableVoters(voters, silent)
@@ -164,7 +164,7 @@ func (c *change) keepsMajority() error {
 		if slices.Contains(silent, region) {
 			text += fmt.Sprintf("; %s itself may come back with an empty data directory, on any machine", region)
 		}
-		return fmt.Errorf("%w: %s", admin.ErrRefused, text)
+		return fmt.Errorf("%w: %s", api.ErrRefused, text)
 	}
 	return nil
 }

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -55,7 +55,7 @@ func TestRemovalWaitsForTheVoter(t *testing.T) {
 func TestUnknownRegionErrorListsRegions(t *testing.T) {
 	o := (&Controller{Deps: Deps{Settings: fixedSettings{&configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}}).Commands()
 	err := o.check("us-east", "us-eest")
-	if !errors.Is(err, admin.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
+	if !errors.Is(err, api.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
 		t.Errorf("%v", err)
 	}
 	if err := o.check("us-east", "eu-west"); err != nil {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -22,18 +22,18 @@ const voteTimeout = 15 * time.Second
 // errSuperseded reports that another decision was made during an operation.
 var errSuperseded = errors.New("another decision was made in the meantime")
 
-// Commands implements the region operations of admin.Operator.
+// Commands implements the region operations of api.Operator.
 type Commands struct{ ctrl *Controller }
 
-// RebuildRegion implements admin.Operator.
-func (cmds *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
+// RebuildRegion implements api.Operator.
+func (cmds *Commands) RebuildRegion(ctx context.Context, req api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
 	r := &rebuild{cmds, lifecycle.NewSteps(report, req.DryRun), req}
 	return r.run(ctx)
 }
 
 // propose runs a vote on an operator's decision about a region. It is withdrawn after voteTimeout.
 func (cmds *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", admin.ErrNotReady, voteTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", api.ErrNotReady, voteTimeout))
 	defer cancel()
 	return cmds.ctrl.decider(region).want(ctx, &intent{decide: decide, override: by})
 }
@@ -41,14 +41,14 @@ func (cmds *Commands) propose(ctx context.Context, region geo.Region, by *vote.O
 // may returns an error if this node cannot propose decisions, for example because its region was removed.
 func (cmds *Commands) may(ctx context.Context) error {
 	if why := cmds.ctrl.removed(); why != "" {
-		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+		return fmt.Errorf("%w: %s", api.ErrRefused, why)
 	}
 	if own := cmds.ctrl.Decisions.Of(cmds.ctrl.Config.Region); own.Impairment != "" {
 		next := "move its work to another region with geomq failover --from " + string(own.Region)
 		if own.State.Away() {
 			next = fmt.Sprintf("its work has already moved to %s", own.StandIn)
 		}
-		return fmt.Errorf("%w: %s cannot carry out this operation until it is repaired (%s); %s", admin.ErrRefused, own.Region, own.Impairment, next)
+		return fmt.Errorf("%w: %s cannot carry out this operation until it is repaired (%s); %s", api.ErrRefused, own.Region, own.Impairment, next)
 	}
 	return cmds.ctrl.checkVoter(ctx)
 }
@@ -57,14 +57,14 @@ func (cmds *Commands) may(ctx context.Context) error {
 func (cmds *Commands) check(named ...geo.Region) error {
 	for _, region := range named {
 		if all := cmds.ctrl.regions(); !slices.Contains(all, region) {
-			return admin.NoRegion(region, all)
+			return api.NoRegion(region, all)
 		}
 	}
 	return nil
 }
 
 // awaitReachability waits until it is known whether these regions are reachable, which a starting node cannot tell yet.
-func (cmds *Commands) awaitReachability(ctx context.Context, report admin.Report, of ...geo.Region) error {
+func (cmds *Commands) awaitReachability(ctx context.Context, report api.Report, of ...geo.Region) error {
 	unsure := func() (some []geo.Region) {
 		cmds.ctrl.evaluator.query(func(m *states.Machine) { some = m.Unseen() })
 		return slices.DeleteFunc(some, func(v geo.Region) bool { return !slices.Contains(of, v) })
@@ -109,7 +109,7 @@ func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region)
 	ctrl, region := cmds.ctrl, cmds.ctrl.Config.Region
 	for id, sum := range ctrl.Ledger.Counted() {
 		if open := sum.Entries - sum.Republished; open > 0 {
-			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", admin.ErrRefused, region, open, id, id, region)
+			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, id, id, region)
 		}
 	}
 	for _, log := range ctrl.Workers.Logs() {
@@ -127,7 +127,7 @@ func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region)
 		others := slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return slices.Contains(without, r) })
 		if log.IsOrigin() {
 			if len(others) == 0 && extent.Entries > 0 {
-				return fmt.Errorf("%w: no other region would have %s", admin.ErrRefused, log.ID)
+				return fmt.Errorf("%w: no other region would have %s", api.ErrRefused, log.ID)
 			}
 			continue
 		}
@@ -137,7 +137,7 @@ func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region)
 			longest = max(longest, s.Extent.Last)
 		}
 		if longest < extent.Last {
-			return fmt.Errorf("%w: no other reachable region has offsets %d…%d of %s; no response from %s", admin.ErrRefused, longest+1, extent.Last, log.ID, geo.Names(slices.Sorted(maps.Keys(silent))))
+			return fmt.Errorf("%w: no other reachable region has offsets %d…%d of %s; no response from %s", api.ErrRefused, longest+1, extent.Last, log.ID, geo.Names(slices.Sorted(maps.Keys(silent))))
 		}
 	}
 	return nil

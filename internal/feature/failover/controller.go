@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/lease"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
@@ -311,12 +311,12 @@ func (c *Controller) checkVoter(ctx context.Context) error {
 	case c.leads(ctx):
 		return nil
 	case c.Config.Broker.Clustered():
-		return fmt.Errorf("%w: this node does not lead the control log of its region", admin.ErrElsewhere)
+		return fmt.Errorf("%w: this node does not lead the control log of its region", api.ErrElsewhere)
 	}
 	if err := c.Lead.CheckLeader(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: the control log of %s is not open yet", admin.ErrRefused, c.Config.Region)
+	return fmt.Errorf("%w: the control log of %s is not open yet", api.ErrRefused, c.Config.Region)
 }
 
 // votersSettled reports whether all deciders on this node have the desired voters. It is false until the node votes, a
@@ -331,10 +331,10 @@ func (c *Controller) votersSettled() bool {
 }
 
 // Witnesses returns this region's view of the witnesses.
-func (c *Controller) Witnesses() (all []admin.Witness) {
+func (c *Controller) Witnesses() (all []api.Witness) {
 	c.evaluator.query(func(m *states.Machine) {
 		for _, w := range c.Config.Witnesses {
-			all = append(all, admin.Witness{Name: w, SilentSeconds: m.Silence(w).Seconds()})
+			all = append(all, api.Witness{Name: w, SilentSeconds: m.Silence(w).Seconds()})
 		}
 	})
 	return all

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 )
@@ -101,7 +101,7 @@ func (d *decider) ended() {
 		return
 	}
 	if why := poll.Refused(); why != "" {
-		intent.end(states.Decision{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
+		intent.end(states.Decision{}, fmt.Errorf("%w: %s", api.ErrRefused, why))
 		return
 	}
 	poll.Claim(intent.override)
@@ -213,7 +213,7 @@ func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (deci
 	return decision, nil
 }
 
-// want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
+// want runs a vote on an operator's intent and returns the decision. The error wraps api.ErrRefused if the intent is
 // impossible. If ctx is cancelled, the intent is withdrawn.
 func (d *decider) want(ctx context.Context, w *intent) (states.Decision, error) {
 	w.outcome = make(chan outcome, 1)
@@ -222,10 +222,10 @@ func (d *decider) want(ctx context.Context, w *intent) (states.Decision, error) 
 	switch {
 	case d.intent != nil:
 		d.mu.Unlock()
-		return states.Decision{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
+		return states.Decision{}, fmt.Errorf("%w: another operation on %s is in progress on this node", api.ErrRefused, d.region)
 	case d.poll == nil:
 		d.mu.Unlock()
-		return states.Decision{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.ctrl.Config.Node)
+		return states.Decision{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", api.ErrRefused, d.ctrl.Config.Node)
 	}
 	d.intent = w
 	d.poll.Claim(w.override)

@@ -7,33 +7,33 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
-// DrainRegion implements admin.Operator.
-func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
+// DrainRegion implements api.Operator.
+func (cmds *Commands) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
 	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
 	if err := cmds.may(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if !req.DryRun {
 		end, err := cmds.beginDrain()
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		defer end()
 	}
 	if err := d.check(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := d.run(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("%s has handed its work over to %s and may be stopped; it fails back when it is restarted, or with `geomq failback %s`", req.Region, d.to, req.Region)
 	if d.late != nil {
@@ -42,14 +42,14 @@ func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionRequ
 	if req.DryRun {
 		text = fmt.Sprintf("%s would hand its work over to %s", req.Region, d.to)
 	}
-	return admin.Outcome{Entries: d.entries, Text: text}, nil
+	return api.Outcome{Entries: d.entries, Text: text}, nil
 }
 
 // beginDrain serialises drains of the local region, including their checks. Otherwise a second drain that fails would
 // reopen the logs that the first has closed.
 func (cmds *Commands) beginDrain() (end func(), err error) {
 	if !cmds.ctrl.draining.TryLock() {
-		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", admin.ErrRefused, cmds.ctrl.Config.Region)
+		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", api.ErrRefused, cmds.ctrl.Config.Region)
 	}
 	return cmds.ctrl.draining.Unlock, nil
 }
@@ -57,7 +57,7 @@ func (cmds *Commands) beginDrain() (end func(), err error) {
 // drain is one operation that hands over the local region's work.
 type drain struct {
 	*Commands
-	req     admin.DrainRegionRequest
+	req     api.DrainRegionRequest
 	steps   lifecycle.Steps
 	to      geo.Region // the failover region
 	entries uint64     // entries that other regions lacked
@@ -72,7 +72,7 @@ func (d *drain) check() error {
 	}
 	now := ctrl.Decisions.Of(region)
 	if now.State != states.Up {
-		return fmt.Errorf("%w: %s%s", admin.ErrRefused, now, drainHint(now))
+		return fmt.Errorf("%w: %s%s", api.ErrRefused, now, drainHint(now))
 	}
 	var silent []geo.Region
 	var ok bool
@@ -81,11 +81,11 @@ func (d *drain) check() error {
 		silent = m.Silent()
 	})
 	if !ok {
-		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", admin.ErrRefused, region)
+		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", api.ErrRefused, region)
 	}
 	for _, silent := range silent {
 		if slices.Contains(ctrl.regions(), silent) && !slices.Contains(d.req.Without, silent) {
-			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
+			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", api.ErrRefused, silent, silent)
 		}
 	}
 	return nil
@@ -209,7 +209,7 @@ func (d *drain) awaitReplicas(ctx context.Context, closing states.Decision, own 
 	return d.steps.Do(ctx, name, lag, behind, func(ctx context.Context, _ func(uint64)) error {
 		return d.until(ctx, closing, func() (bool, error) {
 			left, behind := d.lag(ctx, own)
-			d.steps.Report(admin.Step{Name: name, State: admin.StepRunning, Done: lag - min(left, lag), Total: lag, Note: behind})
+			d.steps.Report(api.Step{Name: name, State: api.StepRunning, Done: lag - min(left, lag), Total: lag, Note: behind})
 			return left == 0, nil
 		})
 	})

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/lease"
 )
 
@@ -121,11 +121,11 @@ func (ev *evaluator) query(fn func(*states.Machine)) {
 }
 
 // successor returns the failover region according to local state, or "" while another draining region is about to
-// yield. The error wraps admin.ErrRefused.
+// yield. The error wraps api.ErrRefused.
 func (ev *evaluator) successor() (next geo.Region, err error) {
 	ev.query(func(m *states.Machine) { next, err = m.DrainTarget() })
 	if err != nil {
-		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", admin.ErrRefused, err, ev.ctrl.Config.Region)
+		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", api.ErrRefused, err, ev.ctrl.Config.Region)
 	}
 	return next, nil
 }

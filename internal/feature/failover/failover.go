@@ -7,30 +7,30 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// Failover implements admin.Operator.
-func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverRequest, report admin.Report) (admin.Outcome, error) {
+// Failover implements api.Operator.
+func (cmds *Commands) Failover(ctx context.Context, req api.FailoverRequest, report api.Report) (api.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := cmds.check(req.From); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := cmds.awaitReachability(ctx, report, req.From); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	before := ctrl.Decisions.Of(req.From)
 	override, err := cmds.mayTakeOver(before, req)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	var decided states.Decision
@@ -50,23 +50,23 @@ func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverRequest, r
 	if req.Force {
 		text += fmt.Sprintf("; messages in flight may be processed twice, %[1]s may still deliver delayed messages that are dropped while it is unreachable, and the work stays there until geomq failback %[1]s", req.From)
 	}
-	return admin.Outcome{Text: text}, err
+	return api.Outcome{Text: text}, err
 }
 
 // mayTakeOver returns an error if the failover is not allowed, and the override for voters that the operator has
 // declared stopped.
-func (cmds *Commands) mayTakeOver(now states.Decision, req admin.FailoverRequest) (*vote.Override, error) {
+func (cmds *Commands) mayTakeOver(now states.Decision, req api.FailoverRequest) (*vote.Override, error) {
 	ctrl := cmds.ctrl
 	var silent []geo.Region
 	var serves bool
 	ctrl.evaluator.query(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(req.To) })
 	switch {
 	case now.StandIn == req.To && (now.Forced || !req.Force):
-		return nil, fmt.Errorf("%w: %s", admin.ErrRefused, now)
+		return nil, fmt.Errorf("%w: %s", api.ErrRefused, now)
 	case now.StandIn == req.From && !slices.Contains(silent, req.From) && !req.Force:
-		return nil, fmt.Errorf("%w: %s is reachable, so it need not be declared down: geomq region drain %s hands its work over without loss; if it cannot, add --force", admin.ErrRefused, req.From, req.From)
+		return nil, fmt.Errorf("%w: %s is reachable, so it need not be declared down: geomq region drain %s hands its work over without loss; if it cannot, add --force", api.ErrRefused, req.From, req.From)
 	case !serves:
-		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", admin.ErrRefused, req.To, ctrl.Decisions.Of(req.To))
+		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", api.ErrRefused, req.To, ctrl.Decisions.Of(req.To))
 	}
 	answers := !slices.Contains(silent, req.From)
 	if req.Force && answers {
@@ -84,7 +84,7 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 	case voters-len(silent) > voters/2:
 		return nil, nil
 	case !stopped:
-		return nil, fmt.Errorf("%w: %d of %d voters are reachable, which is no majority: if you are sure that the others (%s) are stopped, add --stopped", admin.ErrRefused, voters-len(silent), voters, geo.Names(silent))
+		return nil, fmt.Errorf("%w: %d of %d voters are reachable, which is no majority: if you are sure that the others (%s) are stopped, add --stopped", api.ErrRefused, voters-len(silent), voters, geo.Names(silent))
 	}
 	override := &vote.Override{By: "an operator", Reason: reason, Stopped: true}
 	for _, region := range silent {
@@ -93,25 +93,25 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 	return override, nil
 }
 
-// Failback implements admin.Operator.
-func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackRequest, report admin.Report) (admin.Outcome, error) {
+// Failback implements api.Operator.
+func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, report api.Report) (api.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	before := ctrl.Decisions.Of(req.Region)
 	if !before.State.Away() {
-		return admin.Outcome{}, fmt.Errorf("%w: %s: there is nothing to fail back", admin.ErrRefused, before)
+		return api.Outcome{}, fmt.Errorf("%w: %s: there is nothing to fail back", api.ErrRefused, before)
 	}
 	var unfit string
 	var silent []geo.Region
 	ctrl.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
 	override, err := overrule(len(ctrl.sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if unfit != "" {
-		return admin.Outcome{}, fmt.Errorf("%w: %s cannot fail back yet: %s", admin.ErrRefused, req.Region, unfit)
+		return api.Outcome{}, fmt.Errorf("%w: %s cannot fail back yet: %s", api.ErrRefused, req.Region, unfit)
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	err = s.Do(ctx, "fail back from "+string(before.StandIn), 0, "", func(ctx context.Context, _ func(uint64)) error {
@@ -144,5 +144,5 @@ func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackRequest, r
 	if req.DryRun {
 		text = fmt.Sprintf("%s would fail back from %s", req.Region, before.StandIn)
 	}
-	return admin.Outcome{Text: text}, err
+	return api.Outcome{Text: text}, err
 }

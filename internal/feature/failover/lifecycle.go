@@ -3,7 +3,7 @@ package failover
 import (
 	"context"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -13,8 +13,8 @@ type Operations struct {
 	Features *lifecycle.Registry
 }
 
-// AddRegion implements admin.Operator.
-func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
+// AddRegion implements api.Operator.
+func (o Operations) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.Commands.AddRegion(ctx, req, report)
 	if err == nil {
 		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
@@ -22,8 +22,8 @@ func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionRequest, r
 	return out, err
 }
 
-// DrainRegion implements admin.Operator.
-func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
+// DrainRegion implements api.Operator.
+func (o Operations) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.Commands.DrainRegion(ctx, req, report)
 	if err == nil {
 		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
@@ -31,8 +31,8 @@ func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionReques
 	return out, err
 }
 
-// RebuildRegion implements admin.Operator.
-func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
+// RebuildRegion implements api.Operator.
+func (o Operations) RebuildRegion(ctx context.Context, req api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
 	if !req.SetAside || o.ctrl.Restart.Requested() {
 		return o.Commands.RebuildRegion(ctx, req, report)
 	}

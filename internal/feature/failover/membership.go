@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -92,7 +92,7 @@ func (c *Controller) applyMembership(ctx context.Context, known states.Membershi
 
 // mayRemove reports whether the voters are the desired ones. A node that does not vote follows the one that does.
 func (c *Controller) mayRemove(ctx context.Context) bool {
-	if errors.Is(c.checkVoter(ctx), admin.ErrElsewhere) {
+	if errors.Is(c.checkVoter(ctx), api.ErrElsewhere) {
 		return c.Registry.HasApplied(c.Config.Region)
 	}
 	return c.votersSettled()

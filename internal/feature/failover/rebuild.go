@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/lifecycle"
@@ -19,26 +19,26 @@ import (
 type rebuild struct {
 	*Commands
 	steps lifecycle.Steps
-	admin.RebuildRegionRequest
+	api.RebuildRegionRequest
 }
 
-func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
+func (r *rebuild) run(ctx context.Context) (api.Outcome, error) {
 	if ctrl := r.ctrl; ctrl.Restart.Requested() {
-		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to restart", admin.ErrNotReady, ctrl.Config.Node)
+		return api.Outcome{}, fmt.Errorf("%w: node %s is about to restart", api.ErrNotReady, ctrl.Config.Node)
 	}
 	isNew, _ := r.ctrl.Marker.New()
 	if !isNew {
-		return admin.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, so it uses their data and fetches missing entries automatically. If the data cannot be trusted, --set-aside restarts it empty", admin.ErrRefused, r.Region)
+		return api.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, so it uses their data and fetches missing entries automatically. If the data cannot be trusted, --set-aside restarts it empty", api.ErrRefused, r.Region)
 	}
 	entries, err := r.refill(ctx)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("%s has fetched all logs from the other regions; it fails back automatically", r.Region)
 	if r.DryRun {
-		return admin.Outcome{Entries: entries, Text: fmt.Sprintf("%s is already fetching its logs from other regions: without --dry-run this command waits until it has them", r.Region)}, nil
+		return api.Outcome{Entries: entries, Text: fmt.Sprintf("%s is already fetching its logs from other regions: without --dry-run this command waits until it has them", r.Region)}, nil
 	}
-	return admin.Outcome{Entries: entries, Text: text}, r.ctrl.Marker.MarkCaughtUp()
+	return api.Outcome{Entries: entries, Text: text}, r.ctrl.Marker.MarkCaughtUp()
 }
 
 // refill waits until this region has caught up on each log. The count is an upper bound, because it includes holes.
@@ -53,13 +53,13 @@ func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 		err := r.steps.Do(ctx, name, now.there, now.note, func(ctx context.Context, _ func(uint64)) error {
 			for !now.done {
 				if why := r.ctrl.removed(); why != "" { // no region replicates to it
-					return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+					return fmt.Errorf("%w: %s", api.ErrRefused, why)
 				}
 				if !sys.Sleep(ctx, lifecycle.PollInterval) {
 					return context.Cause(ctx)
 				}
 				now = r.refillProgress(ctx, log)
-				r.steps.Report(admin.Step{Name: name, State: admin.StepRunning, Done: now.here, Total: now.there, Note: now.note})
+				r.steps.Report(api.Step{Name: name, State: api.StepRunning, Done: now.here, Total: now.there, Note: now.note})
 			}
 			return nil
 		})
@@ -104,24 +104,24 @@ func (r *rebuild) refillProgress(ctx context.Context, log *logs.Log) (now refill
 }
 
 // setAside drains the region and restarts its node with an empty data directory.
-func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, error) {
+func (r *rebuild) setAside(ctx context.Context, o Operations) (api.Outcome, error) {
 	ctrl, region := r.ctrl, r.Region
 	if err := r.mayBeginEmpty(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	op := lifecycle.Operation{Kind: lifecycle.RegionRebuild, Region: region, AcceptLoss: r.AcceptLoss, Without: r.Without}
 	entries, err := o.vacate(ctx, r.steps, op, lifecycle.WithReason("its disks are set aside", r.Reason))
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	out := admin.Outcome{Entries: entries}
+	out := api.Outcome{Entries: entries}
 	name := "aside-" + time.Now().UTC().Format("20060102-150405")
 	err = r.steps.Do(ctx, "set aside the data on its disks", 0, "kept in the data directory, as "+name, func(context.Context, func(uint64)) error {
 		return checkpoint.PlanAside(ctrl.Config.Data, name)
 	})
 	switch {
 	case err != nil:
-		return admin.Outcome{}, fmt.Errorf("%w; to fail back: geomq failback %s", err, region)
+		return api.Outcome{}, fmt.Errorf("%w; to fail back: geomq failback %s", err, region)
 	case r.DryRun:
 		out.Text = fmt.Sprintf("%s would restart empty, and fetch its logs from other regions", region)
 		return out, nil
@@ -135,7 +135,7 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, er
 func (r *rebuild) mayBeginEmpty(ctx context.Context) error {
 	ctrl, region := r.ctrl, r.ctrl.Config.Region
 	if ctrl.Config.Broker.Clustered() || ctrl.Config.Broker.Elects() {
-		return fmt.Errorf("%w: %s has several nodes, which would restore each other from the suspect disks: drain it (geomq region drain %s), stop all of them, start them with empty data directories, and follow the progress with geomq region rebuild %s", admin.ErrRefused, region, region, region)
+		return fmt.Errorf("%w: %s has several nodes, which would restore each other from the suspect disks: drain it (geomq region drain %s), stop all of them, start them with empty data directories, and follow the progress with geomq region rebuild %s", api.ErrRefused, region, region, region)
 	}
 	if err := ctrl.Disk.CheckSecondCopy(); err != nil {
 		return err

@@ -7,26 +7,26 @@ import (
 	"maps"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// RemoveRegion implements admin.Operator.
-func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequest, report admin.Report) (admin.Outcome, error) {
+// RemoveRegion implements api.Operator.
+func (o Operations) RemoveRegion(ctx context.Context, req api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
 	ctrl := o.ctrl
 	may := o.may
 	if req.Region == ctrl.Config.Region {
 		may = ctrl.checkVoter // also to complete an interrupted removal
 	}
 	if err := may(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := o.awaitAdditions(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	now := ctrl.Registry.Of(req.Region)
 	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, membership: states.Membership{
@@ -38,7 +38,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequ
 	case now.Gone: // complete an interrupted removal
 		c.membership = now
 	case !slices.Contains(ctrl.regions(), req.Region):
-		return admin.Outcome{}, admin.NoRegion(req.Region, ctrl.regions())
+		return api.Outcome{}, api.NoRegion(req.Region, ctrl.regions())
 	default:
 		err = o.awaitReachability(ctx, report, ctrl.sites()...)
 		if err == nil {
@@ -52,17 +52,17 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequ
 		err = c.run(ctx)
 	}
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("%s is no longer part of the deployment: stop its nodes. Its messages stay readable in the other regions until retention removes them. Remove its name from the configuration files when you next change them", req.Region)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would be removed from the deployment", req.Region)
 	}
-	return admin.Outcome{Entries: entries, Text: text}, nil
+	return api.Outcome{Entries: entries, Text: text}, nil
 }
 
 // prepareRemoval returns once the deployment no longer depends on the region, except for accepted losses.
-func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.RemoveRegionRequest) (entries uint64, err error) {
+func (o Operations) prepareRemoval(ctx context.Context, c *change, req api.RemoveRegionRequest) (entries uint64, err error) {
 	local := o.ctrl.Config.Region
 	op := lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: req.Region, AcceptLoss: req.AcceptLoss, Without: req.Without}
 	if req.Region == local {
@@ -88,7 +88,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 		return 0, err
 	}
 	if !slices.Contains(o.ctrl.Silent(), req.Region) {
-		return 0, fmt.Errorf("%w: %s is reachable again: repeat the command, so that it is drained first", admin.ErrRefused, req.Region)
+		return 0, fmt.Errorf("%w: %s is reachable again: repeat the command, so that it is drained first", api.ErrRefused, req.Region)
 	}
 	return 0, nil
 }
@@ -101,7 +101,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 		return 0, err
 	}
 	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
-		out, err := o.Commands.DrainRegion(ctx, admin.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
+		out, err := o.Commands.DrainRegion(ctx, api.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
 		if err != nil {
 			return 0, err
 		}
@@ -109,7 +109,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 	}
 	drained := ctrl.Decisions.Of(op.Region)
 	err = o.Features.Confirm(ctx, s, op)
-	if errors.Is(err, admin.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
+	if errors.Is(err, api.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
 		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
 	}
 	for _, log := range ctrl.Workers.Logs() {
@@ -125,16 +125,16 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 
 // prepareUnreachable checks that an unreachable region may be removed, and waits until all other regions have the
 // longest copy of its logs.
-func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionRequest) error {
+func (c *change) prepareUnreachable(ctx context.Context, req api.RemoveRegionRequest) error {
 	ctrl, region := c.ctrl, c.membership.Region
 	now := ctrl.Decisions.Of(region)
 	switch {
 	case !slices.Contains(ctrl.Silent(), region):
-		return fmt.Errorf("%w: %s is reachable: run the same command in %s, so that it hands its work over", admin.ErrRefused, region, region)
+		return fmt.Errorf("%w: %s is reachable: run the same command in %s, so that it hands its work over", api.ErrRefused, region, region)
 	case !now.State.Away():
-		return fmt.Errorf("%w: %s; fail over to another region first: geomq failover --from %s", admin.ErrRefused, now, region)
+		return fmt.Errorf("%w: %s; fail over to another region first: geomq failover --from %s", api.ErrRefused, now, region)
 	case now.State != states.Drained && !req.Lost:
-		return fmt.Errorf("%w: %s is down, and its disks may have entries that no other region has: start it, and then remove it. If its disks are permanently lost, add --lost", admin.ErrRefused, region)
+		return fmt.Errorf("%w: %s is down, and its disks may have entries that no other region has: start it, and then remove it. If its disks are permanently lost, add --lost", api.ErrRefused, region)
 	}
 	for _, log := range ctrl.Workers.Logs() {
 		if log.ID.Origin != region {
@@ -175,7 +175,7 @@ func equalize(ctx context.Context, s lifecycle.Steps, log *logs.Log, without []g
 	name := "replicate " + log.ID.Stream() + " to all regions"
 	return s.Do(ctx, name, uint64(longest-shortest), note, func(ctx context.Context, _ func(uint64)) error {
 		for total := longest - shortest; shortest < longest; shortest, longest, note = look() {
-			s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, longest-shortest)), Total: uint64(total), Note: note})
+			s.Report(api.Step{Name: name, State: api.StepRunning, Done: uint64(total - min(total, longest-shortest)), Total: uint64(total), Note: note})
 			if !sys.Sleep(ctx, lifecycle.PollInterval) {
 				return context.Cause(ctx)
 			}

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -29,10 +29,10 @@ const (
 // Adopter converts clients' durable consumers to groups.
 type Adopter struct{ Operations }
 
-var _ admin.GroupAdopter = Adopter{}
+var _ api.GroupAdopter = Adopter{}
 
-// Durables implements admin.GroupAdopter.
-func (ad Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []admin.Durable, err error) {
+// Durables implements api.GroupAdopter.
+func (ad Adopter) Durables(ctx context.Context, q api.DurableQuery) (found []api.Durable, err error) {
 	if err := ad.Lead.CheckLeader(); err != nil {
 		return nil, err
 	}
@@ -50,10 +50,10 @@ func (ad Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []a
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", admin.ErrNotReady, err)
+			return nil, fmt.Errorf("%w: %w", api.ErrNotReady, err)
 		}
 		s := d.Settings
-		found = append(found, admin.Durable{
+		found = append(found, api.Durable{
 			Region: ad.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
 			MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending, Config: d.JSON, Created: d.Created, DeliverSubject: d.DeliverSubject,
 			Floor: d.Floor, Unsupported: d.Unsupported, InPlace: d.InPlace, Paused: d.Paused, InFlight: d.InFlight,
@@ -63,10 +63,10 @@ func (ad Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []a
 }
 
 // survey returns the matching consumers of regions, in their order, and the errors of the regions that did not answer.
-func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q admin.DurableQuery) ([]admin.Durable, map[geo.Region]error) {
+func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q api.DurableQuery) ([]api.Durable, map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	found, errs := make([][]admin.Durable, len(regions)), make([]error, len(regions))
+	found, errs := make([][]api.Durable, len(regions)), make([]error, len(regions))
 	var asking sync.WaitGroup
 	for i, region := range regions {
 		asking.Go(func() { found[i], errs[i] = ad.durablesIn(ctx, region, q) })
@@ -81,7 +81,7 @@ func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q admin.Dura
 	return slices.Concat(found...), failed
 }
 
-func (ad Adopter) durablesIn(ctx context.Context, region geo.Region, q admin.DurableQuery) ([]admin.Durable, error) {
+func (ad Adopter) durablesIn(ctx context.Context, region geo.Region, q api.DurableQuery) ([]api.Durable, error) {
 	if region == ad.Config.Region {
 		return ad.Durables(ctx, q)
 	}
@@ -93,70 +93,70 @@ func (ad Adopter) durablesIn(ctx context.Context, region geo.Region, q admin.Dur
 	return client.Durables(ctx, q)
 }
 
-func logOf(d admin.Durable) geo.CommitLog {
+func logOf(d api.Durable) geo.CommitLog {
 	id, _ := geo.ParseCommitLog(d.Stream) // a node has formatted it
 	return id
 }
 
 // findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
-func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupRequest) (found []admin.Durable, log *logs.Log, err error) {
-	found, failed := ad.survey(ctx, ad.Settings.Current().Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
+func (ad Adopter) findDurables(ctx context.Context, op api.AdoptGroupRequest) (found []api.Durable, log *logs.Log, err error) {
+	found, failed := ad.survey(ctx, ad.Settings.Current().Regions, api.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
 	var names []string
 	for _, d := range found {
 		names = append(names, string(logOf(d).Log))
 	}
 	slices.Sort(names)
 	if names = slices.Compact(names); len(names) > 1 {
-		return nil, nil, fmt.Errorf("%w: the logs %s each have a consumer %s; choose one with --log", admin.ErrBadRequest, strings.Join(names, ", "), op.Name)
+		return nil, nil, fmt.Errorf("%w: the logs %s each have a consumer %s; choose one with --log", api.ErrBadRequest, strings.Join(names, ", "), op.Name)
 	}
 	holders := ad.Settings.Current().Regions
 	if len(found) > 0 {
 		all := ad.Workers.Logs()
 		at := slices.IndexFunc(all, func(l *logs.Log) bool { return l.ID.Log == logOf(found[0]).Log })
 		if at < 0 {
-			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", admin.ErrRefused, ad.Config.Region, names[0], found[0].Region)
+			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", api.ErrRefused, ad.Config.Region, names[0], found[0].Region)
 		}
 		log, holders = all[at], all[at].Regions()
 	}
 	for _, region := range holders {
 		if err := failed[region]; err != nil {
 			return nil, nil, fmt.Errorf("%w: %s did not report its consumers (%v); without their positions the group would deliver acknowledged messages again. Retry when the region is up and runs this version",
-				admin.ErrNotReady, region, err)
+				api.ErrNotReady, region, err)
 		}
 	}
 	return found, log, nil
 }
 
-// AdoptGroup implements admin.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
-func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupRequest, report admin.Report) (admin.Outcome, error) {
+// AdoptGroup implements api.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
+func (ad Adopter) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := ad.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	found, log, err := ad.findDurables(ctx, op)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	known := ad.Positions.Definition(op.Name)
 	exists := known != nil && !known.Deleted
 	switch {
 	case len(found) == 0 && exists && known.Adopt != nil:
-		return admin.Outcome{Text: fmt.Sprintf("group %s has adopted its consumers already", op.Name)}, nil
+		return api.Outcome{Text: fmt.Sprintf("group %s has adopted its consumers already", op.Name)}, nil
 	case len(found) == 0:
-		return admin.Outcome{}, fmt.Errorf("%w: no region has a client's durable consumer %s; check --log, and name a team's consumer with --team", admin.ErrNotFound, op.Name)
+		return api.Outcome{}, fmt.Errorf("%w: no region has a client's durable consumer %s; check --log, and name a team's consumer with --team", api.ErrNotFound, op.Name)
 	case op.Team != "" && !slices.Contains(ad.Node.GroupsOf(op.Team), op.Name):
-		return admin.Outcome{}, fmt.Errorf("%w: team %s could not use the group; first add %s to the team's groups in the users file of every node", admin.ErrRefused, op.Team, op.Name)
+		return api.Outcome{}, fmt.Errorf("%w: team %s could not use the group; first add %s to the team's groups in the users file of every node", api.ErrRefused, op.Team, op.Name)
 	}
 	g, err := ad.adoptingDefinition(ctx, op, known, log, found)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	on := ad.logsOf(g)
 	if err := ad.Dead.Check(g, on); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g.GaveUp = ad.Dead.FormerSources(known, g)
 
-	outcome := admin.Outcome{Text: adoptionText(op, g, exists, on, found)}
+	outcome := api.Outcome{Text: adoptionText(op, g, exists, on, found)}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	err = ad.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
 	if err == nil && exists && !op.DryRun {
@@ -176,11 +176,11 @@ func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupRequest, re
 
 // adoptingDefinition returns the group that replaces found. An existing group keeps its settings; a new one takes those of
 // the newest consumer.
-func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupRequest, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
-	clientOf := func(d admin.Durable) *group.Client {
+func (ad Adopter) adoptingDefinition(ctx context.Context, op api.AdoptGroupRequest, known *group.Definition, log *logs.Log, found []api.Durable) (*group.Definition, error) {
+	clientOf := func(d api.Durable) *group.Client {
 		return &group.Client{Stream: string(log.ID.Log), Consumer: op.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
-	newest := slices.MaxFunc(found, func(a, b admin.Durable) int { return a.Created.Compare(b.Created) })
+	newest := slices.MaxFunc(found, func(a, b api.Durable) int { return a.Created.Compare(b.Created) })
 	g := &group.Definition{Name: op.Name, Scope: group.Once, Life: ad.Positions.nextRevision(known), Client: clientOf(newest)}
 	exists := known != nil && !known.Deleted
 	if exists {
@@ -200,7 +200,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 	subjects := map[string]bool{"": true}
 	for _, d := range found {
 		if why := incompatible(g, log, d.Unsupported, d.Topics); why != "" {
-			return nil, fmt.Errorf("%w: the consumer %s of %s in %s cannot be adopted: %s", admin.ErrRefused, g.Name, d.Stream, d.Region, why)
+			return nil, fmt.Errorf("%w: the consumer %s of %s in %s cannot be adopted: %s", api.ErrRefused, g.Name, d.Stream, d.Region, why)
 		}
 		listed := slices.ContainsFunc(g.Adopt.Push, func(c *group.Client) bool { return c.Created == d.Created.UnixNano() })
 		if !subjects[d.DeliverSubject] && !listed {
@@ -209,7 +209,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 		subjects[d.DeliverSubject] = true
 	}
 	if err := g.Validate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	if exists {
 		if known.Adopt == nil || known.Adopt.Log != log.ID.Log {
@@ -230,7 +230,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupReq
 
 // rewindStarts restarts the parts of an existing group that began after the position of a consumer, as a group created
 // with --from now does: it would skip that consumer's backlog. Parts that an operator has reset stay.
-func rewindStarts(g *group.Definition, found []admin.Durable) {
+func rewindStarts(g *group.Definition, found []api.Durable) {
 	starts := maps.Clone(g.Starts)
 	for part, floor := range floorsOf(g, found) {
 		if start := g.Start(part); start.Life == g.Life && (start.Floor > floor || start.Since != 0) {
@@ -251,7 +251,7 @@ func (ad Adopter) carryProgress(known, g *group.Definition) {
 }
 
 // floorsOf returns the highest committed offset among the consumers of each part.
-func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Offset {
+func floorsOf(g *group.Definition, found []api.Durable) map[group.Part]geo.Offset {
 	floors := map[group.Part]geo.Offset{}
 	for _, d := range found {
 		part := g.PartOf(logOf(d), d.Region)
@@ -261,7 +261,7 @@ func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Off
 }
 
 // adoptionText describes the result of op for the plan.
-func adoptionText(op admin.AdoptGroupRequest, g *group.Definition, exists bool, on []*logs.Log, found []admin.Durable) string {
+func adoptionText(op api.AdoptGroupRequest, g *group.Definition, exists bool, on []*logs.Log, found []api.Durable) string {
 	text := fmt.Sprintf("group %s consumes %s and continues where the consumers of that name are", g.Name, g.Filter())
 	regions := map[string]int{} // keyed by stream
 	for _, d := range found {
@@ -282,13 +282,13 @@ func adoptionText(op admin.AdoptGroupRequest, g *group.Definition, exists bool, 
 }
 
 // awaitAdoption returns when none of found is left in its region.
-func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []admin.Durable) error {
+func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []api.Durable) error {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
-	q := admin.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}
-	converted := func(d admin.Durable) bool {
+	q := api.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}
+	converted := func(d api.Durable) bool {
 		left, err := ad.durablesIn(ctx, d.Region, q)
-		return err == nil && !slices.ContainsFunc(left, func(l admin.Durable) bool { return l.Stream == d.Stream })
+		return err == nil && !slices.ContainsFunc(left, func(l api.Durable) bool { return l.Stream == d.Stream })
 	}
 	for _, d := range found {
 		note := fmt.Sprintf("acknowledged through offset %d; ", d.Floor)
@@ -306,7 +306,7 @@ func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group
 		err := s.Do(ctx, fmt.Sprintf("convert the consumer of %s in %s", d.Stream, d.Region), 1, note, func(ctx context.Context, _ func(uint64)) error {
 			for !converted(d) {
 				if !sys.Sleep(ctx, lifecycle.PollInterval) {
-					return fmt.Errorf("%w: the group is recorded, and %s converts the consumer as soon as it can (geomq group show %s)", admin.ErrNotReady, d.Region, g.Name)
+					return fmt.Errorf("%w: the group is recorded, and %s converts the consumer as soon as it can (geomq group show %s)", api.ErrNotReady, d.Region, g.Name)
 				}
 			}
 			return nil

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -22,7 +22,7 @@ type Applications struct{ *Coordinator }
 
 // Delete deletes an application's group.
 func (a Applications) Delete(ctx context.Context, name string) error {
-	_, err := Operations{Coordinator: a.Coordinator, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupRequest{Name: name}, func(admin.Step) {})
+	_, err := Operations{Coordinator: a.Coordinator, ForClient: true}.DeleteGroup(ctx, api.DeleteGroupRequest{Name: name}, func(api.Step) {})
 	return err
 }
 
@@ -68,7 +68,7 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, start g
 			return group.ErrChanged
 		}
 	}
-	s := lifecycle.NewSteps(func(admin.Step) {}, false)
+	s := lifecycle.NewSteps(func(api.Step) {}, false)
 	if err := o.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (a Applications) awaitKnown(ctx context.Context) error {
 	case <-a.known:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", admin.ErrNotReady, a.Config.Region)
+		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", api.ErrNotReady, a.Config.Region)
 	}
 }
 
@@ -129,7 +129,7 @@ func (a Applications) Pause(ctx context.Context, old *group.Definition, until ti
 	if g.Paused(time.Now()) {
 		text = fmt.Sprintf("an application paused group %s until %s", g.Name, until.Format(time.RFC3339))
 	}
-	return &g, o.record(ctx, lifecycle.NewSteps(func(admin.Step) {}, false), old, &g, text)
+	return &g, o.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
 }
 
 // Reset moves a group on one log in all regions, and returns the new definition. It returns group.ErrChanged if the
@@ -165,7 +165,7 @@ func (a Applications) Reset(ctx context.Context, old *group.Definition, to group
 		return nil, group.ErrChanged
 	}
 	text := fmt.Sprintf("an application reset group %s on %s", g.Name, to.Log)
-	return &g, o.record(ctx, lifecycle.NewSteps(func(admin.Step) {}, false), old, &g, text)
+	return &g, o.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
 }
 
 // committedStart returns the start at a part's committed offset. local is that of the consumer in this region.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -61,7 +61,7 @@ type Node interface {
 
 // Peers reaches the admin APIs of other regions.
 type Peers interface {
-	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
+	Holder(ctx context.Context, region geo.Region) (*peers.Client, error)
 }
 
 // Coordinator runs the consumer groups of a node.
@@ -225,7 +225,7 @@ func (c *Coordinator) lookupGroup(name string) (*group.Definition, error) {
 // of the team's logs.
 func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.Definition, error) {
 	g, err := c.lookupGroup(name)
-	team := admin.TeamOf(ctx)
+	team := api.TeamOf(ctx)
 	if err != nil || team == nil {
 		return g, err
 	}
@@ -238,5 +238,5 @@ func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.D
 }
 
 func noGroupError(name string) error {
-	return fmt.Errorf("%w: there is no group %s; see geomq group ls", admin.ErrNotFound, name)
+	return fmt.Errorf("%w: there is no group %s; see geomq group ls", api.ErrNotFound, name)
 }

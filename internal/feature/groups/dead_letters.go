@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -84,7 +84,7 @@ type storeFailure struct {
 	retryAt time.Time
 }
 
-func (f storeFailure) refused() bool { return errors.Is(f.err, admin.ErrRefused) }
+func (f storeFailure) refused() bool { return errors.Is(f.err, api.ErrRefused) }
 
 // offsets returns, in ascending order, either the refused messages or the others.
 func (f storeFailures) offsets(refused bool) []geo.Offset {
@@ -140,8 +140,8 @@ func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o 
 	return w.held.AckGivenUp(ctx, g.Name, o)
 }
 
-// DeadLetters implements admin.GroupService.
-func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
+// DeadLetters implements api.GroupService.
+func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]api.DeadLetter, error) {
 	all, err := o.Dead.List(ctx, name, limit)
 	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Store.StoreExpired
 		return all, err
@@ -160,28 +160,28 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 	return all, err
 }
 
-// RepublishDead implements admin.GroupService.
-func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadRequest, report admin.Report) (admin.Outcome, error) {
+// RepublishDead implements api.GroupService.
+func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	groups, _ := o.Positions.Definitions()
 	return o.Dead.Republish(ctx, op, groups, report)
 }
 
-// RetryDead implements admin.GroupRecoverer.
-func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadRequest, report admin.Report) (admin.Outcome, error) {
+// RetryDead implements api.GroupRecoverer.
+func (o Operations) RetryDead(ctx context.Context, op api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g, err := o.lookupGroupFor(ctx, op.Name)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	n, err := deadletters.Retry(ctx, o.Dead, lifecycle.NewSteps(report, op.DryRun), g)
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"
 	}
-	return admin.Outcome{Entries: n, Text: fmt.Sprintf("%d dead letters in %s %s queued again for group %s only", n, o.Config.Region, verb, g.Name)}, err
+	return api.Outcome{Entries: n, Text: fmt.Sprintf("%d dead letters in %s %s queued again for group %s only", n, o.Config.Region, verb, g.Name)}, err
 }

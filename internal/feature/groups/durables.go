@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -23,13 +23,13 @@ const (
 // durableCache holds the latest listing of clients' durable consumers. It is refreshed only on demand.
 type durableCache struct {
 	mu       sync.Mutex // guards the following fields
-	names    []admin.DurableName
+	names    []api.DurableName
 	listedAt time.Time
 	listing  chan struct{} // closed when the running refresh ends; nil if none is running
 }
 
 // DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
-func (ad Adopter) DurableNames() []admin.DurableName {
+func (ad Adopter) DurableNames() []api.DurableName {
 	c := &ad.durables
 	c.mu.Lock()
 	if c.listing == nil && time.Since(c.listedAt) > durablesTTL {
@@ -54,14 +54,14 @@ func (ad Adopter) DurableNames() []admin.DurableName {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.names), func(d admin.DurableName) bool { // the listing may be older than the conversion
+	return slices.DeleteFunc(slices.Clone(c.names), func(d api.DurableName) bool { // the listing may be older than the conversion
 		g := ad.Positions.Definition(d.Name)
 		return g != nil && !g.Deleted && g.Adopt != nil && g.Adopt.Log == d.Log && g.Adopt.Team == d.Team &&
 			c.listedAt.Before(time.Unix(0, g.Adopt.Before).Add(adoptTimeout))
 	})
 }
 
-func (ad Adopter) listDurables() (names []admin.DurableName) {
+func (ad Adopter) listDurables() (names []api.DurableName) {
 	replicas := slices.DeleteFunc(slices.Clone(ad.Workers.Logs()), func(log *logs.Log) bool { return log.IsOwn() || log.ID.Log.Internal() || log.ID.Compacted() })
 	if len(replicas) == 0 || ad.Lead.CheckLeader() != nil {
 		return nil
@@ -74,15 +74,15 @@ func (ad Adopter) listDurables() (names []admin.DurableName) {
 	if err != nil {
 		ad.Log.Debug("could not list durable consumers", "error", err)
 	}
-	seen := map[admin.DurableName]bool{}
+	seen := map[api.DurableName]bool{}
 	for _, d := range all {
-		name := admin.DurableName{Region: ad.Config.Region, Node: ad.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != ad.Config.Region}
+		name := api.DurableName{Region: ad.Config.Region, Node: ad.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != ad.Config.Region}
 		// Clients choose these names, and status prints them in a command for the operator's shell.
-		_, invalid := admin.AdoptGroupRequest{Name: d.Name, Team: d.Team}.In()
+		_, invalid := api.AdoptGroupRequest{Name: d.Name, Team: d.Team}.In()
 		if replicated[name.Log] && d.Log.Origin != logs.ViewRegion && invalid == nil && !seen[name] {
 			names, seen[name] = append(names, name), true
 		}
 	}
-	slices.SortFunc(names, func(a, b admin.DurableName) int { return strings.Compare(a.AdoptCommand(), b.AdoptCommand()) })
+	slices.SortFunc(names, func(a, b api.DurableName) int { return strings.Compare(a.AdoptCommand(), b.AdoptCommand()) })
 	return names[:min(len(names), maxDurableNames)]
 }

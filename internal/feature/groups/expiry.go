@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -162,14 +162,14 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 	return s.Expiry.Lost - min(s.Expiry.Lost, start.AcceptedLoss)
 }
 
-// AcceptGroupLoss implements admin.GroupRecoverer.
-func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLossRequest, report admin.Report) (admin.Outcome, error) {
+// AcceptGroupLoss implements api.GroupRecoverer.
+func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g := *known
 	g.Starts = map[group.Part]group.Start{}
@@ -189,7 +189,7 @@ func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLos
 		}
 	}
 	if total+possible == 0 {
-		return admin.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
+		return api.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
 	}
 	verb := "is"
 	if op.DryRun {
@@ -201,6 +201,6 @@ func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLos
 	} else if possible > 0 {
 		loss += fmt.Sprintf(", and possibly %d more,", possible)
 	}
-	outcome := admin.Outcome{Entries: total + possible, Text: fmt.Sprintf("the %s of group %s %s accepted", loss, g.Name, verb)}
+	outcome := api.Outcome{Entries: total + possible, Text: fmt.Sprintf("the %s of group %s %s accepted", loss, g.Name, verb)}
 	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text)
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -28,19 +28,19 @@ const operatorRevisions = 1000
 
 const createPollInterval = 50 * time.Millisecond
 
-// Operations implements admin.GroupService.
+// Operations implements api.GroupService.
 type Operations struct {
 	*Coordinator
 	// ForClient is set if an application, not an operator, makes the changes.
 	ForClient bool
 }
 
-var _ admin.GroupService = Operations{}
+var _ api.GroupService = Operations{}
 
-// CreateGroup implements admin.GroupService.
-func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest, report admin.Report) (admin.Outcome, error) {
+// CreateGroup implements api.GroupService.
+func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g, known := op.Definition(), o.Positions.Definition(op.Name)
 	if known != nil && !known.Deleted && slices.Contains(known.Topics, g.Topic) {
@@ -48,17 +48,17 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 	}
 	on := o.logsOf(g)
 	if len(on) == 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
+		return api.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", api.ErrBadRequest, o.Config.Region, g.Topic)
 	}
 	if err := errors.Join(checkOrder(g, on, o.Queues), o.Dead.Check(g, on)); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g.GaveUp = o.Dead.FormerSources(known, g)
 	begins := "with the oldest message"
 	switch {
 	case known != nil && !known.Deleted && (!slices.Equal(known.Filter(), g.Filter()) || known.Scope != g.Scope):
-		return admin.Outcome{}, fmt.Errorf("%w: group %s already exists for %s, scope %s; its topic and scope cannot be changed: delete it first, or choose another name",
-			admin.ErrRefused, g.Name, known.Filter(), known.Scope)
+		return api.Outcome{}, fmt.Errorf("%w: group %s already exists for %s, scope %s; its topic and scope cannot be changed: delete it first, or choose another name",
+			api.ErrRefused, g.Name, known.Filter(), known.Scope)
 	case known != nil && !known.Deleted:
 		begins = "at its current position"
 		g.Life = known.Life
@@ -80,7 +80,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 	if known != nil && !known.Deleted && known.Ordered && !g.Ordered {
 		ends = "; it is no longer ordered, unless --ordered is repeated"
 	}
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s consumes %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
+	outcome := api.Outcome{Text: fmt.Sprintf("group %s consumes %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s consumes %s, scope %s%s", g.Name, g.Filter(), g.Scope, ends))
 	if err == nil {
@@ -92,21 +92,21 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest
 	return outcome, o.awaitConsumers(ctx, s, g, on)
 }
 
-// DeleteGroup implements admin.GroupService.
-func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupRequest, report admin.Report) (admin.Outcome, error) {
+// DeleteGroup implements api.GroupService.
+func (o Operations) DeleteGroup(ctx context.Context, op api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := o.checkRetriesFinished(ctx, known); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g := *known
 	g.Deleted, g.Starts = true, nil
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s and its positions are deleted in every region", g.Name)}
+	outcome := api.Outcome{Text: fmt.Sprintf("group %s and its positions are deleted in every region", g.Name)}
 	if op.DryRun {
 		outcome.Text = fmt.Sprintf("group %s and its positions would be deleted in every region", g.Name)
 	}
@@ -129,7 +129,7 @@ func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definitio
 		share := o.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), origin)
 		first, err := firstUnprocessed(ctx, lifecycle.Operation{}, g.Retry(sourceOf(log.ID).Log, origin), log, share)
 		if err != nil {
-			return fmt.Errorf("%w: read the retries of group %s in %s: %w; try again", admin.ErrNotReady, g.Name, log.ID, err)
+			return fmt.Errorf("%w: read the retries of group %s in %s: %w; try again", api.ErrNotReady, g.Name, log.ID, err)
 		}
 		if first > 0 {
 			resets = append(resets, skipCommand(g, log.ID))
@@ -139,7 +139,7 @@ func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definitio
 		return nil
 	}
 	return fmt.Errorf("%w: group %s has retried dead letters that would be lost; let its members process them, or skip them: %s",
-		admin.ErrRefused, g.Name, strings.Join(resets, "; "))
+		api.ErrRefused, g.Name, strings.Join(resets, "; "))
 }
 
 func names(on []*logs.Log) string {
@@ -174,7 +174,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *gro
 		}
 		r := control.Record{Kind: control.GroupDefined, Key: definitionKey(g.Name), Region: o.Config.Region, Text: text, Payload: control.Payload(data)}
 		if _, err := r.Encode(); err != nil {
-			return fmt.Errorf("%w: %w", admin.ErrRefused, err)
+			return fmt.Errorf("%w: %w", api.ErrRefused, err)
 		}
 		select {
 		case <-o.Events.Record(r):
@@ -202,7 +202,7 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 		for i, log := range on {
 			for !o.hasConsumer(ctx, log, g.Name) {
 				if !sys.Sleep(ctx, o.consumerPollInterval()) {
-					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", admin.ErrNotReady, log.ID, g.Name)
+					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", api.ErrNotReady, log.ID, g.Name)
 				}
 			}
 			done(uint64(i + 1))

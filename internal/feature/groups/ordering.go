@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -20,7 +20,7 @@ func checkOrder(g *group.Definition, on []*logs.Log, queues Queues) error {
 	for _, log := range on {
 		if spread := queues.SpreadOf(log.Config, log.ID.Origin); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
 			return fmt.Errorf("%w: log %s has several queues and no key, so its messages have no order; give it a key, such as key: {token: 3}, or one queue",
-				admin.ErrRefused, log.ID.Log)
+				api.ErrRefused, log.ID.Log)
 		}
 	}
 	return nil

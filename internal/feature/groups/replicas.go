@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -33,7 +33,7 @@ func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 		}
 		if !retry() && !slices.Contains(o.Regions.Silent(), origin) {
 			return fmt.Errorf("%w: %s did not report the end of %s, so its replica in %s may lag: %w; retry, or set --admin to a node in %s",
-				admin.ErrNotReady, origin, log.ID, o.Config.Region, failures[origin], origin)
+				api.ErrNotReady, origin, log.ID, o.Config.Region, failures[origin], origin)
 		}
 	}
 	for {
@@ -43,7 +43,7 @@ func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 		}
 		if !retry() {
 			return fmt.Errorf("%w: %s ends at offset %d, but its replica in %s ends at %d; see geomq link ls, or set --admin to a node in %s",
-				admin.ErrNotReady, log.ID, end, o.Config.Region, local.Last, origin)
+				api.ErrNotReady, log.ID, end, o.Config.Region, local.Last, origin)
 		}
 	}
 }

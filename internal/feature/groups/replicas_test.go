@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -39,7 +39,7 @@ func TestFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 		silentAfter time.Duration
 		want        error
 	}{
-		"the origin is up":               {"us-east", time.Hour, admin.ErrNotReady},
+		"the origin is up":               {"us-east", time.Hour, api.ErrNotReady},
 		"the origin is unreachable":      {"us-east", 0, nil},
 		"the origin becomes unreachable": {"us-east", time.Second, nil},
 		"the origin was removed":         {"tokyo", time.Hour, nil},

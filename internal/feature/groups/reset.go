@@ -7,25 +7,25 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// ResetGroup implements admin.GroupService. The selected parts start a new incarnation at another offset, and every region
+// ResetGroup implements api.GroupService. The selected parts start a new incarnation at another offset, and every region
 // discards their old positions.
-func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) ResetGroup(ctx context.Context, op api.ResetGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroupFor(ctx, op.Name)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := o.checkLike(known, op.Like); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	g := *known
 	g.Starts = maps.Clone(known.Starts)
@@ -35,19 +35,19 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 	on := o.logsToReset(ctx, known, op)
 	target, err := o.resetMoment(ctx, on, op)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	var outcome admin.Outcome
+	var outcome api.Outcome
 	var moves []string
 	life := known.Revision + 1
 	for _, log := range on {
 		held, extent, err := lifecycle.Lookup(ctx, log)
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		floor, err := o.resetIn(log.ID, extent, known, op, target)
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		// Origins and queues that this region does not know yet follow the reset, instead of an earlier start time.
 		others := g.PartsOf(log.ID.Log, op.Region)
@@ -59,7 +59,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 			g.Starts[part] = group.Start{Life: life, Floor: floor.Offset, Since: floor.Since, Again: extent.Last}
 			again, skipped, err := moved(ctx, held, extent, from, floor.Offset)
 			if err != nil {
-				return admin.Outcome{}, err
+				return api.Outcome{}, err
 			}
 			outcome.Entries += again
 			move := fmt.Sprintf("%s moves from offset %d to %d", part, from.Floor()+1, floor.Offset+1)
@@ -67,28 +67,28 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 				move += fmt.Sprintf(", and past any older messages that %s has yet to replicate", log.ID.Origin)
 			}
 			moves = append(moves, move)
-			report(admin.Step{Name: move, State: admin.StepPlanned, Note: fmt.Sprintf("at most %d messages redelivered, %d skipped", again, skipped)})
+			report(api.Step{Name: move, State: api.StepPlanned, Note: fmt.Sprintf("at most %d messages redelivered, %d skipped", again, skipped)})
 		}
 	}
 	if len(moves) == 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: group %s does not consume that log; see geomq group show %s", admin.ErrBadRequest, g.Name, g.Name)
+		return api.Outcome{}, fmt.Errorf("%w: group %s does not consume that log; see geomq group show %s", api.ErrBadRequest, g.Name, g.Name)
 	}
 	outcome.Text = fmt.Sprintf("group %s: %s", g.Name, strings.Join(moves, "; "))
 	if err := o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text); err != nil || op.DryRun {
 		return outcome, err
 	}
 	for _, move := range moves {
-		report(admin.Step{Name: move, State: admin.StepDone})
+		report(api.Step{Name: move, State: api.StepDone})
 	}
 	return outcome, nil
 }
 
 // logsToReset returns the CommitLogs that op selects.
-func (o Operations) logsToReset(ctx context.Context, g *group.Definition, op admin.ResetGroupRequest) (on []*logs.Log) {
+func (o Operations) logsToReset(ctx context.Context, g *group.Definition, op api.ResetGroupRequest) (on []*logs.Log) {
 	for _, log := range o.Workers.Logs() {
 		named := op.Log == log.ID.Stream() && o.consumes(log, g) != nil // retries are reset only by name
 		selected := named || (op.Log == "" && serves(log, g))
-		if selected && admin.TeamOf(ctx).UsesGroup(g.Name, log.ID.Log) {
+		if selected && api.TeamOf(ctx).UsesGroup(g.Name, log.ID.Log) {
 			on = append(on, log)
 		}
 	}
@@ -96,7 +96,7 @@ func (o Operations) logsToReset(ctx context.Context, g *group.Definition, op adm
 }
 
 // resetMoment returns the target of a reset to now or to a time, and otherwise the zero Moment.
-func (o Operations) resetMoment(ctx context.Context, on []*logs.Log, op admin.ResetGroupRequest) (geo.Moment, error) {
+func (o Operations) resetMoment(ctx context.Context, on []*logs.Log, op api.ResetGroupRequest) (geo.Moment, error) {
 	switch {
 	case op.Time != nil:
 		for _, log := range on { // Start.Again must cover all messages that the group has processed
@@ -137,9 +137,9 @@ func (o Operations) checkLike(g *group.Definition, region geo.Region) error {
 	case region == "":
 		return nil
 	case !slices.Contains(o.Settings.Current().Regions, region):
-		return fmt.Errorf("%w: %s is neither a region nor a position; see geomq group reset --help", admin.ErrBadRequest, region)
+		return fmt.Errorf("%w: %s is neither a region nor a position; see geomq group reset --help", api.ErrBadRequest, region)
 	case g.Scope == group.Once:
-		return fmt.Errorf("%w: group %s has one position in all regions, so it cannot be reset to that of %s; specify a time or an offset", admin.ErrBadRequest, g.Name, region)
+		return fmt.Errorf("%w: group %s has one position in all regions, so it cannot be reset to that of %s; specify a time or an offset", api.ErrBadRequest, g.Name, region)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func parts(log *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 }
 
 // resetIn returns the floor after which the group resumes in a CommitLog whose local copy has that extent.
-func (o Operations) resetIn(id geo.CommitLog, extent geo.Extent, g *group.Definition, op admin.ResetGroupRequest, target geo.Moment) (geo.Floor, error) {
+func (o Operations) resetIn(id geo.CommitLog, extent geo.Extent, g *group.Definition, op api.ResetGroupRequest, target geo.Moment) (geo.Floor, error) {
 	expired := max(extent.First, 1) - 1
 	switch {
 	case op.Like != "":
@@ -168,7 +168,7 @@ func (o Operations) resetIn(id geo.CommitLog, extent geo.Extent, g *group.Defini
 		floor.Offset = max(floor.Offset, expired)
 		return floor, nil
 	case op.Offset > extent.Last+1:
-		return geo.Floor{}, fmt.Errorf("%w: %s ends at %d in %s", admin.ErrRefused, id, extent.Last, o.Config.Region)
+		return geo.Floor{}, fmt.Errorf("%w: %s ends at %d in %s", api.ErrRefused, id, extent.Last, o.Config.Region)
 	case op.Offset > 0:
 		return geo.Floor{Offset: op.Offset - 1}, nil
 	}

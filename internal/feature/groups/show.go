@@ -10,18 +10,18 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
 // Problems returns the groups that are stuck on this node, have lost messages to retention or damage in this
 // region, or wait here while their members are in a region that has not failed back yet.
-func (c *Coordinator) Problems() (all []admin.Problem) {
+func (c *Coordinator) Problems() (all []api.Problem) {
 	add := func(log, text string) {
-		all = append(all, admin.Problem{Kind: admin.ProblemGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
+		all = append(all, api.Problem{Kind: api.ProblemGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
 	}
 	for _, l := range c.Workers.Logs() {
 		for _, text := range c.of(l).stuckGroups() {
@@ -43,7 +43,7 @@ func (c *Coordinator) Problems() (all []admin.Problem) {
 				add(log, text)
 			}
 			if text := awaitingFailback(c.Config.Region, s, table); text != "" && g.Scope == group.Once {
-				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
+				all = append(all, api.Problem{Kind: api.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
 			}
 		}
 	}
@@ -74,10 +74,10 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 		s.Group, s.Part, self, home, home, home)
 }
 
-// Groups implements admin.GroupService.
-func (c *Coordinator) Groups(ctx context.Context) ([]admin.Group, error) {
+// Groups implements api.GroupService.
+func (c *Coordinator) Groups(ctx context.Context) ([]api.Group, error) {
 	definitions, _ := c.Positions.Definitions()
-	var all []admin.Group
+	var all []api.Group
 	for _, g := range definitions {
 		if !g.Deleted {
 			all = append(all, c.describe(ctx, g))
@@ -86,10 +86,10 @@ func (c *Coordinator) Groups(ctx context.Context) ([]admin.Group, error) {
 	return all, nil
 }
 
-func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.Group {
-	shown := admin.Group{
+func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Group {
+	shown := api.Group{
 		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
-		Parts: []admin.GroupPart{}, DeadLettered: c.Dead.Added(g.Name),
+		Parts: []api.GroupPart{}, DeadLettered: c.Dead.Added(g.Name),
 	}
 	if g.Paused(time.Now()) {
 		shown.PausedUntil = g.PausedUntil
@@ -114,7 +114,7 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.G
 	}
 	for _, s := range c.shares(g.Name) {
 		log, own, _ := strings.Cut(string(s.Part), "/")
-		part := admin.GroupPart{
+		part := api.GroupPart{
 			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Lag, Repeats: s.Repeats, Twice: s.Twice,
 			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
 			Skipped: skipText(g, s),
@@ -265,7 +265,7 @@ func (l *groupLog) setWaitsFor(group, first string) {
 }
 
 // annotate adds this node's status of the group to part.
-func (l *groupLog) annotate(group string, part *admin.GroupPart) {
+func (l *groupLog) annotate(group string, part *api.GroupPart) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	part.Problem = l.problems[group]

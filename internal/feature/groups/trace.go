@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
 )
 
@@ -14,13 +14,13 @@ import (
 type Traces struct{ *Coordinator }
 
 // Of returns the state of e in each group that consumes it.
-func (t Traces) Of(ctx context.Context, e *admin.TracedEntry) ([]admin.TracedGroup, error) {
+func (t Traces) Of(ctx context.Context, e *api.TracedEntry) ([]api.TracedGroup, error) {
 	log, err := geo.ParseCommitLog(e.Log)
 	if err != nil {
 		return nil, nil
 	}
 	all := t.positionsOf(log, e)
-	if !slices.ContainsFunc(all, func(g admin.TracedGroup) bool { return g.State == admin.TracedDone }) {
+	if !slices.ContainsFunc(all, func(g api.TracedGroup) bool { return g.State == api.TracedDone }) {
 		return all, nil
 	}
 	// A position does not tell a processed message from one that became a dead letter.
@@ -28,7 +28,7 @@ func (t Traces) Of(ctx context.Context, e *admin.TracedEntry) ([]admin.TracedGro
 	for i, g := range all {
 		definition, _ := t.lookupGroup(g.Name)
 		ownPosition := definition != nil && definition.Scope == group.Everywhere
-		all[i].DeadLettered = g.State == admin.TracedDone && slices.ContainsFunc(failures, func(f deadletters.Failure) bool {
+		all[i].DeadLettered = g.State == api.TracedDone && slices.ContainsFunc(failures, func(f deadletters.Failure) bool {
 			return f.Group == g.Name && (!ownPosition || f.Region == g.Region)
 		})
 	}
@@ -36,7 +36,7 @@ func (t Traces) Of(ctx context.Context, e *admin.TracedEntry) ([]admin.TracedGro
 }
 
 // positionsOf returns the state of e according to the groups' positions.
-func (t Traces) positionsOf(log geo.CommitLog, e *admin.TracedEntry) (all []admin.TracedGroup) {
+func (t Traces) positionsOf(log geo.CommitLog, e *api.TracedEntry) (all []api.TracedGroup) {
 	definitions, _ := t.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted || !g.Filter().Matches(e.Subject) {
@@ -50,13 +50,13 @@ func (t Traces) positionsOf(log geo.CommitLog, e *admin.TracedEntry) (all []admi
 			part := g.PartOf(log, region)
 			start := g.Start(part)
 			share := t.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
-			state := admin.TracedOpen
+			state := api.TracedOpen
 			if e.Offset <= share.Began(start).Offset {
-				state = admin.TracedPassed
+				state = api.TracedPassed
 			} else if share.Done.Contains(e.Offset) {
-				state = admin.TracedDone
+				state = api.TracedDone
 			}
-			all = append(all, admin.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
+			all = append(all, api.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
 		}
 	}
 	return all

@@ -11,11 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
@@ -48,7 +48,7 @@ type Network interface {
 
 // ClientStreams lists the streams that clients have created.
 type ClientStreams interface {
-	Show() []admin.ClientStreams
+	Show() []api.ClientStreams
 }
 
 // Node provides the log operations that a Manager needs.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -36,15 +36,15 @@ type closed struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// MoveBucket implements admin.BucketService.
-func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketRequest, report admin.Report) (admin.Outcome, error) {
+// MoveBucket implements api.BucketService.
+func (o Operations) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	d, err := o.lookup(op.Bucket)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("the home of bucket %s is %s", d.Bucket, op.Home)
 	if d.Home == op.Home { // an interrupted move may have left it closed
@@ -54,10 +54,10 @@ func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketRequest, 
 		if err == nil {
 			err = o.awaitAvailable(ctx, s, d)
 		}
-		return admin.Outcome{Text: text}, err
+		return api.Outcome{Text: text}, err
 	}
 	if err := o.movable(ctx, d, op); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	next, err := o.move(ctx, s, d, op)
 	if err == nil {
@@ -72,36 +72,36 @@ func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketRequest, 
 	if op.Lost {
 		text += fmt.Sprintf(". Puts that %s had not replicated are missing, and will be in the ledger of %s when it is back: geomq ledger ls", d.Home, d.Home)
 	}
-	return admin.Outcome{Text: text}, err
+	return api.Outcome{Text: text}, err
 }
 
 func (o Operations) lookup(bucket geo.Bucket) (Definition, error) {
 	d, known := o.Of(bucket)
 	if !known || d.Deleted {
-		return d, fmt.Errorf("%w: there is no replicated bucket %s; see geomq bucket ls", admin.ErrNotFound, bucket)
+		return d, fmt.Errorf("%w: there is no replicated bucket %s; see geomq bucket ls", api.ErrNotFound, bucket)
 	}
 	return d, nil
 }
 
 // movable rejects a move that would lose data without the operator's consent.
-func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBucketRequest) error {
+func (o Operations) movable(ctx context.Context, d Definition, op api.MoveBucketRequest) error {
 	if err := o.checkCreate(ctx, Definition{Bucket: d.Bucket, Home: op.Home}); err != nil {
 		return err
 	}
 	unreachable := o.lost(d.Home)
 	switch log := o.Workers.Find(d.Log()); {
 	case log == nil:
-		return fmt.Errorf("%w: %s has no replica of the bucket yet", admin.ErrNotReady, op.Home)
+		return fmt.Errorf("%w: %s has no replica of the bucket yet", api.ErrNotReady, op.Home)
 	case unreachable && !op.Lost:
-		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that %s had not replicated then go to its ledger when it is back", admin.ErrRefused, d.Home, d.Bucket, d.Home)
+		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that %s had not replicated then go to its ledger when it is back", api.ErrRefused, d.Home, d.Bucket, d.Home)
 	case !unreachable && op.Lost:
-		return fmt.Errorf("%w: %s, the home of %s, is reachable: move the bucket without --lost, and nothing is lost", admin.ErrRefused, d.Home, d.Bucket)
+		return fmt.Errorf("%w: %s, the home of %s, is reachable: move the bucket without --lost, and nothing is lost", api.ErrRefused, d.Home, d.Bucket)
 	}
 	return nil
 }
 
 // move creates the bucket's next log, which is not yet writable.
-func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op admin.MoveBucketRequest) (next Definition, err error) {
+func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op api.MoveBucketRequest) (next Definition, err error) {
 	log, through := o.Workers.Find(d.Log()), geo.Offset(0)
 	if op.Lost {
 		through, err = o.longestCopy(ctx, d, log)
@@ -147,7 +147,7 @@ func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, o
 // blocked returns an error if this region's copy of the bucket cannot catch up.
 func (o Operations) blocked(d Definition) error {
 	if why := o.Node.Blocked(d.Log()); why != "" {
-		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", admin.ErrRefused, o.Config.Region, d.Bucket, why)
+		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", api.ErrRefused, o.Config.Region, d.Bucket, why)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (o Operations) longestCopy(ctx context.Context, d Definition, log *logs.Log
 	reply, unreachable := log.QueryAll(ctx, log.OtherRegions())
 	for region, err := range unreachable {
 		if region != d.Home && !o.lost(region) {
-			return 0, fmt.Errorf("%w: %s may have the most complete copy of bucket %s, and did not say where it ends: %w; try again", admin.ErrNotReady, region, d.Bucket, err)
+			return 0, fmt.Errorf("%w: %s may have the most complete copy of bucket %s, and did not say where it ends: %w; try again", api.ErrNotReady, region, d.Bucket, err)
 		}
 	}
 	for _, there := range reply {
@@ -190,7 +190,7 @@ func (mgr *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) 
 		err = errors.New(reply.Error)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: could not ask %s to close the bucket: %w. Repeat the command to retry, or cancel the move with geomq bucket move %s --home %s", admin.ErrNotReady, d.Home, err, d.Bucket, d.Home)
+		return 0, fmt.Errorf("%w: could not ask %s to close the bucket: %w. Repeat the command to retry, or cancel the move with geomq bucket move %s --home %s", api.ErrNotReady, d.Home, err, d.Bucket, d.Home)
 	}
 	return reply.Last, nil
 }
@@ -220,7 +220,7 @@ func (mgr *Manager) close(ctx context.Context, m *nats.Msg) []byte {
 }
 
 // copyInto creates the bucket's new log in this region. An incomplete log from an earlier attempt is replaced.
-func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op admin.MoveBucketRequest) (Definition, error) {
+func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op api.MoveBucketRequest) (Definition, error) {
 	extent, err := from.Extent(ctx)
 	if err != nil {
 		return d, err

@@ -8,41 +8,41 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/lifecycle"
 )
 
-// Operations implements admin.BucketService.
+// Operations implements api.BucketService.
 type Operations struct{ *Manager }
 
-var _ admin.BucketService = Operations{}
+var _ api.BucketService = Operations{}
 
-// CreateBucket implements admin.BucketService.
-func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketRequest, report admin.Report) (admin.Outcome, error) {
+// CreateBucket implements api.BucketService.
+func (o Operations) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	known, is := o.Of(op.Bucket)
 	d := Definition{Bucket: op.Bucket, Number: known.Number + 1, Home: op.Home, History: op.History, Floor: known.Floor}
 	switch {
 	case is && !known.Deleted && (known.Home != op.Home || known.History != op.History):
-		return admin.Outcome{}, fmt.Errorf("%w: bucket %s already exists, with home %s and history %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
+		return api.Outcome{}, fmt.Errorf("%w: bucket %s already exists, with home %s and history %d", api.ErrRefused, known.Bucket, known.Home, known.History)
 	case is && !known.Deleted:
 		d = known // resume an interrupted operation
 	default:
 		if err := o.checkCreate(ctx, d); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		if err := o.checkTeamBuckets(ctx, d.Bucket); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		if d.Floor > 0 && !op.DryRun {
 			if err := o.createAfterFloor(ctx, d); err != nil {
-				return admin.Outcome{}, err
+				return api.Outcome{}, err
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketReque
 	if op.DryRun {
 		text = fmt.Sprintf("bucket %s would be available in every region, with home %s", d.Bucket, d.Home)
 	}
-	return admin.Outcome{Text: text + ". NATS clients use the same name in all regions"}, err
+	return api.Outcome{Text: text + ". NATS clients use the same name in all regions"}, err
 }
 
 // createAfterFloor creates the empty log of a bucket whose name was used before.
@@ -86,10 +86,10 @@ func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
 // checkCreate returns an error if the bucket cannot be created.
 func (o Operations) checkCreate(ctx context.Context, d Definition) error {
 	if o.Config.Broker.Elects() {
-		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
+		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", api.ErrRefused, d.Home)
 	}
 	if why := o.Capacity.Full(1); why != "" {
-		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+		return fmt.Errorf("%w: %s", api.ErrRefused, why)
 	}
 	all, err := o.clientStreams(ctx)
 	if err != nil {
@@ -102,7 +102,7 @@ func (o Operations) checkCreate(ctx context.Context, d Definition) error {
 		}
 	}
 	if len(there) > 0 {
-		return fmt.Errorf("%w: clients have created a local bucket %s in %s: copy the data you need and delete it there (nats kv del %s), or choose another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
+		return fmt.Errorf("%w: clients have created a local bucket %s in %s: copy the data you need and delete it there (nats kv del %s), or choose another name", api.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 	for _, own := range all {
 		for _, name := range own.Streams {
 			if team, is := strings.CutSuffix(name, "/"+bucket.Stream()); is {
-				return fmt.Errorf("%w: team %s has its own bucket %s in %s: take another name, or have the team delete it (nats kv del %s)", admin.ErrRefused, team, bucket, own.Region, bucket)
+				return fmt.Errorf("%w: team %s has its own bucket %s in %s: take another name, or have the team delete it (nats kv del %s)", api.ErrRefused, team, bucket, own.Region, bucket)
 			}
 		}
 	}
@@ -124,16 +124,16 @@ func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 }
 
 // clientStreams returns the streams that clients have created, by region.
-func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, error) {
-	here := admin.ClientStreams{Region: o.Config.Region}
+func (o Operations) clientStreams(ctx context.Context) ([]api.ClientStreams, error) {
+	here := api.ClientStreams{Region: o.Config.Region}
 	local, err := o.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
 	if err != nil {
-		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", admin.ErrNotReady, here.Region, err)
+		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", api.ErrNotReady, here.Region, err)
 	}
 	for _, stream := range local {
 		here.Streams = append(here.Streams, stream.String())
 	}
-	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own admin.ClientStreams) bool { return own.Region == here.Region }), here), nil
+	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own api.ClientStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record appends a definition to the control log, which all regions read.
@@ -156,7 +156,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		return lifecycle.Until(ctx, func() bool {
 			log := o.Workers.Find(d.Log())
-			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
+			return log != nil && log.Opened() && o.copy(ctx, d).State == api.BucketOpen
 		})
 	})
 	for _, region := range o.Settings.Current().Regions {
@@ -178,7 +178,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 				return there || slices.Contains(o.Regions.Silent(), region) || time.Since(began) > problemTimeout
 			})
 			if err == nil && problem != "" {
-				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", admin.ErrNotReady, region, problem)
+				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", api.ErrNotReady, region, problem)
 			}
 			return err
 		})
@@ -198,7 +198,7 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 	for _, b := range status.Buckets {
 		for _, c := range b.Copies {
 			if b.Name == d.Bucket && b.Log == d.Log().Stream() && c.Region == region {
-				if c.State == admin.BucketWaiting {
+				if c.State == api.BucketWaiting {
 					return false, c.Problem
 				}
 				return true, ""
@@ -208,14 +208,14 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 	return false, ""
 }
 
-// DeleteBucket implements admin.BucketService.
-func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketRequest, report admin.Report) (admin.Outcome, error) {
+// DeleteBucket implements api.BucketService.
+func (o Operations) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	d, err := o.lookup(op.Bucket)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	d.Floor = o.floor(ctx, d)
 	d.Number, d.Deleted = d.Number+1, true
@@ -223,5 +223,5 @@ func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketReque
 	if op.DryRun {
 		text = fmt.Sprintf("bucket %s and its contents would be deleted in every region", d.Bucket)
 	}
-	return admin.Outcome{Text: text}, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
+	return api.Outcome{Text: text}, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
 }

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -16,7 +16,7 @@ import (
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 	cfg := &configs.Config{Region: "us-east", Broker: configs.Broker{Nodes: []string{"us-east-1", "us-east-2"}}}
 	err := Operations{New(Deps{Config: cfg})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -40,15 +40,15 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 		Settings: testkit.FixedSettings{Config: &configs.Config{}},
 		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
 	})}
-	_, err = o.CreateBucket(t.Context(), admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
+	_, err = o.CreateBucket(t.Context(), api.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(api.Step) {})
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
 		t.Errorf("create: got %v, want a refusal that names the team", err)
 	}
-	if err := o.movable(t.Context(), Definition{Bucket: "conf", Home: "eu-west"}, admin.MoveBucketRequest{Bucket: "conf", Home: "us-east", Lost: true}); err != nil {
+	if err := o.movable(t.Context(), Definition{Bucket: "conf", Home: "eu-west"}, api.MoveBucketRequest{Bucket: "conf", Home: "us-east", Lost: true}); err != nil {
 		t.Errorf("move: %v", err)
 	}
 }
 
-type clientStreams []admin.ClientStreams
+type clientStreams []api.ClientStreams
 
-func (s clientStreams) Show() []admin.ClientStreams { return s }
+func (s clientStreams) Show() []api.ClientStreams { return s }

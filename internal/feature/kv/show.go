@@ -5,27 +5,27 @@ import (
 	"fmt"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Show returns the status of the buckets in this region.
-func (mgr *Manager) Show(ctx context.Context) (all []admin.Bucket) {
+func (mgr *Manager) Show(ctx context.Context) (all []api.Bucket) {
 	for _, d := range mgr.All() {
 		if !d.Deleted {
-			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{mgr.copy(ctx, d)}})
+			all = append(all, api.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []api.BucketCopy{mgr.copy(ctx, d)}})
 		}
 	}
 	return all
 }
 
-func (mgr *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
-	c := admin.BucketCopy{Region: mgr.Config.Region, State: admin.BucketWaiting, Problem: mgr.problem(d.Bucket)}
+func (mgr *Manager) copy(ctx context.Context, d Definition) api.BucketCopy {
+	c := api.BucketCopy{Region: mgr.Config.Region, State: api.BucketWaiting, Problem: mgr.problem(d.Bucket)}
 	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
 	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
 		return c
 	}
-	c.State = admin.BucketOpen
+	c.State = api.BucketOpen
 	c.Revision = state.Revision
 	c.Revisions = state.Revisions
 	c.Bytes = state.Bytes
@@ -33,9 +33,9 @@ func (mgr *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
 	ownLog := d.Home == mgr.Config.Region && log != nil
 	switch {
 	case mgr.lost(d.Home):
-		c.State = admin.BucketReadOnly
+		c.State = api.BucketReadOnly
 	case ownLog && (!log.Opened() || log.State().Fenced != ""): // the log rejects puts
-		c.State = admin.BucketReadOnly
+		c.State = api.BucketReadOnly
 	}
 	if log != nil {
 		if next, isMoving := strings.CutPrefix(log.State().Fenced, moving); isMoving {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"sync"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -67,7 +67,7 @@ func (d *Declarations) Declare(ctx context.Context, events logs.Recorder, region
 		Text: "an application declared the stream " + stream, Payload: control.Payload(payload),
 	}
 	if _, err := r.Encode(); err != nil {
-		return fmt.Errorf("%w: its description and metadata are too large: %w", admin.ErrRefused, err)
+		return fmt.Errorf("%w: its description and metadata are too large: %w", api.ErrRefused, err)
 	}
 	select {
 	case <-events.Record(r):

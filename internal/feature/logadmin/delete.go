@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -29,7 +29,7 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 	}
 	held, err := svc.Broker.Lookup(ctx, id)
 	if errors.Is(err, broker.ErrNoLog) {
-		return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
+		return nil, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, svc.Config.Region, stream)
 	}
 	if err != nil {
 		return nil, err
@@ -38,14 +38,14 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 	return log, nil
 }
 
-// Delete implements admin.Operator.
-func (svc *Service) Delete(ctx context.Context, op admin.DeleteRequest, report admin.Report) (admin.Outcome, error) {
+// Delete implements api.Operator.
+func (svc *Service) Delete(ctx context.Context, op api.DeleteRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	if err := svc.Node.CheckMember(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	out, err := svc.delete(ctx, id, op, lifecycle.NewSteps(report, op.DryRun))
 	if err != nil {
@@ -54,17 +54,17 @@ func (svc *Service) Delete(ctx context.Context, op admin.DeleteRequest, report a
 	return svc.withOutstanding(out, id), nil
 }
 
-func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op admin.DeleteRequest, s lifecycle.Steps) (admin.Outcome, error) {
+func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op api.DeleteRequest, s lifecycle.Steps) (api.Outcome, error) {
 	if id.Origin != svc.Config.Region {
 		request, err := newPurgeRequest(ctx, svc, s, id, op.Reason, op.AcceptLoss)
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		return request.delete(ctx, op.Offsets)
 	}
 	log, err := svc.erasable(ctx, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
 }
@@ -85,14 +85,14 @@ func checkReadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges 
 	}
 	known = geo.Union(known, geo.Deleted(planned))
 	if ranges[0].First > extent.Last {
-		return fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", admin.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
+		return fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", api.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
 	}
 	left := geo.Minus(ranges.Intersect(geo.Range{First: 1, Last: extent.Last}), known)
 	if len(left) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: offsets %s of %s cannot be read in %s, so other regions would keep their copies: repair the log first (see docs/on-call.md), then delete",
-		admin.ErrRefused, left.Brief(), log.ID, log.ID.Origin)
+		api.ErrRefused, left.Brief(), log.ID, log.ID.Origin)
 }
 
 // Erase deletes the entries at these offsets in all regions.
@@ -115,25 +115,25 @@ type deletion struct {
 
 // erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
 // they are missing.
-func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
+func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (api.Outcome, error) {
 	end, err := svc.Node.BeginDeletion(ctx, log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	defer end()
 	held := log.Stored()
 	if !s.Dry {
 		// Finish deletions that an interrupted operation recorded.
 		if err := held.EraseDeleted(ctx); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	planned, unknown, err := svc.prepare(ctx, s, log, d)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	count := geo.Deleted(planned).Len()
-	outcome := admin.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted; its replicas follow within a heartbeat", geo.Entries(count), log.ID, geo.Are(count))}
+	outcome := api.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted; its replicas follow within a heartbeat", geo.Entries(count), log.ID, geo.Are(count))}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), log.ID)
 	}

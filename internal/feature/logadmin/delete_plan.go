@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -107,18 +107,18 @@ func eachDigest(ctx context.Context, held logs.Stored, r geo.Range, each func(*e
 // slowStep reports work that changes nothing, and so also runs in a dry run. It appears as a step only if it takes long.
 type slowStep struct {
 	steps lifecycle.Steps
-	step  admin.Step // its State is empty until it has been reported
+	step  api.Step // its State is empty until it has been reported
 	next  time.Time
 }
 
 func newSlowStep(s lifecycle.Steps, name string, total uint64) *slowStep {
-	return &slowStep{steps: s, step: admin.Step{Name: name, Total: total}, next: time.Now().Add(progressInterval)}
+	return &slowStep{steps: s, step: api.Step{Name: name, Total: total}, next: time.Now().Add(progressInterval)}
 }
 
 func (p *slowStep) at(done uint64) {
 	if now := time.Now(); now.After(p.next) {
 		p.next = now.Add(progressInterval)
-		p.step.State = admin.StepRunning
+		p.step.State = api.StepRunning
 		p.step.Done = done
 		p.steps.Report(p.step)
 	}
@@ -129,11 +129,11 @@ func (p *slowStep) end(err error) {
 	case p.step.State == "":
 		return
 	case err != nil:
-		p.step.State, p.step.Note = admin.StepFailed, err.Error()
+		p.step.State, p.step.Note = api.StepFailed, err.Error()
 	case p.steps.Dry:
-		p.step.State, p.step.Done = admin.StepPlanned, 0
+		p.step.State, p.step.Done = api.StepPlanned, 0
 	default:
-		p.step.State, p.step.Done = admin.StepDone, p.step.Total
+		p.step.State, p.step.Done = api.StepDone, p.step.Total
 	}
 	p.steps.Report(p.step)
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -22,9 +22,9 @@ func (svc *Service) OriginLog(stream string) (*logs.Log, error) {
 	remote := !log.IsOrigin() && !log.IsOwn()
 	switch {
 	case remote || log.ID.Control():
-		return nil, fmt.Errorf("%w: %s is not a log that producers in region %s write", admin.ErrBadRequest, stream, svc.Config.Region)
+		return nil, fmt.Errorf("%w: %s is not a log that producers in region %s write", api.ErrBadRequest, stream, svc.Config.Region)
 	case !log.Opened() || !log.IsOrigin():
-		return nil, fmt.Errorf("%w: %s is not open yet%s", admin.ErrRefused, stream, svc.unopened(log))
+		return nil, fmt.Errorf("%w: %s is not open yet%s", api.ErrRefused, stream, svc.unopened(log))
 	}
 	return log, nil
 }
@@ -44,21 +44,21 @@ func (svc *Service) unopened(log *logs.Log) (text string) {
 func (svc *Service) LeaderLog(stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return nil, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	for _, log := range svc.Workers.Logs() {
 		if log.ID != id {
 			continue
 		}
 		if !log.Leads.Load() {
-			return nil, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, stream)
+			return nil, fmt.Errorf("%w: this node does not lead %s", api.ErrElsewhere, stream)
 		}
 		return log, nil
 	}
 	if queues := svc.queuesFrom(id.Log, id.Origin); len(queues) > 0 {
-		return nil, fmt.Errorf("%w: there is no %s: name one of %s", admin.ErrNotFound, stream, geo.Streams(queues))
+		return nil, fmt.Errorf("%w: there is no %s: name one of %s", api.ErrNotFound, stream, geo.Streams(queues))
 	}
-	return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
+	return nil, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, svc.Config.Region, stream)
 }
 
 // reachableHolders returns the other regions that hold a log, except those that are known not to respond.
@@ -73,7 +73,7 @@ func (svc *Service) originResponds(log *logs.Log) bool {
 }
 
 // withOutstanding completes the outcome of a deletion from a log with the regions that have yet to apply it.
-func (svc *Service) withOutstanding(out admin.Outcome, id geo.CommitLog) admin.Outcome {
+func (svc *Service) withOutstanding(out api.Outcome, id geo.CommitLog) api.Outcome {
 	if log, named := svc.Configured.Named(id.Log); named {
 		for _, region := range svc.Regions.Silent() {
 			if slices.Contains(log.Regions, region) {

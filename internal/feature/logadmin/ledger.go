@@ -5,30 +5,30 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/ledger"
 	"geomq/mirror/verify"
 )
 
-// LedgerEntries implements admin.Archive.
-func (l Ledger) LedgerEntries(ctx context.Context, q admin.LedgerQuery) (admin.LedgerPage, error) {
+// LedgerEntries implements api.Archive.
+func (l Ledger) LedgerEntries(ctx context.Context, q api.LedgerQuery) (api.LedgerPage, error) {
 	filter := ledger.Filter{Pending: q.Open, After: q.After, Limit: q.Limit}
 	if q.Stream != "" {
 		id, err := geo.ParseCommitLog(q.Stream)
 		if err != nil {
-			return admin.LedgerPage{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+			return api.LedgerPage{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 		}
 		filter.Log = id
 	}
 	records, err := l.Store.Records.Ledger.List(ctx, filter)
 	if errors.Is(err, ledger.ErrUnknown) {
-		return admin.LedgerPage{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return api.LedgerPage{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	if err != nil {
-		return admin.LedgerPage{}, err
+		return api.LedgerPage{}, err
 	}
-	page := admin.LedgerPage{Node: l.owner(), Records: []admin.LedgerRecord{}}
+	page := api.LedgerPage{Node: l.owner(), Records: []api.LedgerRecord{}}
 	for i := range records {
 		page.Records = append(page.Records, l.ledgerRecord(&records[i]))
 	}
@@ -38,16 +38,16 @@ func (l Ledger) LedgerEntries(ctx context.Context, q admin.LedgerQuery) (admin.L
 	return page, nil
 }
 
-// LedgerEntry implements admin.Archive.
-func (l Ledger) LedgerEntry(ctx context.Context, id string) (admin.LedgerEntry, error) {
+// LedgerEntry implements api.Archive.
+func (l Ledger) LedgerEntry(ctx context.Context, id string) (api.LedgerEntry, error) {
 	record, err := l.Store.Records.Ledger.Show(ctx, id)
 	if errors.Is(err, ledger.ErrUnknown) {
-		return admin.LedgerEntry{}, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+		return api.LedgerEntry{}, fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	}
 	if err != nil {
-		return admin.LedgerEntry{}, err
+		return api.LedgerEntry{}, err
 	}
-	return admin.LedgerEntry{LedgerRecord: l.ledgerRecord(&record), Entry: admin.ViewEntry(record.Log.Stream(), &record.Entry)}, nil
+	return api.LedgerEntry{LedgerRecord: l.ledgerRecord(&record), Entry: api.ViewEntry(record.Log.Stream(), &record.Entry)}, nil
 }
 
 // owner returns this node's name if each node of the region has its own ledger, or "".
@@ -58,15 +58,15 @@ func (l Ledger) owner() string {
 	return l.Config.Node
 }
 
-func (l Ledger) ledgerRecord(r *ledger.Record) admin.LedgerRecord {
+func (l Ledger) ledgerRecord(r *ledger.Record) api.LedgerRecord {
 	e := &r.Entry
-	shown := admin.LedgerRecord{
+	shown := api.LedgerRecord{
 		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.owner(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
 		Found: r.At, Reason: r.Reason, Time: e.When(), Subject: string(e.Subject), Key: r.Key(),
 		Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 	}
 	if r.Republished() {
-		shown.Again = &admin.Republished{ID: r.ID, As: r.RepublishedAs, At: r.RepublishedAt}
+		shown.Again = &api.Republished{ID: r.ID, As: r.RepublishedAs, At: r.RepublishedAt}
 	}
 	return shown
 }

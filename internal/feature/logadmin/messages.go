@@ -11,10 +11,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -26,11 +26,11 @@ const messagePageTimeout = time.Second
 // MessageService browses, publishes and drops single messages.
 type MessageService struct{ Ledger }
 
-// Messages implements admin.MessageService.
-func (s MessageService) Messages(ctx context.Context, q admin.MessageQuery) (admin.MessagePage, error) {
+// Messages implements api.MessageService.
+func (s MessageService) Messages(ctx context.Context, q api.MessageQuery) (api.MessagePage, error) {
 	log, err := s.Find(ctx, q.Stream)
 	if err != nil {
-		return admin.MessagePage{}, err
+		return api.MessagePage{}, err
 	}
 	extent, err := log.Extent(ctx)
 	for until := time.Now().Add(q.Wait); err == nil && q.From > extent.Last && time.Now().Before(until) && sys.Sleep(ctx, 200*time.Millisecond); {
@@ -41,10 +41,10 @@ func (s MessageService) Messages(ctx context.Context, q admin.MessageQuery) (adm
 		q.From++
 	}
 	if err != nil {
-		return admin.MessagePage{}, err
+		return api.MessagePage{}, err
 	}
 	b := browser{log: log, filter: q.Subject, deadline: time.Now().Add(messagePageTimeout)}
-	page := admin.MessagePage{First: extent.First, Last: extent.Last}
+	page := api.MessagePage{First: extent.First, Last: extent.Last}
 	if q.From > 0 {
 		page.Previous = max(q.From, extent.First)
 		page.Messages, page.Next, err = b.forwards(ctx, geo.Range{First: page.Previous, Last: extent.Last}, q.Limit)
@@ -69,7 +69,7 @@ type browser struct {
 }
 
 // forwards returns the first matching messages in r, and the first offset that it has not scanned.
-func (b browser) forwards(ctx context.Context, r geo.Range, limit int) (found []admin.Message, next geo.Offset, err error) {
+func (b browser) forwards(ctx context.Context, r geo.Range, limit int) (found []api.Message, next geo.Offset, err error) {
 	for e, err := range logs.Entries(ctx, b.log, r) {
 		if err != nil {
 			return nil, 0, err
@@ -86,11 +86,11 @@ func (b browser) forwards(ctx context.Context, r geo.Range, limit int) (found []
 
 // backwards returns the last matching messages in r, and the lowest offset that it has scanned. A log can only be read
 // forwards, so it scans growing windows.
-func (b browser) backwards(ctx context.Context, r geo.Range, limit int) (found []admin.Message, lowest geo.Offset, err error) {
+func (b browser) backwards(ctx context.Context, r geo.Range, limit int) (found []api.Message, lowest geo.Offset, err error) {
 	lowest = r.Last + 1
 	for size := geo.Offset(limit); lowest > r.First && (lowest > r.Last || time.Now().Before(b.deadline)); size *= 2 {
 		window := geo.Range{First: lowest - min(size, lowest-r.First), Last: lowest - 1}
-		var newest []admin.Message
+		var newest []api.Message
 		for e, err := range logs.Entries(ctx, b.log, window) {
 			if err != nil {
 				return nil, 0, err
@@ -113,10 +113,10 @@ func (b browser) matches(e *entry.Entry) bool {
 	return b.filter == "" || b.filter.Matches(string(e.Subject))
 }
 
-func preview(e *entry.Entry) admin.Message {
-	m := admin.Message{
+func preview(e *entry.Entry) api.Message {
+	m := api.Message{
 		Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject), Headers: [][2]string{},
-		Body: append([]byte{}, e.Body[:min(len(e.Body), admin.MaxPreview)]...), Size: len(e.Body),
+		Body: append([]byte{}, e.Body[:min(len(e.Body), api.MaxPreview)]...), Size: len(e.Body),
 	}
 	_, lines, _ := bytes.Cut(e.Header, []byte("\r\n"))
 	for line := range strings.Lines(string(lines)) {
@@ -127,24 +127,24 @@ func preview(e *entry.Entry) admin.Message {
 	return m
 }
 
-// PublishMessage implements admin.MessageService.
-func (s MessageService) PublishMessage(ctx context.Context, op admin.PublishRequest, report admin.Report) (admin.Outcome, error) {
+// PublishMessage implements api.MessageService.
+func (s MessageService) PublishMessage(ctx context.Context, op api.PublishRequest, report api.Report) (api.Outcome, error) {
 	configured := s.Configured.Logs()
 	at := slices.IndexFunc(configured, func(log configs.Log) bool {
 		return slices.Contains(log.Regions, s.Config.Region) && geo.Topics(log.Topics).Matches(op.Subject)
 	})
 	if at < 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: no log in %s stores the subject %s; see geomq log ls", admin.ErrRefused, s.Config.Region, op.Subject)
+		return api.Outcome{}, fmt.Errorf("%w: no log in %s stores the subject %s; see geomq log ls", api.ErrRefused, s.Config.Region, op.Subject)
 	}
 	log, err := s.writable(s.Queues.QueueFor(configured[at].Name, op.Subject).Stream())
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	headers := map[string][]string{entry.MessageID: {uuid.NewString()}}
 	for name, value := range op.Headers {
 		headers[name] = []string{value}
 	}
-	outcome := admin.Outcome{Entries: 1, Text: fmt.Sprintf("a message of %d bytes would be published to %s in %s", len(op.Body), op.Subject, s.Config.Region)}
+	outcome := api.Outcome{Entries: 1, Text: fmt.Sprintf("a message of %d bytes would be published to %s in %s", len(op.Body), op.Subject, s.Config.Region)}
 	err = lifecycle.NewSteps(report, op.DryRun).Do(ctx, "publish", 1, "", func(ctx context.Context, _ func(uint64)) error {
 		ack, err := s.Publish(ctx, log, op.Subject, entry.Block(headers), []byte(op.Body))
 		outcome.Text = fmt.Sprintf("published to %s as %s/%d, with the id %s", op.Subject, ack.Stream, ack.Seq, headers[entry.MessageID][0])
@@ -157,20 +157,20 @@ func (s MessageService) PublishMessage(ctx context.Context, op admin.PublishRequ
 	return outcome, err
 }
 
-// DropDead implements admin.DeadLetterDropper.
-func (s MessageService) DropDead(ctx context.Context, op admin.DropDeadRequest, report admin.Report) (admin.Outcome, error) {
+// DropDead implements api.DeadLetterDropper.
+func (s MessageService) DropDead(ctx context.Context, op api.DropDeadRequest, report api.Report) (api.Outcome, error) {
 	id, _ := geo.ParseCommitLog(op.Log) // the request is valid
 	log, isDeadLetters := id.Log.CutDeadLetter()
 	letters := geo.Topic(fmt.Sprintf("%s%s.%s.>", geo.DeadLetterPrefix, log, op.Name))
 	e, err := s.Entry(ctx, op.Log, op.Offset)
 	otherEntry := err == nil && (!isDeadLetters || !letters.Matches(e.Subject)) // not a dead letter of this group
-	if errors.Is(err, admin.ErrNotFound) || otherEntry {
-		err = fmt.Errorf("%w: group %s has no dead letter at %s/%d; see geomq group dead-letters ls %[2]s", admin.ErrNotFound, op.Name, op.Log, op.Offset)
+	if errors.Is(err, api.ErrNotFound) || otherEntry {
+		err = fmt.Errorf("%w: group %s has no dead letter at %s/%d; see geomq group dead-letters ls %[2]s", api.ErrNotFound, op.Name, op.Log, op.Offset)
 	}
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	return s.Delete(ctx, admin.DeleteRequest{
+	return s.Delete(ctx, api.DeleteRequest{
 		Log: op.Log, Offsets: geo.RangesOf([]geo.Offset{op.Offset}), Reason: "dead letter dropped", DryRun: op.DryRun,
 	}, report)
 }

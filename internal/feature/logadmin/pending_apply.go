@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -26,7 +26,7 @@ const (
 )
 
 // quiet reports no steps.
-var quiet = lifecycle.NewSteps(func(admin.Step) {}, false)
+var quiet = lifecycle.NewSteps(func(api.Step) {}, false)
 
 // PurgeApplier applies pending purges to this node's copies.
 type PurgeApplier struct{ *Service }
@@ -187,7 +187,7 @@ func (c *purgedCopy) applyTo(ctx context.Context, held logs.Stored, extent geo.E
 		}
 	}
 	if c.isOrigin() {
-		if err := c.number(ctx, held, extent); errors.Is(err, admin.ErrRefused) {
+		if err := c.number(ctx, held, extent); errors.Is(err, api.ErrRefused) {
 			incomplete = fmt.Errorf("%w: %w", errIncomplete, err) // the deletions stay provisional meanwhile
 		} else if err != nil {
 			return err
@@ -256,7 +256,7 @@ func (c *purgedCopy) cutoff(ctx context.Context, purge *pendingPurge) time.Time 
 	return purge.At.Add(-skew)
 }
 
-// number turns the provisional deletions into numbered ones. The error wraps admin.ErrRefused if the origin may not
+// number turns the provisional deletions into numbered ones. The error wraps api.ErrRefused if the origin may not
 // number deletions now.
 func (c *purgedCopy) number(ctx context.Context, held logs.Stored, extent geo.Extent) error {
 	planned, err := c.svc.Store.Records.Provisional.Unnumbered(ctx, c.log.ID, extent.Epochs)

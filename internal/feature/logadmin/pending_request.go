@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -87,22 +87,22 @@ func (r *purgeRequest) newest(ctx context.Context) (time.Time, error) {
 }
 
 // delete deletes the entries at the given offsets.
-func (r *purgeRequest) delete(ctx context.Context, offsets geo.Ranges) (admin.Outcome, error) {
+func (r *purgeRequest) delete(ctx context.Context, offsets geo.Ranges) (api.Outcome, error) {
 	if len(offsets) > maxPendingRanges {
-		return admin.Outcome{}, fmt.Errorf("%w: while the origin of %s is unavailable, one command deletes at most %d separate ranges: split the list", admin.ErrRefused, r.log.ID, maxPendingRanges)
+		return api.Outcome{}, fmt.Errorf("%w: while the origin of %s is unavailable, one command deletes at most %d separate ranges: split the list", api.ErrRefused, r.log.ID, maxPendingRanges)
 	}
 	if last := offsets[len(offsets)-1].Last; last > r.purge.End {
-		return admin.Outcome{}, fmt.Errorf("%w: %s ends at %d in the reachable regions, and its origin is unavailable; offset %d does not exist yet", admin.ErrRefused, r.log.ID, r.purge.End, last)
+		return api.Outcome{}, fmt.Errorf("%w: %s ends at %d in the reachable regions, and its origin is unavailable; offset %d does not exist yet", api.ErrRefused, r.log.ID, r.purge.End, last)
 	}
 	r.purge.Offsets = offsets
 	return r.erase(ctx)
 }
 
 // run executes a purge by subject or of the oldest entries.
-func (r *purgeRequest) run(ctx context.Context, op admin.PurgeRequest) (out admin.Outcome, err error) {
+func (r *purgeRequest) run(ctx context.Context, op api.PurgeRequest) (out api.Outcome, err error) {
 	if op.Subject != "" {
 		if r.purge.Subject, err = geo.ParseTopic(op.Subject); err != nil {
-			return out, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+			return out, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 		}
 		return r.erase(ctx)
 	}
@@ -117,7 +117,7 @@ func (r *purgeRequest) run(ctx context.Context, op admin.PurgeRequest) (out admi
 		first = newest(present, *op.Keep, r.extent)
 	}
 	if first > r.purge.End+1 {
-		return out, fmt.Errorf("%w: %s ends at %d in the reachable regions, and its origin is unavailable; offset %d is not there yet", admin.ErrRefused, r.log.ID, r.purge.End, first)
+		return out, fmt.Errorf("%w: %s ends at %d in the reachable regions, and its origin is unavailable; offset %d is not there yet", api.ErrRefused, r.log.ID, r.purge.End, first)
 	}
 	r.purge.Before = max(first, 1)
 	removed := present.Intersect(geo.Range{First: 1, Last: r.purge.Before - 1})
@@ -129,29 +129,29 @@ func (r *purgeRequest) run(ctx context.Context, op admin.PurgeRequest) (out admi
 }
 
 // erase plans the deletion of individual entries from the local replica, and then records the purge.
-func (r *purgeRequest) erase(ctx context.Context) (admin.Outcome, error) {
+func (r *purgeRequest) erase(ctx context.Context) (api.Outcome, error) {
 	var planned []geo.Deletion
 	var err error
 	if r.extent.Entries > 0 {
 		planned, _, err = r.purge.find(ctx, r.steps, r.svc, r.held, r.extent.Range(), time.Time{})
 	}
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	offsets := geo.Deleted(planned)
 	err = r.svc.Features.Approve(ctx, r.steps, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: r.log, Offsets: offsets, AcceptLoss: r.acceptLoss})
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	return r.record(ctx, offsets.Len())
 }
 
 // record writes the purge to the control log, and waits for the reachable holders. count is the number of entries that
 // it deletes from the local replica.
-func (r *purgeRequest) record(ctx context.Context, count uint64) (admin.Outcome, error) {
+func (r *purgeRequest) record(ctx context.Context, count uint64) (api.Outcome, error) {
 	id := r.log.ID
 	if len(r.purge.Reason) > maxPendingText || len(r.purge.Subject) > maxPendingText {
-		return admin.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", admin.ErrBadRequest, maxPendingText)
+		return api.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", api.ErrBadRequest, maxPendingText)
 	}
 	err := r.steps.Do(ctx, "record the purge", count, "in place of the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {
 		text := fmt.Sprintf("entries of %s are to be deleted%s", id, lifecycle.Because(r.purge.Reason))
@@ -163,7 +163,7 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (admin.Outcome,
 		}
 	})
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 
 	reachable := slices.Sorted(slices.Values(append(r.holders, r.log.Region)))
@@ -182,7 +182,7 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (admin.Outcome,
 			return time.Now().After(deadline) || len(slices.DeleteFunc(slices.Clone(reachable), applied)) == 0
 		})
 	})
-	out := admin.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted", geo.Entries(count), id, geo.Are(count))}
+	out := api.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted", geo.Entries(count), id, geo.Are(count))}
 	if r.steps.Dry {
 		out.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), id)
 	}

@@ -7,21 +7,21 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// Purge implements admin.Operator.
-func (svc *Service) Purge(ctx context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
+// Purge implements api.Operator.
+func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	if err := svc.Node.CheckMember(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	out, err := svc.purgeQueues(ctx, id, op, report)
 	if err != nil {
@@ -32,7 +32,7 @@ func (svc *Service) Purge(ctx context.Context, op admin.PurgeRequest, report adm
 
 // purgeQueues purges the queues that id names. Offsets refer to one queue. A subject may occur in any queue and among
 // delayed messages, so a purge by subject that names no queue covers all current and former queues of the origin.
-func (svc *Service) purgeQueues(ctx context.Context, id geo.CommitLog, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) purgeQueues(ctx context.Context, id geo.CommitLog, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
 	if id.Queue != geo.SoleQueue {
 		return svc.purge(ctx, op, report)
 	}
@@ -47,7 +47,7 @@ func (svc *Service) purgeQueues(ctx context.Context, id geo.CommitLog, op admin.
 	onlyQueue := len(queues) == 1 && queues[0] == id
 	switch {
 	case err != nil:
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	case len(queues) == 0 || onlyQueue:
 		return svc.purge(ctx, op, report)
 	case op.Subject != "":
@@ -101,19 +101,19 @@ func (svc *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // purgeAll purges each queue on its leader. A failure does not stop the remaining queues.
-func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeRequest, report admin.Report) (all admin.Outcome, err error) {
+func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op api.PurgeRequest, report api.Report) (all api.Outcome, err error) {
 	var failed []error
 	whole := op.Log
 	for _, id := range queues {
 		op.Log = id.Stream()
-		named := func(s admin.Step) {
+		named := func(s api.Step) {
 			s.Name += ": " + id.Stream()
 			report(s)
 		}
 		out, err := svc.purge(ctx, op, named)
-		if errors.Is(err, admin.ErrElsewhere) {
+		if errors.Is(err, api.ErrElsewhere) {
 			if op.Log == whole { // this name selects all queues, so its leader must run the whole operation
-				return admin.Outcome{}, err
+				return api.Outcome{}, err
 			}
 			out, err = svc.purgeRemote(ctx, op, named)
 		}
@@ -139,56 +139,56 @@ func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op adm
 }
 
 // purgeRemote forwards the purge of a queue to the node that leads it.
-func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) purgeRemote(ctx context.Context, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
 	peer, err := svc.Peers.Holder(ctx, svc.Config.Region)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	defer peer.Close()
 	return peer.Do(ctx, op, report)
 }
 
 // purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
-func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, order.DryRun)
 	if id, err := geo.ParseCommitLog(order.Log); err == nil && id.Origin != svc.Config.Region {
 		request, err := newPurgeRequest(ctx, svc, s, id, order.Reason, order.AcceptLoss)
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		return request.run(ctx, order)
 	}
 	log, err := svc.erasable(ctx, order.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	held := log.Stored()
 	extent, err := held.Extent(ctx)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if order.Subject != "" {
 		topic, err := geo.ParseTopic(order.Subject)
 		if err != nil {
-			return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+			return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 		}
 		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, topic: topic, reason: order.Reason, acceptLoss: order.AcceptLoss})
 	}
 	present, err := held.Present(ctx, extent.Range())
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	first := order.Before
 	if order.Keep != nil {
 		first = newest(present, *order.Keep, extent)
 	}
 	if first > extent.Last+1 {
-		return admin.Outcome{}, fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", admin.ErrRefused, order.Log, extent.Last, log.ID.Origin, first)
+		return api.Outcome{}, fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", api.ErrRefused, order.Log, extent.Last, log.ID.Origin, first)
 	}
 	gone := geo.Range{First: extent.First, Last: first - 1}
 	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: present.Intersect(gone), AcceptLoss: order.AcceptLoss}
 	if err := svc.Features.Approve(ctx, s, op); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)
 }
@@ -207,9 +207,9 @@ func newest(present geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 }
 
 // trim removes the range gone, which holds the entries present, from the start of the log.
-func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, held logs.Stored, reason string, gone geo.Range, present geo.Ranges) (admin.Outcome, error) {
+func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, held logs.Stored, reason string, gone geo.Range, present geo.Ranges) (api.Outcome, error) {
 	first, count := gone.Last+1, present.Len()
-	outcome := admin.Outcome{Entries: count}
+	outcome := api.Outcome{Entries: count}
 	outcome.Text = fmt.Sprintf("%s begins at offset %d; its replicas follow within a heartbeat", log.ID, first)
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s would begin at offset %d", log.ID, first)

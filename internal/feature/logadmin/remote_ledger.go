@@ -6,16 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/ledger"
+	"geomq/internal/service/peers"
 )
 
 // remoteLedger is the ledger of another node in the region. With an elected master each node has its own ledger, but
 // only the master can republish.
 type remoteLedger struct {
-	client *admin.Client
+	client *peers.Client
 	region geo.Region
 	node   string
 }
@@ -29,7 +30,7 @@ func (l Ledger) ledgerOf(node string) (remoteLedger, error) {
 // Show reads one record.
 func (l remoteLedger) Show(ctx context.Context, id string) (ledger.Record, error) {
 	e, err := l.client.LedgerEntry(ctx, l.region, l.node, id)
-	if errors.Is(err, admin.ErrNotFound) {
+	if errors.Is(err, api.ErrNotFound) {
 		return ledger.Record{}, fmt.Errorf("%w: %w", ledger.ErrUnknown, err)
 	}
 	if err != nil {
@@ -42,7 +43,7 @@ func (l remoteLedger) Show(ctx context.Context, id string) (ledger.Record, error
 
 // Each reads the records that f matches, without headers and bodies.
 func (l remoteLedger) Each(ctx context.Context, f ledger.Filter, each func(ledger.Record) error) error {
-	for q := (admin.LedgerQuery{Node: l.node, Stream: f.Log.Stream(), Open: f.Pending}); ; {
+	for q := (api.LedgerQuery{Node: l.node, Stream: f.Log.Stream(), Open: f.Pending}); ; {
 		page, err := l.client.Ledger(ctx, l.region, q)
 		if err != nil {
 			return err
@@ -64,14 +65,14 @@ func (l remoteLedger) Each(ctx context.Context, f ledger.Filter, each func(ledge
 
 // MarkRepublished marks a record as republished.
 func (l remoteLedger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
-	_, err := l.client.Do(ctx, admin.RepublishRequest{Region: l.region, Node: l.node, Elsewhere: []admin.Republished{{ID: id, As: as, At: at}}}, nil)
+	_, err := l.client.Do(ctx, api.RepublishRequest{Region: l.region, Node: l.node, Elsewhere: []api.Republished{{ID: id, As: as, At: at}}}, nil)
 	if err != nil {
 		return fmt.Errorf("republished as %s, but could not record that on %s: %w", as, l.node, err)
 	}
 	return nil
 }
 
-func recordFrom(shown *admin.LedgerRecord) (ledger.Record, error) {
+func recordFrom(shown *api.LedgerRecord) (ledger.Record, error) {
 	log, err := geo.ParseCommitLog(shown.Log)
 	r := ledger.Record{
 		ID: shown.ID, Log: log, Epoch: shown.Epoch, Found: shown.Region, Reason: shown.Reason, At: shown.Found,

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/broker/wire"
 	"geomq/internal/service/ledger"
 	"geomq/internal/service/lifecycle"
@@ -20,17 +20,17 @@ import (
 
 const publishTimeout = 5 * time.Second
 
-// Republish implements admin.Operator. It publishes ledger entries, with their keys, to this region's own log of the
+// Republish implements api.Operator. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
-func (l Ledger) Republish(ctx context.Context, op admin.RepublishRequest, report admin.Report) (admin.Outcome, error) {
+func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
 	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
 	switch {
 	case len(op.Elsewhere) == 0:
 		if err := l.Lead.CheckLeader(); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	case remote:
-		return admin.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", admin.ErrElsewhere, l.Config.Node, op.Node)
+		return api.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", api.ErrElsewhere, l.Config.Node, op.Node)
 	default:
 		return l.markRemote(ctx, op, lifecycle.NewSteps(report, op.DryRun))
 	}
@@ -38,21 +38,21 @@ func (l Ledger) Republish(ctx context.Context, op admin.RepublishRequest, report
 	if remote {
 		other, err := l.ledgerOf(op.Node)
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		defer other.client.Close()
 		from = other
 	}
 	ids, err := pending(ctx, from, op)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	resent, err := l.findResent(ctx, from, ids)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s, n := lifecycle.NewSteps(report, op.DryRun), len(ids)-len(resent)
-	outcome := admin.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
+	outcome := api.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), l.Config.Region)
 	}
@@ -69,7 +69,7 @@ func (l Ledger) Republish(ctx context.Context, op admin.RepublishRequest, report
 				again, err = l.republish(ctx, from, id)
 			}
 			switch {
-			case errors.Is(err, admin.ErrRefused): // continue with the others
+			case errors.Is(err, api.ErrRefused): // continue with the others
 				refused = append(refused, fmt.Errorf("%s: %w", id, err))
 				continue
 			case err != nil:
@@ -91,12 +91,12 @@ type ledgerStore interface {
 }
 
 // pending returns the selected IDs that have not been republished.
-func pending(ctx context.Context, from ledgerStore, op admin.RepublishRequest) ([]string, error) {
+func pending(ctx context.Context, from ledgerStore, op api.RepublishRequest) ([]string, error) {
 	var ids []string
 	for _, id := range op.IDs {
 		record, err := from.Show(ctx, id)
 		if errors.Is(err, ledger.ErrUnknown) {
-			return nil, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+			return nil, fmt.Errorf("%w: %w", api.ErrNotFound, err)
 		}
 		if err != nil {
 			return nil, err
@@ -110,7 +110,7 @@ func pending(ctx context.Context, from ledgerStore, op admin.RepublishRequest) (
 	}
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return nil, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	err = from.Each(ctx, ledger.Filter{Log: id, Pending: true}, func(r ledger.Record) error {
 		ids = append(ids, r.ID)
@@ -119,14 +119,14 @@ func pending(ctx context.Context, from ledgerStore, op admin.RepublishRequest) (
 	return ids, err
 }
 
-func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (admin.Republished, error) {
+func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (api.Republished, error) {
 	record, err := from.Show(ctx, id)
 	if err != nil {
-		return admin.Republished{}, err
+		return api.Republished{}, err
 	}
 	log, err := l.writable(l.Queues.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
 	if err != nil {
-		return admin.Republished{}, err
+		return api.Republished{}, err
 	}
 	again, err := l.PublishAgain(ctx, log, &record)
 	if err != nil {
@@ -138,7 +138,7 @@ func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (adm
 // writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
 func (l Ledger) writable(stream string) (*logs.Log, error) {
 	log, err := l.OriginLog(stream)
-	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, admin.ErrElsewhere) {
+	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, api.ErrElsewhere) {
 		return log, err
 	}
 	for _, log := range l.Workers.Logs() {
@@ -150,11 +150,11 @@ func (l Ledger) writable(stream string) (*logs.Log, error) {
 }
 
 // PublishAgain publishes a record byte for byte, so that the broker deduplicates it by key.
-func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (admin.Republished, error) {
-	again := admin.Republished{ID: record.ID, At: time.Now()}
+func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (api.Republished, error) {
+	again := api.Republished{ID: record.ID, At: time.Now()}
 	subject := string(record.Entry.Subject)
 	if !slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
-		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", admin.ErrRefused, log.ID, subject)
+		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", api.ErrRefused, log.ID, subject)
 	}
 	header := republishedHeader(record, true)
 	if int64(len(header)+len(record.Entry.Body)) > l.MaxEntry {
@@ -201,16 +201,16 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 	defer conn.Close()
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
-		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", admin.ErrNotReady, log.ID, l.Workers.Problem(log.ID))
+		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", api.ErrNotReady, log.ID, l.Workers.Problem(log.ID))
 	}
 	if errors.Is(err, wire.ErrSubject) || errors.Is(err, wire.ErrMaxPayload) {
-		return ack, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return ack, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	if err == nil {
 		err = json.Unmarshal(reply.Body, &ack)
 	}
 	if err == nil && ack.Error != nil {
-		err = fmt.Errorf("%w: the broker replied: %s", admin.ErrRefused, ack.Error.Description)
+		err = fmt.Errorf("%w: the broker replied: %s", api.ErrRefused, ack.Error.Description)
 	}
 	return ack, err
 }
@@ -236,14 +236,14 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 }
 
 // markRemote marks entries that another region has republished.
-func (l Ledger) markRemote(ctx context.Context, op admin.RepublishRequest, s lifecycle.Steps) (admin.Outcome, error) {
+func (l Ledger) markRemote(ctx context.Context, op api.RepublishRequest, s lifecycle.Steps) (api.Outcome, error) {
 	n := uint64(len(op.Elsewhere))
-	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
+	outcome := api.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
 	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {
 		for i, again := range op.Elsewhere {
 			err := l.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
 			if errors.Is(err, ledger.ErrUnknown) {
-				return fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+				return fmt.Errorf("%w: %w", api.ErrNotFound, err)
 			}
 			if err != nil {
 				return err

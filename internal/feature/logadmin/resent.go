@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -17,7 +17,7 @@ const maxResendScan = 100_000
 // findResent returns, by ledger ID, the entries that producers resent with the same Nats-Msg-Id, as they do when a
 // master fails before replying. The broker deduplicates only within its window. Entries of other regions' logs are not
 // searched.
-func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) (map[string]admin.Republished, error) {
+func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) (map[string]api.Republished, error) {
 	type logEpoch struct {
 		log   geo.LogName
 		epoch uint64
@@ -37,7 +37,7 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 		}
 		lost[of][r.Key()] = id
 	}
-	found := map[string]admin.Republished{}
+	found := map[string]api.Republished{}
 	for of, keys := range lost {
 		for _, log := range l.Workers.Logs() {
 			if !log.IsOwn() || log.ID.Log != of.log {
@@ -52,7 +52,7 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 }
 
 // seek searches a log for keys after the end of an epoch.
-func (l Ledger) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys map[string]string, found map[string]admin.Republished) error {
+func (l Ledger) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys map[string]string, found map[string]api.Republished) error {
 	held, err := l.Store.Lookup(ctx, log)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (l Ledger) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys 
 		}
 		if id, ok := keys[string(entry.Value(e.Header, entry.MessageID))]; ok {
 			as := fmt.Sprintf("%s/%d/%d", log, extent.Epochs.At(e.Offset), e.Offset)
-			found[id] = admin.Republished{ID: id, As: as, At: time.Now(), Duplicate: true}
+			found[id] = api.Republished{ID: id, As: as, At: time.Now(), Duplicate: true}
 		}
 		read++
 		if read == maxResendScan {

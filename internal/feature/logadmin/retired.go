@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -51,7 +51,7 @@ type RetiredDeps struct {
 
 // Placement describes the brokers' copies of a log.
 type Placement interface {
-	Describe(broker.Held) []admin.Copy
+	Describe(broker.Held) []api.Copy
 }
 
 // RetiredNode provides the log operations that a RetiredLogs needs.
@@ -231,12 +231,12 @@ func (r *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.C
 		if err != nil {
 			return false, err
 		}
-		status, err := client.Status(ctx, admin.ScopeLocal)
+		status, err := client.Status(ctx, api.ScopeLocal)
 		client.Close()
 		if err != nil {
 			return false, fmt.Errorf("ask node %s whether it has the log in its configuration: %w", peer.Name, err)
 		}
-		if slices.ContainsFunc(status.Logs, func(l admin.Log) bool { return l.Log == id.Log && l.Origin == id.Origin }) {
+		if slices.ContainsFunc(status.Logs, func(l api.Log) bool { return l.Log == id.Log && l.Origin == id.Origin }) {
 			return true, nil
 		}
 	}
@@ -283,22 +283,22 @@ func (r *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
 }
 
 // Show returns the status of the retired logs in held.
-func (r *RetiredLogs) Show(held []broker.Held) (shown []admin.Log) {
+func (r *RetiredLogs) Show(held []broker.Held) (shown []api.Log) {
 	for i := range held {
 		h := &held[i]
 		if !r.Retired(h.ID) {
 			continue
 		}
-		role := admin.RoleReplica
+		role := api.RoleReplica
 		if h.ID.Origin == r.Region {
-			role = admin.RoleOrigin
+			role = api.RoleOrigin
 		}
 		extent := h.Extent
-		shown = append(shown, admin.Log{
+		shown = append(shown, api.Log{
 			Log: h.ID.Log, Queue: h.ID.Queue.Label(), Origin: h.ID.Origin, Region: r.Region, Role: role, Stream: h.ID.Stream(),
 			First: extent.First, Last: extent.Last, Entries: extent.Entries, Bytes: extent.Bytes, LastTime: extent.LastTime,
 			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: r.Placement.Describe(*h),
-			State: admin.LogRetired, Problem: r.why(h.ID),
+			State: api.LogRetired, Problem: r.why(h.ID),
 		})
 	}
 	return shown

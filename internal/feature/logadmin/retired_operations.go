@@ -7,22 +7,22 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// RetiredOperations implements admin.Retirer.
+// RetiredOperations implements api.Retirer.
 type RetiredOperations struct{ *RetiredLogs }
 
-// RetireLog implements admin.Retirer. The retirement is stored with the log's streams, where any node that opens them
+// RetireLog implements api.Retirer. The retirement is stored with the log's streams, where any node that opens them
 // finds it, until the log is removed from the configuration.
-func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireRequest, report admin.Report) (admin.Outcome, error) {
+func (o RetiredOperations) RetireLog(ctx context.Context, op api.RetireRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := o.checkTarget(op.Node); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	own := o.Workers.Writable(op.Log)
 	if len(own) == 0 {
@@ -42,23 +42,23 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireRequest
 		return nil
 	})
 	if err == nil && op.Node == "" {
-		err = o.forward(ctx, s, func(node string) admin.Operation { op.Node = node; return op })
+		err = o.forward(ctx, s, func(node string) api.Operation { op.Node = node; return op })
 	}
 	if err != nil || op.Undo || op.Node != "" {
-		return admin.Outcome{Text: fmt.Sprintf("%s accepts messages in %s again", op.Log, op.Region)}, err
+		return api.Outcome{Text: fmt.Sprintf("%s accepts messages in %s again", op.Log, op.Region)}, err
 	}
 	for _, log := range own {
 		if err := o.awaitReplicas(ctx, log, s); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogRetire, Region: op.Region, Log: op.Log})
 	if op.DryRun {
-		return admin.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and remain readable", op.Log, op.Region)}, nil
+		return api.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and remain readable", op.Log, op.Region)}, nil
 	}
 	queues, err := o.Service.WrittenQueues(ctx, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("%s is retired in %s: it rejects producers and remains readable. Remove it from the configuration files when you next change them. To delete its entries in %s only, then run: geomq log remove %s --region %s; in every region: geomq log purge %s --keep 0", op.Log, op.Region, op.Region, op.Log, op.Region, queues[0])
 	if len(queues) > 1 {
@@ -67,17 +67,17 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireRequest
 	if own[0].Config.Later > 0 {
 		text += fmt.Sprintf(". Delayed messages for it are still accepted, and are delivered only after --undo: see geomq delayed ls %s first", op.Log)
 	}
-	return admin.Outcome{Text: text}, nil
+	return api.Outcome{Text: text}, nil
 }
 
 // retireUnconfigured retires a log that is no longer configured. It already rejects producers, so what remains is to
 // check that other regions have its entries.
-func (o RetiredOperations) retireUnconfigured(ctx context.Context, op admin.RetireRequest, s lifecycle.Steps) (admin.Outcome, error) {
+func (o RetiredOperations) retireUnconfigured(ctx context.Context, op api.RetireRequest, s lifecycle.Steps) (api.Outcome, error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	var out admin.Outcome
+	var out api.Outcome
 	var unreplicated uint64
 	found := false
 	for i := range held {
@@ -86,7 +86,7 @@ func (o RetiredOperations) retireUnconfigured(ctx context.Context, op admin.Reti
 			continue
 		}
 		if named, err := o.configuredOnPeers(ctx, id); err != nil || named {
-			return out, cmp.Or(err, fmt.Errorf("%w: other nodes of %s have %s in their configurations", admin.ErrElsewhere, o.Region, id))
+			return out, cmp.Or(err, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrElsewhere, o.Region, id))
 		}
 		log := o.Node.Retired(id)
 		err := s.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return o.reconcile(ctx, log, &held[i]) })
@@ -98,9 +98,9 @@ func (o RetiredOperations) retireUnconfigured(ctx context.Context, op admin.Reti
 	}
 	switch {
 	case !found:
-		return out, fmt.Errorf("%w: region %s has never written a log %s", admin.ErrNotFound, op.Region, op.Log)
+		return out, fmt.Errorf("%w: region %s has never written a log %s", api.ErrNotFound, op.Region, op.Log)
 	case op.Undo:
-		return out, fmt.Errorf("%w: the configuration of %s has no log %s: add it, and restart the region's nodes", admin.ErrRefused, op.Region, op.Log)
+		return out, fmt.Errorf("%w: the configuration of %s has no log %s: add it, and restart the region's nodes", api.ErrRefused, op.Region, op.Log)
 	}
 	out.Text = fmt.Sprintf("%s is retired in %s, where it is no longer configured: it rejects producers and remains readable", op.Log, op.Region)
 	if unreplicated > 0 {
@@ -199,23 +199,23 @@ func (o RetiredOperations) checkTarget(node string) error {
 		return o.Lead.CheckLeader()
 	}
 	if node != o.Config.Node {
-		return fmt.Errorf("%w: this is node %s, not %s", admin.ErrElsewhere, o.Config.Node, node)
+		return fmt.Errorf("%w: this is node %s, not %s", api.ErrElsewhere, o.Config.Node, node)
 	}
 	return nil
 }
 
 // forward repeats an operation on the other nodes of a region that elects its master.
-func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op func(node string) admin.Operation) error {
+func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op func(node string) api.Operation) error {
 	for _, name := range logs.Siblings(o.Config) {
 		node := string(name)
 		err := s.Do(ctx, "repeat on "+node, 0, "", func(ctx context.Context, _ func(uint64)) error {
 			client, err := o.Peers.Named(node)
 			if err != nil {
-				return fmt.Errorf("%w: node %s is unreachable: start it, and repeat the command", admin.ErrNotReady, node)
+				return fmt.Errorf("%w: node %s is unreachable: start it, and repeat the command", api.ErrNotReady, node)
 			}
 			defer client.Close()
 			_, err = client.Do(ctx, op(node), nil)
-			if errors.Is(err, admin.ErrNotFound) {
+			if errors.Is(err, api.ErrNotFound) {
 				return nil // it has no copy
 			}
 			return err

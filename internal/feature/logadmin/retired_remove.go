@@ -6,35 +6,35 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// RemoveLog implements admin.Retirer.
-func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogRequest, report admin.Report) (admin.Outcome, error) {
+// RemoveLog implements api.Retirer.
+func (o RetiredOperations) RemoveLog(ctx context.Context, req api.RemoveLogRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, req.DryRun)
 	if err := o.checkTarget(req.Node); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	held, err := o.removable(ctx, req.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	alone := uint64(0)
 	for i := range held {
 		alone += o.soleEntries(ctx, &held[i])
 	}
 	if alone > 0 && !req.LastCopy {
-		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", admin.ErrRefused, alone, req.Log)
+		return api.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", api.ErrRefused, alone, req.Log)
 	}
 	if err := o.describeRemoval(ctx, s, req); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	var out admin.Outcome
+	var out api.Outcome
 	var names []string
 	for i := range held {
 		h := &held[i]
@@ -42,7 +42,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogReq
 		out.Entries += h.Extent.Entries
 		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return o.remove(ctx, h.ID) })
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	if req.DryRun {
@@ -55,7 +55,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogReq
 		})
 	}
 	if req.Node == "" {
-		err = o.forward(ctx, s, func(node string) admin.Operation { req.Node = node; return req })
+		err = o.forward(ctx, s, func(node string) api.Operation { req.Node = node; return req })
 	}
 	return out, err
 }
@@ -79,7 +79,7 @@ func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
 	return o.Service.Store.Records.Provisional.Drop(ctx, id)
 }
 
-func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req admin.RemoveLogRequest) error {
+func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req api.RemoveLogRequest) error {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 		if named, err := o.configuredOnPeers(ctx, h.ID); err != nil {
 			return nil, err
 		} else if named {
-			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", admin.ErrRefused, o.Region, h.ID)
+			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrRefused, o.Region, h.ID)
 		}
 		all = append(all, h)
 	}
@@ -127,9 +127,9 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 	case len(all) > 0:
 		return all, nil
 	case kept != "":
-		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", admin.ErrRefused, o.Region, kept)
+		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", api.ErrRefused, o.Region, kept)
 	}
-	return nil, fmt.Errorf("%w: region %s has no data of %s", admin.ErrNotFound, o.Region, log)
+	return nil, fmt.Errorf("%w: region %s has no data of %s", api.ErrNotFound, o.Region, log)
 }
 
 // soleEntries returns the number of a log's entries that no other reachable region has.

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 	"geomq/mirror/verify"
@@ -18,17 +18,17 @@ import (
 func (svc *Service) Find(ctx context.Context, stream string) (logs.Stored, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
-		return logs.Stored{}, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+		return logs.Stored{}, fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	}
 	log, err := svc.Store.Lookup(ctx, id)
 	if errors.Is(err, mirror.ErrNoLog) {
-		return logs.Stored{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
+		return logs.Stored{}, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, svc.Config.Region, stream)
 	}
 	return log, err
 }
 
-// Digests implements admin.Backend.
-func (svc *Service) Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
+// Digests implements api.Backend.
+func (svc *Service) Digests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
 	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ const sealPage = 1024
 // digester answers one DigestQuery.
 type digester struct {
 	log     logs.Stored
-	query   admin.DigestQuery
+	query   api.DigestQuery
 	deleted map[geo.Offset]entry.Digest
 	// present are the offsets that have an entry, and lost those that have none for no recorded reason. Both are empty
 	// unless the query is quick.
@@ -148,19 +148,19 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 	return digests, nil
 }
 
-// Entry implements admin.Backend.
-func (svc *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
+// Entry implements api.Backend.
+func (svc *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (api.EntryView, error) {
 	log, err := svc.Find(ctx, stream)
 	if err != nil {
-		return admin.EntryView{}, err
+		return api.EntryView{}, err
 	}
 	for e, err := range logs.Entries(ctx, log, geo.Range{First: offset, Last: offset}) {
 		if err != nil {
-			return admin.EntryView{}, err
+			return api.EntryView{}, err
 		}
-		view := admin.ViewEntry(stream, e)
+		view := api.ViewEntry(stream, e)
 		view.Header, view.Body = bytes.Clone(view.Header), bytes.Clone(view.Body)
 		return view, nil
 	}
-	return admin.EntryView{}, fmt.Errorf("%w: %s has no entry at offset %d in region %s", admin.ErrNotFound, stream, offset, svc.Config.Region)
+	return api.EntryView{}, fmt.Errorf("%w: %s has no entry at offset %d in region %s", api.ErrNotFound, stream, offset, svc.Config.Region)
 }

@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -18,16 +18,16 @@ const tracePageTimeout = 3 * time.Second
 
 // Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
 // information about groups.
-func (svc *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+func (svc *Service) Trace(ctx context.Context, q api.TraceQuery) (api.TracePage, error) {
 	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
-		return admin.TracePage{}, err
+		return api.TracePage{}, err
 	}
 	r, err := traceRange(ctx, log, q)
 	if err != nil {
-		return admin.TracePage{}, err
+		return api.TracePage{}, err
 	}
-	page, deadline := admin.TracePage{}, time.Now().Add(tracePageTimeout)
+	page, deadline := api.TracePage{}, time.Now().Add(tracePageTimeout)
 	matches := idMatcher(q.ID)
 	for e, err := range logs.Entries(ctx, log, r) {
 		if err != nil {
@@ -35,7 +35,7 @@ func (svc *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TraceP
 		}
 		page.Read++
 		if matches(e) {
-			page.Entries = append(page.Entries, admin.TracedEntry{
+			page.Entries = append(page.Entries, api.TracedEntry{
 				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
 				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 			})
@@ -50,7 +50,7 @@ func (svc *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TraceP
 
 // Newest yields the entries in the range and period of q, for a search that may be abandoned. A log can only be read
 // forwards, so it reads windows of ascending offsets, beginning with the newest window.
-func (svc *Service) Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*entry.Entry, error] {
+func (svc *Service) Newest(ctx context.Context, q api.TraceQuery) iter.Seq2[*entry.Entry, error] {
 	const firstWindow, maxWindow = 1 << 10, 1 << 16
 	return func(yield func(*entry.Entry, error) bool) {
 		log, err := svc.Find(ctx, q.Stream)
@@ -76,7 +76,7 @@ func (svc *Service) Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*e
 }
 
 // traceRange returns the existing offsets that q selects.
-func traceRange(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
+func traceRange(ctx context.Context, log logs.Stored, q api.TraceQuery) (geo.Range, error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
 		return geo.Range{}, err

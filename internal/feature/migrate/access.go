@@ -8,11 +8,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // optionsOf returns the connection options for the source server's credentials.
-func optionsOf(access *admin.Access) (options []nats.Option, err error) {
+func optionsOf(access *api.Access) (options []nats.Option, err error) {
 	if access == nil {
 		return nil, nil
 	}
@@ -32,13 +32,13 @@ func optionsOf(access *admin.Access) (options []nats.Option, err error) {
 	if access.CA != "" {
 		secure.RootCAs = x509.NewCertPool()
 		if !secure.RootCAs.AppendCertsFromPEM([]byte(access.CA)) {
-			return nil, fmt.Errorf("%w: the CA certificate is not in PEM format", admin.ErrBadRequest)
+			return nil, fmt.Errorf("%w: the CA certificate is not in PEM format", api.ErrBadRequest)
 		}
 	}
 	if access.Certificate != "" {
 		pair, err := tls.X509KeyPair([]byte(access.Certificate), []byte(access.Key))
 		if err != nil { // the error text may reveal the key
-			return nil, fmt.Errorf("%w: the certificate and its key do not match, or are not in PEM format", admin.ErrBadRequest)
+			return nil, fmt.Errorf("%w: the certificate and its key do not match, or are not in PEM format", api.ErrBadRequest)
 		}
 		secure.Certificates = []tls.Certificate{pair}
 	}

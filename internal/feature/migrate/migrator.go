@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 )
@@ -69,7 +69,7 @@ type migration struct {
 	consumer string
 
 	mu       sync.Mutex // guards the fields below
-	access   *admin.Access
+	access   *api.Access
 	caughtUp bool            // the log had caught up at the last check
 	moved    []movedConsumer // consumers moved when the log was opened
 	stuck    error           // permanent error since the last operation
@@ -259,7 +259,7 @@ func (mig *migration) progress(s state, pending uint64) {
 	mig.mu.Lock()
 	mig.caughtUp, mig.stuck = pending == 0, nil
 	mig.mu.Unlock()
-	mig.show(&admin.Migration{From: s.of(), Behind: pending})
+	mig.show(&api.Migration{From: s.of(), Behind: pending})
 }
 
 // openLost opens the log with the messages copied so far.
@@ -352,7 +352,7 @@ func (mig *migration) wake() {
 	}
 }
 
-func (mig *migration) accessNow() *admin.Access {
+func (mig *migration) accessNow() *api.Access {
 	mig.mu.Lock()
 	defer mig.mu.Unlock()
 	return mig.access
@@ -372,7 +372,7 @@ func (mig *migration) fail(s state, err error) {
 	if now := mig.log.State().Migration; now == nil || now.Problem != text {
 		mig.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
 	}
-	mig.show(&admin.Migration{From: s.of(), Problem: text, Behind: mig.behind()})
+	mig.show(&api.Migration{From: s.of(), Problem: text, Behind: mig.behind()})
 }
 
 func (mig *migration) behind() uint64 {
@@ -382,7 +382,7 @@ func (mig *migration) behind() uint64 {
 	return 0
 }
 
-func (mig *migration) show(taking *admin.Migration) {
+func (mig *migration) show(taking *api.Migration) {
 	mig.log.Update(func(s *logs.State) { s.Migration = taking })
 }
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 )
@@ -18,15 +18,15 @@ import (
 // pollInterval is the interval at which operations check the migration's progress.
 const pollInterval = 50 * time.Millisecond
 
-// Operations implements admin.Migrator.
+// Operations implements api.Migrator.
 type Operations struct{ *Migrator }
 
-// TakeLog implements admin.Migrator. Once the state is recorded, the migration continues even if the operation is
+// TakeLog implements api.Migrator. Once the state is recorded, the migration continues even if the operation is
 // cancelled.
-func (o Operations) TakeLog(ctx context.Context, op admin.MigrateRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) TakeLog(ctx context.Context, op api.MigrateRequest, report api.Report) (api.Outcome, error) {
 	t, s, err := o.find(ctx, op)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if op.Access != nil && !op.DryRun {
 		t.mu.Lock()
@@ -41,7 +41,7 @@ func (o Operations) TakeLog(ctx context.Context, op admin.MigrateRequest, report
 		return t.abandonSource(ctx, p, s)
 	}
 	if op.From == "" && s.Phase == "" {
-		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream: specify one with --from and --stream", admin.ErrRefused, t.log.ID)
+		return api.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream: specify one with --from and --stream", api.ErrRefused, t.log.ID)
 	}
 	if s.Phase == over {
 		return t.moveConsumersAgain(ctx, p, s, op)
@@ -50,7 +50,7 @@ func (o Operations) TakeLog(ctx context.Context, op admin.MigrateRequest, report
 }
 
 // find returns the migration of op's log and its stored state.
-func (o Operations) find(ctx context.Context, op admin.MigrateRequest) (*migration, state, error) {
+func (o Operations) find(ctx context.Context, op api.MigrateRequest) (*migration, state, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return nil, state{}, err
 	}
@@ -61,9 +61,9 @@ func (o Operations) find(ctx context.Context, op admin.MigrateRequest) (*migrati
 	log := written[0]
 	switch {
 	case !log.Leads.Load():
-		return nil, state{}, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID)
+		return nil, state{}, fmt.Errorf("%w: this node does not lead %s", api.ErrElsewhere, log.ID)
 	case !log.Opened():
-		return nil, state{}, fmt.Errorf("%w: %s is recovering: repeat the command when it is open", admin.ErrRefused, log.ID)
+		return nil, state{}, fmt.Errorf("%w: %s is recovering: repeat the command when it is open", api.ErrRefused, log.ID)
 	}
 	t := o.of(log)
 	s, err := t.state(ctx)
@@ -71,7 +71,7 @@ func (o Operations) find(ctx context.Context, op admin.MigrateRequest) (*migrati
 }
 
 // unconfigured returns an error that explains how to configure the missing log.
-func (o Operations) unconfigured(ctx context.Context, op admin.MigrateRequest) error {
+func (o Operations) unconfigured(ctx context.Context, op api.MigrateRequest) error {
 	topics := "the stream's subjects"
 	if from, err := dial(op.From, streamOf(op), op.Access); err == nil {
 		defer from.close()
@@ -80,10 +80,10 @@ func (o Operations) unconfigured(ctx context.Context, op admin.MigrateRequest) e
 		}
 	}
 	return fmt.Errorf("%w: the configuration of %s has no log %s. Add it under logs: {name: %s, topics: [%s]} in all regions that should have it, restart their nodes, and repeat the command before anything is published to it",
-		admin.ErrNotFound, op.Region, op.Log, op.Log, topics)
+		api.ErrNotFound, op.Region, op.Log, op.Log, topics)
 }
 
-func streamOf(op admin.MigrateRequest) string {
+func streamOf(op api.MigrateRequest) string {
 	if op.Stream != "" {
 		return op.Stream
 	}
@@ -91,7 +91,7 @@ func streamOf(op admin.MigrateRequest) string {
 }
 
 // begin starts or resumes the migration, and cuts over if op requests it.
-func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.MigrateRequest) (admin.Outcome, error) {
+func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op api.MigrateRequest) (api.Outcome, error) {
 	next := s
 	if op.From != "" {
 		next.From, next.Stream = op.From, streamOf(op)
@@ -102,32 +102,32 @@ func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op 
 	}
 	from, err := dial(next.From, next.Stream, access)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	defer from.close()
 	info, err := from.info(ctx)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	f, err := mig.preflight(ctx, s, info, from.nc.MaxPayload())
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if f.settings, err = from.settings(ctx); err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	against := blockers(f)
 	if f.begun && !info.Created.Equal(s.Created) {
 		against = append(against, errRecreated.Error())
 	}
 	if len(against) > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", admin.ErrRefused, mig.log.ID, next.of(), strings.Join(against, "; "))
+		return api.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", api.ErrRefused, mig.log.ID, next.of(), strings.Join(against, "; "))
 	}
 	next.Created = info.Created
 	for _, w := range warnings(f) {
-		step := admin.Step{Name: "warning about " + w.setting, State: admin.StepDone, Note: w.text, Feature: w.setting}
+		step := api.Step{Name: "warning about " + w.setting, State: api.StepDone, Note: w.text, Feature: w.setting}
 		if p.Dry {
-			step.State = admin.StepPlanned
+			step.State = api.StepPlanned
 		}
 		p.Report(step)
 	}
@@ -156,13 +156,13 @@ func (mig *migration) preflight(ctx context.Context, s state, info *jetstream.St
 }
 
 // execute records next and waits until the log has caught up.
-func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.MigrateRequest, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
+func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op api.MigrateRequest, from *source, info *jetstream.StreamInfo) (api.Outcome, error) {
 	total, id := info.State.Msgs, mig.log.ID
 	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
 	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return mig.record(ctx, next) })
 	if err == nil {
 		err = p.Do(ctx, "copy the existing messages", total, note, func(ctx context.Context, done func(uint64)) error {
-			return mig.await(ctx, func(s state, now *admin.Migration) bool {
+			return mig.await(ctx, func(s state, now *api.Migration) bool {
 				if now != nil {
 					done(total - min(now.Behind, total))
 				}
@@ -176,7 +176,7 @@ func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state
 	if err == nil && p.Dry {
 		err = mig.plan(ctx, p, from, info)
 	}
-	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has caught up with %s, and follows it. Clients keep using the stream until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
+	out := api.Outcome{Entries: total, Text: fmt.Sprintf("%s has caught up with %s, and follows it. Clients keep using the stream until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
 	if p.Dry {
 		out.Text = fmt.Sprintf("%s would follow %s, closed to producers, until you cut over", id, next.of())
 	}
@@ -212,18 +212,18 @@ func (mig *migration) record(ctx context.Context, next state) error {
 	mig.caughtUp = false
 	mig.mu.Unlock()
 	mig.wake()
-	return mig.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase != begun })
+	return mig.await(ctx, func(s state, _ *api.Migration) bool { return s.Phase != begun })
 }
 
 // await blocks until far reports true.
-func (mig *migration) await(ctx context.Context, far func(state, *admin.Migration) bool) error {
+func (mig *migration) await(ctx context.Context, far func(state, *api.Migration) bool) error {
 	for {
 		s, err := mig.state(ctx)
 		switch {
 		case err != nil:
 			return err
 		case s.Phase == "":
-			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", admin.ErrRefused, mig.log.ID)
+			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", api.ErrRefused, mig.log.ID)
 		case s.Phase == aborted || s.Phase == returning:
 			return errors.New("another operation has aborted the migration")
 		case far(s, mig.log.State().Migration):
@@ -251,7 +251,7 @@ func (mig *migration) isCaughtUp() bool {
 }
 
 // cutOver removes the stream's subjects, and opens the log once it has caught up.
-func (mig *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
+func (mig *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, info *jetstream.StreamInfo) (api.Outcome, error) {
 	id := mig.log.ID
 	err := p.Do(ctx, "remove the stream's subjects, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
 		err := mig.change(ctx, func(s *state) error {
@@ -267,14 +267,14 @@ func (mig *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state
 		return mig.awaitOpen(ctx)
 	})
 	if err != nil || p.Dry {
-		return admin.Outcome{Text: fmt.Sprintf("%s would replace %s", id, next.of())}, err
+		return api.Outcome{Text: fmt.Sprintf("%s would replace %s", id, next.of())}, err
 	}
 	return mig.opened(p, next, info.Config.Subjects)
 }
 
 // awaitOpen blocks until producers can write the log.
 func (mig *migration) awaitOpen(ctx context.Context) error {
-	err := mig.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase == over })
+	err := mig.await(ctx, func(s state, _ *api.Migration) bool { return s.Phase == over })
 	for err == nil && mig.log.State().Fenced != "" {
 		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
@@ -284,13 +284,13 @@ func (mig *migration) awaitOpen(ctx context.Context) error {
 }
 
 // opened returns the outcome of a cut-over, including how to undo it.
-func (mig *migration) opened(p lifecycle.Steps, s state, subjects []string) (admin.Outcome, error) {
+func (mig *migration) opened(p lifecycle.Steps, s state, subjects []string) (api.Outcome, error) {
 	mig.mu.Lock()
 	defer mig.mu.Unlock()
 	for _, m := range mig.moved {
-		p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+		p.Report(api.Step{Name: m.String(), State: api.StepDone})
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", mig.log.ID, s.of())}
+	out := api.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", mig.log.ID, s.of())}
 	if len(subjects) > 0 {
 		out.Undo = []string{fmt.Sprintf("nats --server %s stream edit %s --subjects %q --force, which does not bring back what is published here", s.From, s.Stream, strings.Join(subjects, ","))}
 	}
@@ -298,11 +298,11 @@ func (mig *migration) opened(p lifecycle.Steps, s state, subjects []string) (adm
 }
 
 // moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
-func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.MigrateRequest) (admin.Outcome, error) {
+func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op api.MigrateRequest) (api.Outcome, error) {
 	if !op.CutOver {
-		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, mig.log.ID, s.of(), s.Last)
+		return api.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", api.ErrRefused, mig.log.ID, s.of(), s.Last)
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", mig.log.ID, s.of())}
+	out := api.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", mig.log.ID, s.of())}
 	err := p.Do(ctx, "move the consumers to their current positions", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		from, err := dial(s.From, s.Stream, mig.accessNow())
 		if err != nil {
@@ -311,7 +311,7 @@ func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps,
 		defer from.close()
 		moved, err := mig.moveConsumers(ctx, from, s.Last)
 		for _, m := range moved {
-			p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+			p.Report(api.Step{Name: m.String(), State: api.StepDone})
 		}
 		return err
 	})
@@ -319,9 +319,9 @@ func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps,
 }
 
 // abandonSource opens the log with the messages copied so far, because the source server is lost.
-func (mig *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
+func (mig *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s state) (api.Outcome, error) {
 	if !s.active() && s.Phase != aborted {
-		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, mig.log.ID)
+		return api.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", api.ErrRefused, mig.log.ID)
 	}
 	err := p.Do(ctx, "open "+mig.log.ID.Stream()+" with the messages copied so far", 0, "messages that were not copied are lost", func(ctx context.Context, _ func(uint64)) error {
 		err := mig.change(ctx, func(s *state) error {
@@ -336,21 +336,21 @@ func (mig *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s st
 		mig.wake()
 		return mig.awaitOpen(ctx)
 	})
-	return admin.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", mig.log.ID, s.of())}, err
+	return api.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", mig.log.ID, s.of())}, err
 }
 
 // abort leaves the stream to its clients. The log stays closed, because it holds the stream's offsets.
-func (mig *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
+func (mig *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (api.Outcome, error) {
 	switch s.Phase {
 	case "":
-		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, mig.log.ID)
+		return api.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", api.ErrRefused, mig.log.ID)
 	case over:
-		return admin.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", admin.ErrRefused, mig.log.ID, s.of())
+		return api.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", api.ErrRefused, mig.log.ID, s.of())
 	}
 	err := p.Do(ctx, "leave "+s.of()+" unchanged", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		err := mig.change(ctx, func(s *state) error {
 			if s.Phase == over {
-				return fmt.Errorf("%w: it was opened in the meantime", admin.ErrRefused)
+				return fmt.Errorf("%w: it was opened in the meantime", api.ErrRefused)
 			}
 			s.Phase = returning
 			return nil
@@ -361,7 +361,7 @@ func (mig *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (ad
 		mig.wake()
 		return mig.awaitReturn(ctx)
 	})
-	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", mig.log.ID)}
+	out := api.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", mig.log.ID)}
 	if s, failed := mig.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
 		out.Text = fmt.Sprintf("%s is empty, and accepts messages from producers again", mig.log.ID)
 	}

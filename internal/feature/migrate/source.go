@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -43,7 +43,7 @@ type source struct {
 }
 
 // dial connects to one of the servers in from.
-func dial(from, stream string, access *admin.Access) (*source, error) {
+func dial(from, stream string, access *api.Access) (*source, error) {
 	options := []nats.Option{nats.Name("geomq log take"), nats.Timeout(requestTimeout), nats.NoReconnect(), nats.IgnoreDiscoveredServers()}
 	more, err := optionsOf(access)
 	if err != nil {

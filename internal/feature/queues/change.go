@@ -8,36 +8,36 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
-// Operations implements admin.QueueOperator.
+// Operations implements api.QueueOperator.
 type Operations struct{ *Manager }
 
-// Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
+// Queues implements api.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
-func (o Operations) Queues(ctx context.Context, op admin.QueuesRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := s.Retry(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	log, next, err := o.wanted(op)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	now, _ := o.Known(op.Log, op.Region)
 	if now.Spread != next {
 		if err := o.changeable(ctx, log, now); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 		now = now.Next(next)
 		const decide = "decide"
@@ -47,19 +47,19 @@ func (o Operations) Queues(ctx context.Context, op admin.QueuesRequest, report a
 			return s.Retry(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
 		})
 		if errors.Is(err, broker.ErrTaken) {
-			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", admin.ErrRefused, log.Name)
+			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", api.ErrRefused, log.Name)
 		}
 	}
 	if err == nil {
 		begin, total := "switch each queue to the new layout", uint64(len(now.Queues()))
 		err = s.Do(ctx, begin, total, "producers wait until all queues have switched", func(ctx context.Context, _ func(uint64)) error {
 			return o.await(ctx, now, func(done uint64, note string) {
-				report(admin.Step{Name: begin, State: admin.StepRunning, Done: done, Total: total, Note: note})
+				report(api.Step{Name: begin, State: api.StepRunning, Done: done, Total: total, Note: note})
 			})
 		})
 	}
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text := "%s has the layout %q in %s"
 	if s.Dry {
@@ -69,17 +69,17 @@ func (o Operations) Queues(ctx context.Context, op admin.QueuesRequest, report a
 	if note := o.Outdated(log); note != "" && !s.Dry {
 		text += "; " + note
 	}
-	return admin.Outcome{Text: text}, nil
+	return api.Outcome{Text: text}, nil
 }
 
 // wanted returns the log that op names and its new layout, which is validated like a configuration.
-func (o Operations) wanted(op admin.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
+func (o Operations) wanted(op api.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
 	cfg := *o.Settings.Current()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
 		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)
 	})
 	if at < 0 {
-		return log, next, fmt.Errorf("%w: region %s has no log %s", admin.ErrNotFound, op.Region, op.Log)
+		return log, next, fmt.Errorf("%w: region %s has no log %s", api.ErrNotFound, op.Region, op.Log)
 	}
 	log = cfg.Logs[at]
 	cfg.Logs = slices.Clone(cfg.Logs)
@@ -95,7 +95,7 @@ func (o Operations) wanted(op admin.QueuesRequest) (log configs.Log, next geo.Sp
 		changed.Key = configs.Key{Token: *op.KeyToken}
 	}
 	if problems := cfg.Validate(); len(problems) > 0 {
-		return log, next, fmt.Errorf("%w: %w", admin.ErrRefused, problems)
+		return log, next, fmt.Errorf("%w: %w", api.ErrRefused, problems)
 	}
 	return log, changed.Spread(), nil
 }
@@ -103,10 +103,10 @@ func (o Operations) wanted(op admin.QueuesRequest) (log configs.Log, next geo.Sp
 // changeable rejects a change that would block producers.
 func (o Operations) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
 	if gone := o.away(now); gone != "" { // the other queues would stay blocked
-		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", admin.ErrRefused, log.Name, gone)
+		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", api.ErrRefused, log.Name, gone)
 	}
 	if why := o.Gate.Why(); why != "" {
-		return fmt.Errorf("%w: publishing is already blocked: %s", admin.ErrRefused, why)
+		return fmt.Errorf("%w: publishing is already blocked: %s", api.ErrRefused, why)
 	}
 	held, err := o.Broker.CommitLogs(ctx) // includes the last known state of queues on unreachable brokers
 	for _, id := range now.CommitLogs(o.Config.Region) {
@@ -118,7 +118,7 @@ func (o Operations) changeable(ctx context.Context, log configs.Log, now logs.Ge
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", admin.ErrRefused, err)
+		return fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	return ctx.Err()
 }
@@ -149,7 +149,7 @@ func (o Operations) await(ctx context.Context, now logs.Generation, at func(thro
 		}
 		at(uint64(through), cmp.Or(o.away(now), "producers wait until all queues have switched"))
 		if newest, _ := o.Known(now.Log, o.Config.Region); newest.Number > now.Number {
-			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", admin.ErrRefused, now.Log, newest.Spread)
+			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", api.ErrRefused, now.Log, newest.Spread)
 		}
 		if !sys.Sleep(ctx, PollInterval) {
 			return context.Cause(ctx)

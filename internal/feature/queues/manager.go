@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -125,7 +125,7 @@ func (q *Queue) Former() bool {
 func (q *Queue) Label() string {
 	first := geo.CommitLog{Log: q.ID.Log, Queue: 0, Origin: q.ID.Origin}
 	if q.ID.Queue == geo.SoleQueue && q.manager.Node.QueueOf(first) != nil {
-		return admin.SoleQueue
+		return api.SoleQueue
 	}
 	return q.ID.Queue.Label()
 }

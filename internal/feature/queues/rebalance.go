@@ -7,30 +7,30 @@ import (
 	"maps"
 	"slices"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
-// Even implements admin.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
+// Even implements api.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
 // over the reachable brokers. Leadership of replicated queues is balanced automatically.
-func (o Operations) Even(ctx context.Context, op admin.RebalanceRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Even(ctx context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
 	reachable, err := o.Broker.Neighbours()
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	log, known := o.Configured.Named(op.Log)
 	if !known {
-		return admin.Outcome{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, op.Region, op.Log)
+		return api.Outcome{}, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, op.Region, op.Log)
 	}
 	shared := log.Mode == configs.ModeMultiMaster || log.Mode == configs.ModeSync
 	if !o.Config.Broker.Clustered() || !shared {
-		return admin.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", admin.ErrRefused, op.Log, op.Region)
+		return api.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", api.ErrRefused, op.Log, op.Region)
 	}
 	moves, err := o.planMoves(ctx, op.Log, reachable)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	for _, m := range moves {
@@ -38,14 +38,14 @@ func (o Operations) Even(ctx context.Context, op admin.RebalanceRequest, report 
 			return o.move(ctx, m)
 		})
 		if err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	text := "%d queues of %s were moved; %d brokers of %s share them evenly"
 	if s.Dry {
 		text = "%d queues of %s would be moved, so that %d brokers of %s share them evenly"
 	}
-	return admin.Outcome{Text: fmt.Sprintf(text, len(moves), op.Log, len(reachable), op.Region)}, nil
+	return api.Outcome{Text: fmt.Sprintf(text, len(moves), op.Log, len(reachable), op.Region)}, nil
 }
 
 // move relocates a copy to another broker.
@@ -81,7 +81,7 @@ func (o Operations) planMoves(ctx context.Context, log geo.LogName, reachable []
 		}
 		for _, c := range h.Copies {
 			if c.Offline || !slices.Contains(reachable, c.Broker) {
-				return nil, fmt.Errorf("%w: broker %s, which holds %s, is unreachable: start it first", admin.ErrRefused, c.Broker, h.ID)
+				return nil, fmt.Errorf("%w: broker %s, which holds %s, is unreachable: start it first", api.ErrRefused, c.Broker, h.ID)
 			}
 			placement[h.ID.Origin][h.ID] = append(placement[h.ID.Origin][h.ID], c.Broker)
 		}

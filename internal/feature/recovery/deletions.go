@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -76,7 +76,7 @@ func (origin *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
 // BeginDeletion serialises delete operations on the log. The caller must call end.
 func (origin *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
 	if !origin.deleting.TryLock() {
-		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, origin.ID)
+		return nil, fmt.Errorf("%w: another operation is deleting from %s", api.ErrRefused, origin.ID)
 	}
 	if err := origin.checkDeletionsVerified(ctx, origin.Stored()); err != nil {
 		origin.deleting.Unlock()
@@ -102,7 +102,7 @@ func (origin *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stor
 	}
 	slices.Sort(why)
 	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently (geomq region remove --lost), and repeat the operation",
-		admin.ErrRefused, origin.ID.Origin, origin.ID, strings.Join(why, "; "))
+		api.ErrRefused, origin.ID.Origin, origin.ID, strings.Join(why, "; "))
 }
 
 // syncDeletions queries those of regions that have not reported, and executes the deletions that are missing locally.

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -163,10 +163,10 @@ func (g *DuplicateGuard) Watch(ctx context.Context) {
 }
 
 // Show lists the other processes of this node, for the admin API.
-func (g *DuplicateGuard) Show() (all []admin.Duplicate) {
+func (g *DuplicateGuard) Show() (all []api.Duplicate) {
 	duplicates, _, _ := g.Gossip.Duplicates()
 	for _, r := range duplicates {
-		all = append(all, admin.Duplicate{Region: g.Config.Region, Node: g.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
+		all = append(all, api.Duplicate{Region: g.Config.Region, Node: g.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}
 	return all
 }

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
@@ -55,7 +55,7 @@ func (origin *Origin) Close() {
 	origin.shared.Store(0)
 	origin.Update(func(s *logs.State) {
 		began := time.Now()
-		*s = logs.State{Err: s.Err, Home: s.Home, DownBroker: s.DownBroker, Began: began, Recovery: &admin.Opening{State: "asking", Since: began}}
+		*s = logs.State{Err: s.Err, Home: s.Home, DownBroker: s.DownBroker, Began: began, Recovery: &api.Opening{State: "asking", Since: began}}
 	})
 }
 

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/recovery/machine"
 	"geomq/internal/service/logs"
 )
@@ -17,7 +17,7 @@ func (rec *recovery) show(decision machine.Decision) {
 	pull, _ := decision.(machine.PullBack)
 	rec.origin.progress = pullProgress{first: pull.First, through: pull.Through}
 	rec.origin.Update(func(s *logs.State) {
-		shown := admin.Opening{Text: decision.String(), Since: time.Now()}
+		shown := api.Opening{Text: decision.String(), Since: time.Now()}
 		if s.Recovery != nil && s.Recovery.Text == shown.Text {
 			shown.Since = s.Recovery.Since
 		}
@@ -49,7 +49,7 @@ func (rec *recovery) show(decision machine.Decision) {
 // showStep publishes a step that precedes the first decision, and may take long.
 func (rec *recovery) showStep(text string) {
 	rec.origin.Update(func(s *logs.State) {
-		s.Recovery = &admin.Opening{State: "asking", Text: fmt.Sprintf("%s %s.", rec.origin.ID, text), Since: time.Now()}
+		s.Recovery = &api.Opening{State: "asking", Text: fmt.Sprintf("%s %s.", rec.origin.ID, text), Since: time.Now()}
 	})
 }
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Retention has removed the first million offsets, and connecting takes a minute. Neither affects the estimate.
@@ -24,7 +24,7 @@ func TestPullProgressEstimatesRemainingTime(t *testing.T) {
 		{90 * time.Second, 1_000_200, "20 % fetched, about 4 min remaining"}, // stalled
 		{99 * time.Second, 1_001_500, "100 % fetched, about 0 s remaining"},  // the holder had more than it reported
 	} {
-		var o admin.Opening
+		var o api.Opening
 		o.Percent, o.RemainingSeconds = p.update(start.Add(c.at), c.applied)
 		if got := o.Progress(); got != c.want {
 			t.Errorf("at %s: %q, want %q", c.at, got, c.want)

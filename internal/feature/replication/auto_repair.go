@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -212,8 +212,8 @@ func (a *autoRepair) report(state, text string) {
 
 // steps reports the steps of an automatic repair in the status.
 func (a *autoRepair) steps(missing geo.Ranges, from geo.Region) lifecycle.Steps {
-	return lifecycle.Steps{Report: func(s admin.Step) {
-		if s.State == admin.StepPlanned || s.State == admin.StepRunning {
+	return lifecycle.Steps{Report: func(s api.Step) {
+		if s.State == api.StepPlanned || s.State == api.StepRunning {
 			a.reportMissing("mending", missing, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
 		}
 	}}

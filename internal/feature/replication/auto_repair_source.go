@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -137,7 +137,7 @@ func (a *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Range
 		return fmt.Errorf("%w, because its epochs contradict those of %s", errNoRepair, r.from)
 	}
 	if only := geo.Minus(r.lost, state.Extent.Epochs.Skipped()); len(only) > 0 {
-		return fmt.Errorf("%w: %w, because %s does not have the local entries at offsets %s", errNoRepair, admin.ErrRefused, r.from, only.Brief())
+		return fmt.Errorf("%w: %w, because %s does not have the local entries at offsets %s", errNoRepair, api.ErrRefused, r.from, only.Brief())
 	}
 	return nil
 }

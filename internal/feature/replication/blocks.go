@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -271,7 +271,7 @@ func (c *Copy) recordBlocks(result repairResult) {
 }
 
 // showBlocks adds the damage that could not be repaired to log.
-func (c *Copy) showBlocks(log *admin.Log) {
+func (c *Copy) showBlocks(log *api.Log) {
 	log.Lacking = geo.Union(log.Lacking, c.blocks.lastResult().left)
 }
 

@@ -6,32 +6,32 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
-// AcceptGap implements admin.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
+// AcceptGap implements api.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
 // written yet.
-func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) AcceptGap(ctx context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
 	c, held, err := o.find(ctx, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	ranges, err := gap{c}.target(ctx, held, op.Ranges)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	without, unreachable, err := gap{c}.missing(ctx, ranges)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	gaps, err := held.Gaps(ctx)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	for _, r := range ranges {
 		gaps = gaps.Add(r)
@@ -41,7 +41,7 @@ func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapRequest, re
 	if s.Dry {
 		verb = "would continue"
 	}
-	outcome := admin.Outcome{Entries: ranges.Len(), Text: fmt.Sprintf("%s %s in %s without offsets %s, within 5 s: their messages are lost for this replica. %s",
+	outcome := api.Outcome{Entries: ranges.Len(), Text: fmt.Sprintf("%s %s in %s without offsets %s, within 5 s: their messages are lost for this replica. %s",
 		op.Log, verb, c.Region, ranges.List(), describeHolders(without, unreachable))}
 	err = s.Do(ctx, "accept the offsets as lost", ranges.Len(), ranges.List(), func(ctx context.Context, _ func(uint64)) error {
 		if err := held.SetGaps(ctx, gaps); err != nil {
@@ -62,7 +62,7 @@ func (g gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (ge
 	status, region := g.Link.Status(), g.Region
 	absent := status.MissingOffsets()
 	if len(absent) == 0 {
-		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", admin.ErrRefused, g.ID, region, status.State)
+		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", api.ErrRefused, g.ID, region, status.State)
 	}
 	if len(named) == 0 {
 		named = absent
@@ -72,7 +72,7 @@ func (g gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (ge
 		return nil, err
 	}
 	if named[0].First <= extent.Last {
-		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", admin.ErrRefused, g.ID, extent.Last, region)
+		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", api.ErrRefused, g.ID, extent.Last, region)
 	}
 	return named, nil
 }
@@ -98,7 +98,7 @@ func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 			unreachable = append(unreachable, region)
 		case len(has) > 0:
 			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or accept other offsets",
-				admin.ErrRefused, region, g.ID, has[:min(len(has), 5)].List())
+				api.ErrRefused, region, g.ID, has[:min(len(has), 5)].List())
 		default:
 			without, end = append(without, region), max(end, extent.Last)
 		}
@@ -107,10 +107,10 @@ func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 	slices.Sort(unreachable)
 	if last := ranges[len(ranges)-1].Last; len(without) == 0 {
 		return nil, nil, fmt.Errorf("%w: no other region reports whether it has offsets %s of %s: %s",
-			admin.ErrRefused, ranges.List(), g.ID, describeHolders(without, unreachable))
+			api.ErrRefused, ranges.List(), g.ID, describeHolders(without, unreachable))
 	} else if last > end {
 		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not missing, it has not been written yet",
-			admin.ErrRefused, g.ID, end, geo.Names(without), last)
+			api.ErrRefused, g.ID, end, geo.Names(without), last)
 	}
 	return without, unreachable, nil
 }

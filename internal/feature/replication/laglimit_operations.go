@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -26,11 +26,11 @@ type Confirmations interface {
 	Admit(ctx context.Context, steps lifecycle.Steps, log geo.CommitLog, until time.Time, reason string) (string, error)
 }
 
-// Admit implements admin.Operator.
-func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admin.Report) (admin.Outcome, error) {
+// Admit implements api.Operator.
+func (l LagLimits) Admit(ctx context.Context, op api.AdmitRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	until := time.Now().Add(time.Duration(op.Seconds) * time.Second).Truncate(time.Second)
 	steps := lifecycle.NewSteps(report, op.DryRun)
@@ -38,18 +38,18 @@ func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admi
 	// Its max_unreplicated applies to one queue, and is lifted too if the request names one that is open.
 	unconfirmed, err := l.Confirmations.Admit(ctx, steps, id, until, op.Reason)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	text, err := l.liftLimit(ctx, steps, op, until)
 	switch {
 	case unconfirmed == "":
-		return admin.Outcome{Text: text}, err
+		return api.Outcome{Text: text}, err
 	case err == nil:
-		return admin.Outcome{Text: unconfirmed + "; " + text}, nil
-	case errors.Is(err, admin.ErrElsewhere) && l.hasLimit(id):
-		return admin.Outcome{}, err // the leader repeats the first step
+		return api.Outcome{Text: unconfirmed + "; " + text}, nil
+	case errors.Is(err, api.ErrElsewhere) && l.hasLimit(id):
+		return api.Outcome{}, err // the leader repeats the first step
 	}
-	return admin.Outcome{Text: unconfirmed}, nil
+	return api.Outcome{Text: unconfirmed}, nil
 }
 
 // hasLimit reports whether a queue slows or refuses producers when it exceeds max_unreplicated.
@@ -63,20 +63,20 @@ func (l LagLimits) hasLimit(id geo.CommitLog) bool {
 }
 
 // liftLimit suspends max_unreplicated for one queue, and describes that.
-func (l LagLimits) liftLimit(ctx context.Context, steps lifecycle.Steps, op admin.AdmitRequest, until time.Time) (string, error) {
+func (l LagLimits) liftLimit(ctx context.Context, steps lifecycle.Steps, op api.AdmitRequest, until time.Time) (string, error) {
 	own, err := l.Manager.Local.OriginLog(op.Log)
 	if err != nil {
 		return "", err
 	}
 	log := l.Manager.Workers.LagLimiterOf(own.ID)
 	if log == nil {
-		return "", fmt.Errorf("%w: %s no longer runs on this node", admin.ErrNotFound, op.Log)
+		return "", fmt.Errorf("%w: %s no longer runs on this node", api.ErrNotFound, op.Log)
 	}
 	if log.queue.Former() {
-		return "", fmt.Errorf("%w: producers no longer write to %s: name one of %s", admin.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
+		return "", fmt.Errorf("%w: producers no longer write to %s: name one of %s", api.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
 	}
 	if !l.hasLimit(own.ID) {
-		return "", fmt.Errorf("%w: %s neither refuses nor slows producers because of replication lag: it has no max_unreplicated with action refuse or slow, and no confirm", admin.ErrRefused, op.Log)
+		return "", fmt.Errorf("%w: %s neither refuses nor slows producers because of replication lag: it has no max_unreplicated with action refuse or slow, and no confirm", api.ErrRefused, op.Log)
 	}
 	text := fmt.Sprintf("producers may write to %s until %s, regardless of replication lag", op.Log, until.UTC().Format(time.RFC3339))
 	err = steps.Do(ctx, "admit producers", 0, "", func(context.Context, func(uint64)) error {

@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -68,7 +68,7 @@ type LocalLogs interface {
 	// LeaderLog fails unless this node leads the log, and OriginLog unless producers write it here.
 	LeaderLog(stream string) (*logs.Log, error)
 	OriginLog(stream string) (*logs.Log, error)
-	Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
+	Digests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error
 }
 
 // Master advances a slave's copy past the entries that retention has removed from its master's log.
@@ -94,16 +94,16 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 // Copy returns the handle for the local copy of a log.
 func (mgr *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: mgr} }
 
-// Operations implements admin.ReplicaOperator.
+// Operations implements api.ReplicaOperator.
 type Operations struct{ *Manager }
 
-// PauseLinks implements admin.ReplicaOperator.
-func (o Operations) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
+// PauseLinks implements api.ReplicaOperator.
+func (o Operations) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
 	return o.Tuning.PauseLinks(ctx, op, report)
 }
 
-// SetLinks implements admin.ReplicaOperator.
-func (o Operations) SetLinks(ctx context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
+// SetLinks implements api.ReplicaOperator.
+func (o Operations) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
 	return o.Tuning.SetLinks(ctx, op, report)
 }
 
@@ -114,7 +114,7 @@ func (mgr *Manager) replica(stream string) (*Copy, error) {
 		return nil, err
 	}
 	if log.IsOrigin() {
-		return nil, fmt.Errorf("%w: region %s is the origin of %s and holds no replica of it", admin.ErrBadRequest, mgr.Config.Region, stream)
+		return nil, fmt.Errorf("%w: region %s is the origin of %s and holds no replica of it", api.ErrBadRequest, mgr.Config.Region, stream)
 	}
 	return mgr.Workers.CopyOf(log.ID), nil
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // pause stops a log's link and scrubber for an operation on the copy.
@@ -24,7 +24,7 @@ func (c *Copy) Pause(ctx context.Context, work func(context.Context) error) erro
 		close(p.scrub)
 	}
 	if !c.begin(p) {
-		return fmt.Errorf("%w: another operation has paused the link of %s", admin.ErrRefused, c.ID)
+		return fmt.Errorf("%w: another operation has paused the link of %s", api.ErrRefused, c.ID)
 	}
 	defer c.end(p)
 	for _, stopped := range []chan struct{}{p.link, p.scrub} {
@@ -123,10 +123,10 @@ func (c *Copy) WaitReason() (why, cause string, since time.Time) {
 		return "paused until a running operation completes", "", pause.since
 	}
 	if why, since := c.Tuner().Paused(); why != "" {
-		return why, admin.LinkPaused, since
+		return why, api.LinkPaused, since
 	}
 	if !c.ID.Control() {
-		return c.manager.Disk.LowReason(), admin.LinkDiskFull, c.manager.Disk.Now().Since
+		return c.manager.Disk.LowReason(), api.LinkDiskFull, c.manager.Disk.Now().Since
 	}
 	return "", "", time.Time{}
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -27,39 +27,39 @@ func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored
 	}
 	held, err := c.Lookup(ctx)
 	if errors.Is(err, mirror.ErrNoLog) {
-		err = fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, c.Region, stream)
+		err = fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, c.Region, stream)
 	}
 	return c, held, err
 }
 
-// Repair implements admin.ReplicaOperator. The replica is
+// Repair implements api.ReplicaOperator. The replica is
 // rebuilt from another holder, after the entries that only this region has were saved in the ledger.
-func (o Operations) Repair(ctx context.Context, op admin.RepairRequest, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
 	c, held, err := o.find(ctx, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	r := &repair{copy: c, held: held}
 	if err := r.choose(ctx, op.From); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := r.checkComplete(ctx); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := s.Do(ctx, "compare with "+string(r.from), 0, r.why, func(context.Context, func(uint64)) error { return nil }); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	if err := r.compare(ctx); err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: compare %s with region %s: %w", admin.ErrRefused, op.Log, r.from, err)
+		return api.Outcome{}, fmt.Errorf("%w: compare %s with region %s: %w", api.ErrRefused, op.Log, r.from, err)
 	}
 	if s.Dry {
 		s.Plan(saveStep, r.lost.Len(), r.note())
 		s.Plan(rebuildStep, r.extent.Entries, "")
 	} else if err := c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, s) }); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	return admin.Outcome{Entries: r.lost.Len(), Text: r.text(s.Dry)}, nil
+	return api.Outcome{Entries: r.lost.Len(), Text: r.text(s.Dry)}, nil
 }
 
 // The steps of a repair.
@@ -119,7 +119,7 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	if from != "" {
 		r.from = from
 		if from == self || !slices.Contains(c.Regions(), from) {
-			return fmt.Errorf("%w: %s is not another region that holds %s", admin.ErrBadRequest, from, c.ID)
+			return fmt.Errorf("%w: %s is not another region that holds %s", api.ErrBadRequest, from, c.ID)
 		}
 		return nil
 	}
@@ -151,10 +151,10 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 		return nil
 	}
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the origin %s cannot be queried (%s), and no other region serves %s", admin.ErrRefused, c.ID.Origin, why, c.ID)
+		return fmt.Errorf("%w: the origin %s cannot be queried (%s), and no other region serves %s", api.ErrRefused, c.ID.Origin, why, c.ID)
 	}
 	return fmt.Errorf("%w: the origin %s cannot be queried (%s), and no other region has all local entries of %s (offsets %s): use --from to name one of %s",
-		admin.ErrRefused, c.ID.Origin, why, c.ID, r.extent.Range(), strings.Join(others, ", "))
+		api.ErrRefused, c.ID.Origin, why, c.ID, r.extent.Range(), strings.Join(others, ", "))
 }
 
 // compare finds the entries that only this region has by comparing digests.
@@ -248,7 +248,7 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 	}
 	var found geo.Ranges
 	at := 0
-	err = r.copy.manager.Local.Digests(ctx, admin.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
+	err = r.copy.manager.Local.Digests(ctx, api.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
 		if at >= len(theirs) || theirs[at].Range != s.Range || theirs[at].Digest != s.Digest {
 			found = append(found, s.Range)
 		}
@@ -266,9 +266,9 @@ func (r *repair) checkSource(ctx context.Context) error {
 	state, _, err := mirror.QueryHolder(ctx, r.copy.Querier, r.from, r.copy.ID, r.copy.Region)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: ask %s whether it serves %s: %w", admin.ErrRefused, r.from, r.copy.ID, err)
+		return fmt.Errorf("%w: ask %s whether it serves %s: %w", api.ErrRefused, r.from, r.copy.ID, err)
 	case !state.Exists || !state.Ready:
-		return fmt.Errorf("%w: region %s does not serve %s now: it is itself recovering or rebuilding it", admin.ErrRefused, r.from, r.copy.ID)
+		return fmt.Errorf("%w: region %s does not serve %s now: it is itself recovering or rebuilding it", api.ErrRefused, r.from, r.copy.ID)
 	}
 	return nil
 }
@@ -282,7 +282,7 @@ func (r *repair) checkComplete(ctx context.Context) error {
 		return nil
 	}
 	return fmt.Errorf("%w: region %s is missing offsets %s of %s itself, so the new replica would stop there: wait for its repair, name another region with --from, or see docs/operating.md, entries that no region has",
-		admin.ErrRefused, r.from, state.Lacking.Brief(), r.copy.ID)
+		api.ErrRefused, r.from, state.Lacking.Brief(), r.copy.ID)
 }
 
 // sourceCheckTimeout limits the queries of the other holder's state.

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/scrub"
@@ -174,17 +174,17 @@ func (c *Copy) lastScrubber() *scrub.Scrubber {
 }
 
 // ShowScrub adds the scrubber's findings, and damage that could not be repaired, to log.
-func (c *Copy) ShowScrub(log *admin.Log) {
+func (c *Copy) ShowScrub(log *api.Log) {
 	c.showBlocks(log)
 	scrubber := c.lastScrubber()
 	if scrubber == nil {
 		return
 	}
 	status := scrubber.Status()
-	log.Scrub = &admin.Scrub{Blocks: status.Blocks, Failures: status.Failures, Repaired: status.Repaired, Round: status.Round}
-	log.Scrub.Scrubbed = make([]admin.ScrubbedBlocks, len(status.Scrubbed))
+	log.Scrub = &api.Scrub{Blocks: status.Blocks, Failures: status.Failures, Repaired: status.Repaired, Round: status.Round}
+	log.Scrub.Scrubbed = make([]api.ScrubbedBlocks, len(status.Scrubbed))
 	for i, span := range status.Scrubbed {
-		log.Scrub.Scrubbed[i] = admin.ScrubbedBlocks(span)
+		log.Scrub.Scrubbed[i] = api.ScrubbedBlocks(span)
 	}
 	for _, failure := range status.Broken {
 		if failure.Kind == mirror.Missing {

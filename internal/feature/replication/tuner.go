@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -146,14 +146,14 @@ func (tn *Tuning) pullers() uint64 {
 }
 
 // Settings returns the link's effective settings and their sources.
-func (tuner Tuner) Settings() []admin.LinkSetting {
+func (tuner Tuner) Settings() []api.LinkSetting {
 	if tuner.ID.Control() || tuner.IsOwn() {
 		return nil
 	}
 	t := tuner.now()
 	link, defaults := tuner.controller.Settings.Current().Link, configs.Defaults().Link
-	setting := func(name, value string, o *override, file bool) admin.LinkSetting {
-		s := admin.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
+	setting := func(name, value string, o *override, file bool) api.LinkSetting {
+		s := api.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
 		if file {
 			s.Source = "file"
 		}
@@ -165,7 +165,7 @@ func (tuner Tuner) Settings() []admin.LinkSetting {
 		}
 		return s
 	}
-	all := []admin.LinkSetting{
+	all := []api.LinkSetting{
 		setting("max-rate", "none", &t.rate, false),
 		setting("first", "none", &t.first, false),
 		setting("credit", link.Credit.String(), &t.credit, link.Credit != defaults.Credit),
@@ -173,7 +173,7 @@ func (tuner Tuner) Settings() []admin.LinkSetting {
 		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression),
 	}
 	if o, _ := tuner.pausedNow(); !o.Until.IsZero() {
-		pause := admin.LinkSetting{Name: "pause", Value: "yes", Source: "order", At: o.At, Until: o.Until, Reason: o.Reason}
+		pause := api.LinkSetting{Name: "pause", Value: "yes", Source: "order", At: o.At, Until: o.Until, Reason: o.Reason}
 		if o.key == overrideKey(control.LinkPaused, tuner.ID.Origin, tuner.ID.Log) {
 			pause.Log = tuner.ID.Log
 		}
@@ -204,9 +204,9 @@ func (o *override) values() map[string]string {
 }
 
 // Show adds the link's settings, rates and bottleneck to its description.
-func (tuner Tuner) Show(link *admin.Link, f mirror.Flow) {
+func (tuner Tuner) Show(link *api.Link, f mirror.Flow) {
 	link.Settings, link.MaxRate = tuner.Settings(), tuner.MaxRate()
-	link.Flow = &admin.LinkFlow{AppliedRate: f.Applied, WrittenRate: f.Written, WireRate: f.Wire, Capped: f.Unpaid, Unapplied: f.Full}
+	link.Flow = &api.LinkFlow{AppliedRate: f.Applied, WrittenRate: f.Written, WireRate: f.Wire, Capped: f.Unpaid, Unapplied: f.Full}
 	if f.Starved >= 0 {
 		link.Flow.Starved = &f.Starved
 	}

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -31,7 +31,7 @@ type override struct {
 	// Until is the expiry time. Zero means never for settings, and immediately for a pause.
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason,omitempty"`
-	admin.LinkSettings
+	api.LinkSettings
 	key string // record key
 }
 
@@ -136,7 +136,7 @@ func (tn *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []ge
 		}
 	}
 	if len(named) == 0 {
-		return nil, fmt.Errorf("%w: %s replicates %s from %s; see geomq link ls", admin.ErrNotFound, to, strings.TrimSpace("no log "+string(log)), from)
+		return nil, fmt.Errorf("%w: %s replicates %s from %s; see geomq link ls", api.ErrNotFound, to, strings.TrimSpace("no log "+string(log)), from)
 	}
 	return named, nil
 }

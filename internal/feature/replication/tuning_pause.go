@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -85,11 +85,11 @@ func (tuner Tuner) Run(ctx context.Context) {
 	}
 }
 
-// PauseLinks implements the method of admin.ReplicaOperator.
-func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
+// PauseLinks implements the method of api.ReplicaOperator.
+func (tn *Tuning) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	key, s := overrideKey(control.LinkPaused, op.From, op.Log), lifecycle.NewSteps(report, op.DryRun)
 	if op.Seconds == 0 {
@@ -97,7 +97,7 @@ func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, re
 	}
 	if !op.Anyway {
 		if err := tn.checkSafe(ctx, op.From, op.Log, 0); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	now := time.Now()
@@ -111,25 +111,25 @@ func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, re
 		undo = []string{"geomq link resume " + path(op.From, op.To, op.Log)}
 	}
 	err = tn.announce(ctx, control.LinkPaused, map[string][]override{key: {pause}}, what, op.Reason, s)
-	return admin.Outcome{Text: what, Undo: undo}, err
+	return api.Outcome{Text: what, Undo: undo}, err
 }
 
 // resume resumes the links that an operation names. If it names no log, pauses of individual logs end too.
-func (tn *Tuning) resume(ctx context.Context, op admin.PauseLinksRequest, named string, s lifecycle.Steps) (admin.Outcome, error) {
+func (tn *Tuning) resume(ctx context.Context, op api.PauseLinksRequest, named string, s lifecycle.Steps) (api.Outcome, error) {
 	if all := tn.overrides.at(overrideKey(control.LinkPaused, op.From, "")); op.Log != "" && len(all) > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
-			admin.ErrRefused, op.From, all[0].Until.Format(time.RFC3339), path(op.From, op.To, ""))
+		return api.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
+			api.ErrRefused, op.From, all[0].Until.Format(time.RFC3339), path(op.From, op.To, ""))
 	}
 	gone := tn.overrides.under(control.LinkPaused, op.From, op.Log)
 	if len(gone) == 0 {
-		return admin.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, op.From, op.To)}, nil
+		return api.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, op.From, op.To)}, nil
 	}
 	after := map[string][]override{}
 	for _, o := range gone {
 		after[o.key] = nil
 	}
 	what := fmt.Sprintf("%s replicates %s from %s again", op.To, named, op.From)
-	return admin.Outcome{Text: what, Undo: redoCommands(gone, op.To)}, tn.announce(ctx, control.LinkPaused, after, what, op.Reason, s)
+	return api.Outcome{Text: what, Undo: redoCommands(gone, op.To)}, tn.announce(ctx, control.LinkPaused, after, what, op.Reason, s)
 }
 
 // checkSafe refuses an operation that would leave the newest messages of its logs only at their origin: no other region
@@ -137,14 +137,14 @@ func (tn *Tuning) resume(ctx context.Context, op admin.PauseLinksRequest, named 
 // pause.
 func (tn *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
 	const hint = "use --anyway to proceed"
-	var status admin.Status
+	var status api.Status
 	client, err := tn.Peers.Holder(ctx, from)
 	if err == nil {
 		defer client.Close()
-		status, err = client.Status(ctx, admin.ScopeAll)
+		status, err = client.Status(ctx, api.ScopeAll)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", admin.ErrRefused, from, err, hint)
+		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", api.ErrRefused, from, err, hint)
 	}
 	needs, to := status.Needs(from, tn.Config.Region, log), tn.Config.Region
 	if rate > 0 && float64(rate) >= needs {
@@ -162,7 +162,7 @@ func (tn *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogNam
 			if confirm.Fallback == configs.FallbackAsync {
 				effect = "continue asynchronously, without RPO 0"
 			}
-			return fmt.Errorf("%w: %s needs the confirmations of %s, and would %s; %s", admin.ErrRefused, c.ID.Stream(), to, effect, hint)
+			return fmt.Errorf("%w: %s needs the confirmations of %s, and would %s; %s", api.ErrRefused, c.ID.Stream(), to, effect, hint)
 		}
 		if status.HasElsewhere(c.ID.Stream(), to) {
 			continue
@@ -171,13 +171,13 @@ func (tn *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogNam
 		if rate > 0 {
 			why = fmt.Sprintf(", which needs %s", perSecond(needs))
 		}
-		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", admin.ErrRefused, to, c.ID.Stream(), why, from, hint)
+		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", api.ErrRefused, to, c.ID.Stream(), why, from, hint)
 	}
 	return nil
 }
 
 // confirmingBesides returns the number of regions other than one that confirm the messages of a log.
-func confirmingBesides(status *admin.Status, id geo.CommitLog, region geo.Region) (n int) {
+func confirmingBesides(status *api.Status, id geo.CommitLog, region geo.Region) (n int) {
 	for _, log := range status.Logs {
 		if log.Stream != id.Stream() || log.Region != id.Origin || log.Confirm == nil {
 			continue

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -18,7 +18,7 @@ func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 			Config: cfg, Settings: fixedSettings{cfg}, Lead: logs.StandaloneRole{},
 			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: failoverRegion}},
 		})
-		out, err := tuning.PauseLinks(t.Context(), admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
+		out, err := tuning.PauseLinks(t.Context(), api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(api.Step) {})
 		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
 			t.Errorf("the failover region of us-east is %s: %q, %v", failoverRegion, out.Text, err)
 		}

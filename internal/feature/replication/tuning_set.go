@@ -9,42 +9,42 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 )
 
 // maxOverrides is how many overrides are kept for undo, per pair of regions or per log.
 const maxOverrides = 10
 
-// SetLinks implements the method of admin.ReplicaOperator.
-func (tn *Tuning) SetLinks(ctx context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
+// SetLinks implements the method of api.ReplicaOperator.
+func (tn *Tuning) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	before := tn.overrides.at(overrideKey(control.LinkSet, op.From, op.Log))
 	if err := tn.checkPriority(op, before); err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
 	what := fmt.Sprintf("%s replicates %s from %s ", op.To, joined(named), op.From)
 	after, how, undo := plan(op, before, tn.overrides.under(control.LinkSet, op.From, op.Log))
 	if len(after) == 0 {
-		return admin.Outcome{Text: what + "as before: there is no such override"}, nil
+		return api.Outcome{Text: what + "as before: there is no such override"}, nil
 	}
 	if rate := tn.lowered(op, before, after); rate > 0 && !op.Anyway {
 		if err := tn.checkSafe(ctx, op.From, op.Log, rate); err != nil {
-			return admin.Outcome{}, err
+			return api.Outcome{}, err
 		}
 	}
 	err = tn.announce(ctx, control.LinkSet, after, what+how, op.Reason, lifecycle.NewSteps(report, op.DryRun))
-	return admin.Outcome{Text: what + how + "." + tn.describeThroughput(op), Undo: undo}, err
+	return api.Outcome{Text: what + how + "." + tn.describeThroughput(op), Undo: undo}, err
 }
 
 // plan returns the overrides after an operation by record key, a description of the result, and the commands that undo
 // it. before holds the overrides of the operation's own record, and active also those of individual logs.
-func plan(op admin.SetLinksRequest, before, active []override) (after map[string][]override, how string, undo []string) {
+func plan(op api.SetLinksRequest, before, active []override) (after map[string][]override, how string, undo []string) {
 	key := overrideKey(control.LinkSet, op.From, op.Log)
 	after = map[string][]override{}
 	if !op.Empty() {
@@ -67,7 +67,7 @@ func plan(op admin.SetLinksRequest, before, active []override) (after map[string
 
 // lowered returns the rate limit of an operation's logs if the operation lowers it, and otherwise 0. A log without its
 // own limit shares that of its origin.
-func (tn *Tuning) lowered(op admin.SetLinksRequest, before []override, after map[string][]override) uint64 {
+func (tn *Tuning) lowered(op api.SetLinksRequest, before []override, after map[string][]override) uint64 {
 	var shared uint64
 	if op.Log != "" {
 		shared = rateOf(tn.overrides.at(overrideKey(control.LinkSet, op.From, "")))
@@ -90,7 +90,7 @@ func rateOf(overrides []override) uint64 {
 }
 
 // newOverride returns the override that an operation creates.
-func newOverride(op admin.SetLinksRequest) override {
+func newOverride(op api.SetLinksRequest) override {
 	s := override{At: time.Now().UTC().Truncate(time.Second), Reason: op.Reason, LinkSettings: op.LinkSettings}
 	if op.Seconds > 0 {
 		s.Until = s.At.Add(time.Duration(op.Seconds) * time.Second)
@@ -129,7 +129,7 @@ func listed(values map[string]string, dashes string) string {
 }
 
 // checkPriority refuses unknown logs, and priorities that would have no effect.
-func (tn *Tuning) checkPriority(op admin.SetLinksRequest, before []override) error {
+func (tn *Tuning) checkPriority(op api.SetLinksRequest, before []override) error {
 	for _, log := range op.First {
 		if _, err := tn.affectedLogs(op.From, op.To, log); err != nil {
 			return err
@@ -139,20 +139,20 @@ func (tn *Tuning) checkPriority(op admin.SetLinksRequest, before []override) err
 	if len(op.First) == 0 || capped {
 		return nil
 	}
-	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(tn.throughput(op)))
+	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", api.ErrRefused, shared(tn.throughput(op)))
 }
 
 // shared proposes a shared rate limit from the recent throughput. Throughput below the lowest allowed limit says
 // nothing about the path.
 func shared(throughput float64) string {
-	if 0.95*throughput < admin.LowestRate {
+	if 0.95*throughput < api.LowestRate {
 		return "a little less than the path's bandwidth"
 	}
 	return fmt.Sprintf("such as %s, given the recent throughput of %s", perSecond(0.95*throughput), perSecond(throughput))
 }
 
 // describeThroughput reports the recent throughput for comparison with a new rate limit.
-func (tn *Tuning) describeThroughput(op admin.SetLinksRequest) string {
+func (tn *Tuning) describeThroughput(op api.SetLinksRequest) string {
 	if op.MaxRate == 0 {
 		return ""
 	}
@@ -163,7 +163,7 @@ func (tn *Tuning) describeThroughput(op admin.SetLinksRequest) string {
 }
 
 // throughput returns the recent bytes per second of this node's links that an operation affects.
-func (tn *Tuning) throughput(op admin.SetLinksRequest) (rate float64) {
+func (tn *Tuning) throughput(op api.SetLinksRequest) (rate float64) {
 	for _, c := range tn.Workers.Logs() {
 		if c.ID.Origin == op.From && !c.ID.Control() && !c.IsOwn() && (op.Log == "" || op.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire

@@ -5,24 +5,24 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 )
 
 // The undo commands restore removed overrides with their expiry and reason.
 func TestUndoOfUnset(t *testing.T) {
 	all, audit := overrideKey(control.LinkSet, "us-east", ""), overrideKey(control.LinkSet, "us-east", "AUDIT")
 	before := []override{
-		{key: all, Until: time.Date(2100, 1, 2, 6, 0, 0, 0, time.UTC), Reason: "Ann's backup", LinkSettings: admin.LinkSettings{MaxRate: 1e6}},
-		{key: all, LinkSettings: admin.LinkSettings{Credit: 8 << 20}},
+		{key: all, Until: time.Date(2100, 1, 2, 6, 0, 0, 0, time.UTC), Reason: "Ann's backup", LinkSettings: api.LinkSettings{MaxRate: 1e6}},
+		{key: all, LinkSettings: api.LinkSettings{Credit: 8 << 20}},
 	}
-	state := slices.Concat(before, []override{{key: audit, LinkSettings: admin.LinkSettings{Compression: "s2"}}})
+	state := slices.Concat(before, []override{{key: audit, LinkSettings: api.LinkSettings{Compression: "s2"}}})
 	capped := `geomq link set us-east:eu-west --max-rate 1MB/s --until 2100-01-02T06:00:00Z --reason 'Ann'\''s backup'`
 	for last, want := range map[bool][]string{
 		true:  {capped},
 		false: {"geomq link set us-east:eu-west --log AUDIT --compression s2", "geomq link set us-east:eu-west --credit 8MiB", capped},
 	} {
-		after, _, undo := plan(admin.SetLinksRequest{From: "us-east", To: "eu-west", Last: last}, before, state)
+		after, _, undo := plan(api.SetLinksRequest{From: "us-east", To: "eu-west", Last: last}, before, state)
 		if !slices.Equal(undo, want) {
 			t.Errorf("undo command = %q, want %q", undo, want)
 		}

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/rocketmq/remoting"
 )
@@ -217,7 +217,7 @@ func (f messageFinder) scan(ctx context.Context, t topic, part topicPart, s sear
 	// The tag of a NATS client's message is in its subject, and its ID may be its position.
 	inHeader := s.property != propertyTag && !strings.HasPrefix(s.value, part.id.Stream()+"/")
 	size := 0
-	for e, err := range f.server.cfg.Admin.Newest(ctx, admin.TraceQuery{Stream: part.id.Stream(), Since: s.since, Until: s.until}) {
+	for e, err := range f.server.cfg.Admin.Newest(ctx, api.TraceQuery{Stream: part.id.Stream(), Since: s.since, Until: s.until}) {
 		if err != nil {
 			return found, fmt.Errorf("read %s: %w", part.id, err)
 		}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
@@ -182,13 +182,13 @@ func (o offsetReports) progress(ctx context.Context, f remoting.Fields) *remotin
 
 // addProgress adds a row for each queue of a topic. If push and pull consumers have used the same name, the position of
 // the geomq group applies, unless pull consumers are connected.
-func (o offsetReports) addProgress(ctx context.Context, rows map[messageQueue]groupOffsets, g topicGroup, shares map[string]admin.GroupPart) error {
+func (o offsetReports) addProgress(ctx context.Context, rows map[messageQueue]groupOffsets, g topicGroup, shares map[string]api.GroupPart) error {
 	useCommits := len(g.commits) > 0 && (g.definition == nil || hasPullConsumers(o.server, g))
 	for _, part := range o.ownParts(g.topic) {
 		share, known := shares[part.id.Stream()]
 		counted := share.LeftUnknown == "" // otherwise Left is an outdated report
 		if last, committed := g.commits[part.id.Stream()]; committed && useCommits {
-			share = admin.GroupPart{Floor: geo.Offset(max(last.Offset, 1) - 1)}
+			share = api.GroupPart{Floor: geo.Offset(max(last.Offset, 1) - 1)}
 			counted = false
 		} else if !known {
 			continue
@@ -221,9 +221,9 @@ func (o offsetReports) countAfter(ctx context.Context, t topic, part topicPart, 
 }
 
 // shares returns a group's progress by stream. If every region processes every message, it is that of this region.
-func (o offsetReports) shares(all []admin.Group, g topicGroup) map[string]admin.GroupPart {
-	shares := map[string]admin.GroupPart{}
-	i := slices.IndexFunc(all, func(shown admin.Group) bool { return shown.Name == g.name })
+func (o offsetReports) shares(all []api.Group, g topicGroup) map[string]api.GroupPart {
+	shares := map[string]api.GroupPart{}
+	i := slices.IndexFunc(all, func(shown api.Group) bool { return shown.Name == g.name })
 	if i < 0 {
 		return shares
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
@@ -17,7 +17,7 @@ type groupReset struct{ *conn }
 
 // resetPlan is a reset request in geomq's terms.
 type resetPlan struct {
-	op      admin.ResetGroupRequest
+	op      api.ResetGroupRequest
 	targets []resetTarget
 	// force allows skipping unprocessed messages.
 	force bool
@@ -72,7 +72,7 @@ func (r groupReset) withoutToolCommit(g topicGroup, f remoting.Fields) topicGrou
 }
 
 func (r groupReset) plan(ctx context.Context, g topicGroup, f remoting.Fields) (resetPlan, error) {
-	plan := resetPlan{op: admin.ResetGroupRequest{Name: g.name}, force: f["isForce"] == "true"}
+	plan := resetPlan{op: api.ResetGroupRequest{Name: g.name}, force: f["isForce"] == "true"}
 	parts := offsetReports(r).parts(g.topic)
 	if f["queueId"] != "" && f.Int("queueId") >= 0 {
 		queue := messageQueue{Broker: r.server.region, ID: queueOf(f), Topic: g.topic.name}

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
@@ -21,15 +21,15 @@ import (
 // safe for concurrent use.
 type Admin interface {
 	Version() string
-	Disk() admin.Disk
+	Disk() api.Disk
 	// Parts returns the CommitLogs of a log that this region holds, including those of removed regions and queues.
 	Parts(log geo.LogName) []geo.CommitLog
 	// Newest yields the entries of a period, roughly the newest first. An entry is valid until the next one is yielded.
-	Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*entry.Entry, error]
+	Newest(ctx context.Context, q api.TraceQuery) iter.Seq2[*entry.Entry, error]
 	// OffsetAt returns the first offset that a log's origin stored at or after a time, or the offset after the last.
 	OffsetAt(ctx context.Context, log geo.CommitLog, at time.Time) (geo.Offset, error)
 	// ResetGroup moves a group, and records the user in the audit trail.
-	ResetGroup(ctx context.Context, user string, op admin.ResetGroupRequest) error
+	ResetGroup(ctx context.Context, user string, op api.ResetGroupRequest) error
 }
 
 // brokerStatus returns the figures that mqadmin's brokerStatus and clusterList show.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -20,6 +19,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
@@ -52,7 +52,7 @@ type Node interface {
 	FormerOrigins(log configs.Log) []geo.Region
 	// Definitions returns the consumer groups, and Groups their progress.
 	Definitions() []*group.Definition
-	Groups(ctx context.Context) ([]admin.Group, error)
+	Groups(ctx context.Context) ([]api.Group, error)
 	// Login returns how to connect to the node's broker as a user, or without credentials if user is empty.
 	Login(user string) (url string, options []nats.Option)
 	// Conn returns the node's own connection to its broker.
@@ -134,12 +134,12 @@ func Listen(cfg Config) (*Server, error) {
 func (s *Server) Addr() string { return s.cfg.Advertise }
 
 // Members returns the clients that have subscribed to a geomq group, or that commit offsets under its name.
-func (s *Server) Members(group string) (members []admin.Member) {
+func (s *Server) Members(group string) (members []api.Member) {
 	for _, c := range registered(s) {
 		info := c.presence.get()
 		if info.consumes(group) {
-			members = append(members, admin.Member{
-				Protocol: admin.ProtocolRocketMQ, Name: info.id, User: c.session.user, Address: c.remote.String(), Library: info.language, Since: c.opened,
+			members = append(members, api.Member{
+				Protocol: api.ProtocolRocketMQ, Name: info.id, User: c.session.user, Address: c.remote.String(), Library: info.language, Since: c.opened,
 			})
 		}
 	}

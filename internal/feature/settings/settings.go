@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/scrub"
@@ -46,7 +46,7 @@ type File struct {
 	warnings []string        // what a restart with next would abandon
 	applied  *configs.Config // the last value of now that the node has tried to apply
 	applyErr string          // why a part of now is not applied yet
-	agreed   []admin.Setting // derived from now; computed on demand
+	agreed   []api.Setting   // derived from now; computed on demand
 }
 
 // New returns a File with the node's initial configuration.
@@ -197,19 +197,19 @@ func (f *File) Applied(cfg *configs.Config, err error) {
 }
 
 // Show returns the running settings on which nodes must agree.
-func (f *File) Show() admin.Configuration {
+func (f *File) Show() api.Configuration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.agreed == nil {
 		f.agreed = Agreed(f.now)
 	}
-	return admin.Configuration{Region: f.now.Region, Node: f.now.Node, AgeSeconds: time.Since(f.since).Seconds(), Settings: slices.Clone(f.agreed)}
+	return api.Configuration{Region: f.now.Region, Node: f.now.Node, AgeSeconds: time.Since(f.since).Seconds(), Settings: slices.Clone(f.agreed)}
 }
 
 // Agreed returns the settings on which nodes must agree.
-func Agreed(cfg *configs.Config) (all []admin.Setting) {
+func Agreed(cfg *configs.Config) (all []api.Setting) {
 	for _, s := range cfg.SharedSettings() {
-		all = append(all, admin.Setting{Field: s.Path, Value: s.Value, Regional: s.Regional, Free: s.Free})
+		all = append(all, api.Setting{Field: s.Path, Value: s.Value, Regional: s.Regional, Free: s.Free})
 	}
 	return all
 }

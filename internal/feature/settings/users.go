@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
@@ -130,7 +130,7 @@ func (u *Users) Problems(node string) []string {
 }
 
 // AddTo adds the users file, or its absence, to the settings that nodes compare.
-func (u *Users) AddTo(c admin.Configuration) admin.Configuration {
+func (u *Users) AddTo(c api.Configuration) api.Configuration {
 	var directory *users.Directory
 	if u != nil {
 		u.mu.Lock()
@@ -138,7 +138,7 @@ func (u *Users) AddTo(c admin.Configuration) admin.Configuration {
 		u.mu.Unlock()
 	}
 	s := configs.UsersSetting(directory)
-	c.Settings = append(c.Settings, admin.Setting{Field: s.Path, Value: s.Value})
+	c.Settings = append(c.Settings, api.Setting{Field: s.Path, Value: s.Value})
 	return c
 }
 

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -62,16 +62,16 @@ type ClientStreams struct {
 
 	mu       sync.Mutex // guards the fields below
 	streams  []broker.OwnStream
-	reported map[geo.Region]admin.ClientStreams // last record of each region
+	reported map[geo.Region]api.ClientStreams // last record of each region
 }
 
 // NewClientStreams returns a ClientStreams.
 func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
-	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]admin.ClientStreams{}}
+	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]api.ClientStreams{}}
 }
 
 // Show returns this region's streams, and the last reported streams of other regions.
-func (c *ClientStreams) Show() (all []admin.ClientStreams) {
+func (c *ClientStreams) Show() (all []api.ClientStreams) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if own := c.now(); len(own.Streams) > 0 {
@@ -86,8 +86,8 @@ func (c *ClientStreams) Show() (all []admin.ClientStreams) {
 }
 
 // now requires mu to be held.
-func (c *ClientStreams) now() admin.ClientStreams {
-	shown := admin.ClientStreams{Region: c.Config.Region}
+func (c *ClientStreams) now() api.ClientStreams {
+	shown := api.ClientStreams{Region: c.Config.Region}
 	for i, s := range c.streams {
 		shown.Bytes += s.Bytes
 		if i < maxListed {
@@ -100,7 +100,7 @@ func (c *ClientStreams) now() admin.ClientStreams {
 
 // Apply processes a record from any region's control log.
 func (c *ClientStreams) Apply(r control.Record) {
-	var report admin.ClientStreams
+	var report api.ClientStreams
 	if err := json.Unmarshal([]byte(r.Payload), &report); err != nil {
 		c.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
 		return

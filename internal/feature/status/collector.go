@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/logs"
@@ -44,7 +44,7 @@ type Deps struct {
 	Placement  Placement
 	Balancer   Balancer
 	// Extend lets other features add to the status.
-	Extend func(status *admin.Status, held []broker.Held)
+	Extend func(status *api.Status, held []broker.Held)
 }
 
 // Workers provides the node's running logs.
@@ -65,7 +65,7 @@ type History interface {
 
 // Placement describes the brokers' copies of logs.
 type Placement interface {
-	Describe(broker.Held) []admin.Copy
+	Describe(broker.Held) []api.Copy
 	// StallReason returns why a log's brokers accept no writes, or "". Stalls returns that for each open log.
 	StallReason(broker.Held) string
 	Stalls([]*logs.Log) []error
@@ -88,10 +88,10 @@ func New(deps Deps) *Collector { return &Collector{Deps: deps} }
 // Close stops background work. No status may be requested afterwards.
 func (c *Collector) Close() { c.refresher.close() }
 
-// Local implements admin.Backend.
-func (c *Collector) Local() admin.Status { return c.unlessStalled(c.collectAll) }
+// Local implements api.Backend.
+func (c *Collector) Local() api.Status { return c.unlessStalled(c.collectAll) }
 
-func (c *Collector) collectAll() admin.Status {
+func (c *Collector) collectAll() api.Status {
 	all := c.Workers.StatusLogs()
 	status, held := c.local(all, c.refresher.start(all, c.Records))
 	status.Links = c.Links()
@@ -99,18 +99,18 @@ func (c *Collector) collectAll() admin.Status {
 	return status
 }
 
-// LocalOf implements admin.LogShower.
-func (c *Collector) LocalOf(stream string) admin.Status {
-	return c.unlessStalled(func() admin.Status { return c.collectLog(stream) })
+// LocalOf implements api.LogShower.
+func (c *Collector) LocalOf(stream string) api.Status {
+	return c.unlessStalled(func() api.Status { return c.collectLog(stream) })
 }
 
-func (c *Collector) collectLog(stream string) admin.Status {
+func (c *Collector) collectLog(stream string) api.Status {
 	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
 	one := slices.DeleteFunc(slices.Clone(c.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
 	ctx, cancel := context.WithTimeout(c.refresher.context(), refreshWait)
 	defer cancel()
 	status, held := c.local(one, func() { refreshAll(ctx, one) })
-	var others admin.Status
+	var others api.Status
 	if len(status.Logs) == 0 {
 		c.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
 	}
@@ -120,8 +120,8 @@ func (c *Collector) collectLog(stream string) admin.Status {
 
 // local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
 // are ready.
-func (c *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broker.Held) {
-	status := admin.Status{At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node, Regions: c.withAbsent(c.Regions())}
+func (c *Collector) local(shown []*Log, refreshed func()) (api.Status, []broker.Held) {
+	status := api.Status{At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node, Regions: c.withAbsent(c.Regions())}
 	limit := listTimeout
 	if c.Broker.Failing() != nil {
 		limit = failingListTimeout
@@ -140,14 +140,14 @@ func (c *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broke
 // unlessStalled returns the result of collect, or a reduced status if the disk is stalled. A writer that waits for the
 // disk holds locks of the broker and of features, so collect may block. If it does so before the stall is detected, it
 // is abandoned at the detection.
-func (c *Collector) unlessStalled(collect func() admin.Status) admin.Status {
+func (c *Collector) unlessStalled(collect func() api.Status) api.Status {
 	stalled := c.Stall.Stalled()
 	select {
 	case <-stalled:
 		return c.stalledStatus()
 	default:
 	}
-	result := make(chan admin.Status, 1)
+	result := make(chan api.Status, 1)
 	panicked := make(chan string, 1)
 	go func() {
 		defer func() {
@@ -168,16 +168,16 @@ func (c *Collector) unlessStalled(collect func() admin.Status) admin.Status {
 }
 
 // stalledStatus returns the part of the status that needs neither the broker nor a feature that writes to the disk.
-func (c *Collector) stalledStatus() admin.Status {
+func (c *Collector) stalledStatus() api.Status {
 	disk := c.Disk.Now()
 	disk.Region = c.Logs.Region
 	disk.Node = c.Logs.Node
 	disk.Directory = c.Logs.Data
-	disk.State = admin.DiskStalled
+	disk.State = api.DiskStalled
 	disk.Since = c.Stall.Since()
-	status := admin.Status{
+	status := api.Status{
 		At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node,
-		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []admin.Disk{disk},
+		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []api.Disk{disk},
 		ToleranceSeconds: c.Settings.Current().Status.Tolerance.Seconds(),
 	}
 	for _, l := range c.Workers.StatusLogs() {

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -28,14 +28,14 @@ type LeafMonitor struct {
 	LeafDeps
 
 	mu  sync.Mutex // guards all
-	all []admin.Leaf
+	all []api.Leaf
 }
 
 // NewLeafMonitor returns a LeafMonitor.
 func NewLeafMonitor(deps LeafDeps) *LeafMonitor { return &LeafMonitor{LeafDeps: deps} }
 
 // Show returns the result of the last poll.
-func (m *LeafMonitor) Show() []admin.Leaf {
+func (m *LeafMonitor) Show() []api.Leaf {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.all
@@ -55,9 +55,9 @@ func (m *LeafMonitor) Run(ctx context.Context) {
 }
 
 func (m *LeafMonitor) update(seen []broker.Leaf) {
-	var all []admin.Leaf
+	var all []api.Leaf
 	for _, l := range seen {
-		all = append(all, admin.Leaf{
+		all = append(all, api.Leaf{
 			Region: m.Config.Region, Node: m.Config.Node, Name: l.Name, ID: l.ID, Domain: l.Domain, Streams: l.Streams, Unknown: l.Unknown,
 		})
 	}

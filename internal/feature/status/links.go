@@ -1,24 +1,24 @@
 package status
 
 import (
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/mirror"
 )
 
 // Links describes this node's links. A slave's replication from its master is shown with the log instead, because it
 // does not protect against the loss of the region.
-func (c *Collector) Links() []admin.Link { return Links(c.Workers.StatusLogs(), c.Logs.Node) }
+func (c *Collector) Links() []api.Link { return Links(c.Workers.StatusLogs(), c.Logs.Node) }
 
 // Links describes the links of the given logs, even while the node is starting.
-func Links(all []*Log, node string) []admin.Link {
-	var links []admin.Link
+func Links(all []*Log, node string) []api.Link {
+	var links []api.Link
 	for _, d := range all {
 		if d.IsOwn() || !d.Leads.Load() {
 			continue
 		}
 		link := d.showLink(node)
 		link.NoOrigin = d.NoOrigin()
-		if !link.NoOrigin || link.State == admin.LinkHalted || link.Applied < link.Head { // otherwise there is nothing to replicate
+		if !link.NoOrigin || link.State == api.LinkHalted || link.Applied < link.Head { // otherwise there is nothing to replicate
 			links = append(links, link)
 		}
 	}
@@ -26,12 +26,12 @@ func Links(all []*Log, node string) []admin.Link {
 }
 
 // showLink describes the log's link, including why it is not running.
-func (l *Log) showLink(node string) admin.Link {
+func (l *Log) showLink(node string) api.Link {
 	status := l.Link.Status()
 	link := describeLink(status, node)
 	link.Queue, link.Stream = l.Queue.Label(), l.ID.Stream()
-	if why, cause, since := l.Copy.WaitReason(); why != "" && link.State != admin.LinkStreaming {
-		link.State = admin.LinkWaiting
+	if why, cause, since := l.Copy.WaitReason(); why != "" && link.State != api.LinkStreaming {
+		link.State = api.LinkWaiting
 		link.Cause = cause
 		link.Reason = why
 		link.Since = since
@@ -41,17 +41,17 @@ func (l *Log) showLink(node string) admin.Link {
 	return link
 }
 
-func describeLink(s mirror.LinkStatus, node string) admin.Link {
-	link := admin.Link{
+func describeLink(s mirror.LinkStatus, node string) api.Link {
+	link := api.Link{
 		Log: s.Log.Log, Origin: s.Log.Origin, From: s.From, To: s.To, Node: node,
-		State: admin.LinkState(s.State), Cause: string(s.Cause), Reason: s.Reason, Since: s.Since, Applied: s.Applied, Head: max(s.Head.Last, s.Applied),
+		State: api.LinkState(s.State), Cause: string(s.Cause), Reason: s.Reason, Since: s.Since, Applied: s.Applied, Head: max(s.Head.Last, s.Applied),
 		Compression: s.Codec.String(), Credit: s.Credit, CreditUsed: s.Used, Window: s.Window,
 		Entries: s.Entries, Frames: s.Frames, WireBytes: s.Wire, RawBytes: s.Raw,
 		Resent: s.Resent, Repeated: s.Repeated, Seals: s.Seals, LastHeartbeat: s.HeadAt,
 		NotOrigin: s.Why, Switches: s.Switches, Missing: s.MissingOffsets(),
 	}
 	if heard := s.LastHeartbeat(); heard != nil {
-		link.OriginHeard = &admin.OriginHeartbeat{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
+		link.OriginHeard = &api.OriginHeartbeat{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
 		if heard.Window > 0 {
 			seconds := heard.Window.Seconds()
 			link.OriginHeard.WindowSeconds = &seconds
@@ -87,8 +87,8 @@ func describeLink(s mirror.LinkStatus, node string) admin.Link {
 	return link
 }
 
-func describeHolder(h mirror.HolderStatus) admin.LinkHolder {
-	holder := admin.LinkHolder{Region: h.Region, Last: h.Last, Asked: h.At, Problem: h.Avoided, Avoided: h.AvoidedUntil}
+func describeHolder(h mirror.HolderStatus) api.LinkHolder {
+	holder := api.LinkHolder{Region: h.Region, Last: h.Last, Asked: h.At, Problem: h.Avoided, Avoided: h.AvoidedUntil}
 	switch {
 	case holder.Problem == "" && !h.At.IsZero() && !h.Told:
 		holder.Problem = "it did not respond"

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -33,9 +33,9 @@ type Worker interface {
 	StuckWork() string
 	Advice() string
 	// Delayed returns the log's delayed messages, or nil.
-	Delayed() *admin.Waiting
+	Delayed() *api.Waiting
 	// Confirmation returns the state of the option confirm, or nil.
-	Confirmation() *admin.Confirmation
+	Confirmation() *api.Confirmation
 	// AddedAtRuntime reports whether the log was added after startup, in which case readiness does not depend on it.
 	AddedAtRuntime() bool
 }
@@ -56,16 +56,16 @@ type Copy interface {
 	// WaitReason returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
 	WaitReason() (why, cause string, since time.Time)
 	// ShowScrub adds the scrub progress.
-	ShowScrub(*admin.Log)
+	ShowScrub(*api.Log)
 }
 
 // Tuner adds a link's settings and bottlenecks.
 type Tuner interface {
-	Show(link *admin.Link, flow mirror.Flow)
+	Show(link *api.Link, flow mirror.Flow)
 }
 
 // logs describes the shown logs, using the broker's listing.
-func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
+func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []api.Log) {
 	held := make(map[geo.CommitLog]broker.Held, len(listed))
 	for _, h := range listed {
 		held[h.ID] = h
@@ -74,7 +74,7 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 	for _, l := range shown {
 		log := c.describe(l)
 		if sum, ok := lost[l.ID]; ok {
-			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
+			log.Ledger = &api.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
 			if c.Logs.Broker.Elects() {
 				log.Ledger.Nodes = []string{c.Logs.Node}
 			}
@@ -92,26 +92,26 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 }
 
 // configured returns the part of a log's status that follows from its configuration.
-func (c *Collector) configured(l *Log) admin.Log {
-	role := admin.RoleReplica
+func (c *Collector) configured(l *Log) api.Log {
+	role := api.RoleReplica
 	if l.IsOwn() {
-		role = admin.RoleOrigin
+		role = api.RoleOrigin
 	}
-	return admin.Log{
+	return api.Log{
 		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Regions(), NoOrigin: l.NoOrigin(), First: 1,
 		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
-		State:     admin.LogWaiting,
-		Retention: admin.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
+		State:     api.LogWaiting,
+		Retention: api.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
 	}
 }
 
 // describe returns the part of a log's status that needs no broker request.
-func (c *Collector) describe(l *Log) admin.Log {
+func (c *Collector) describe(l *Log) api.Log {
 	log := c.configured(l)
 	log.Problem = l.Worker.Problem()
 	if logs.IsConflict(l.State().Err) {
-		log.State = admin.LogConflict
+		log.State = api.LogConflict
 	}
 	if l.IsOwn() && !l.ID.Log.Internal() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
 		log.Note = l.Worker.Advice()
@@ -129,7 +129,7 @@ func (c *Collector) describe(l *Log) admin.Log {
 }
 
 // measure adds the broker's current or last known state.
-func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
+func (c *Collector) measure(l *Log, log api.Log, held broker.Held) api.Log {
 	extent := held.Extent
 	log.First = extent.First
 	log.Last = extent.Last
@@ -140,25 +140,25 @@ func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	log.Epochs = extent.Epochs
 	log.Subjects = held.Subjects
 	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
-	if log.State == admin.LogWaiting && l.State().DownBroker == "" {
+	if log.State == api.LogWaiting && l.State().DownBroker == "" {
 		if why := c.Placement.StallReason(held); why != "" {
 			log.Problem = why
 		} else {
 			log.State = l.state(held.Fenced)
 			switch {
-			case log.State == admin.LogFenced && held.Retired != "":
-				log.State = admin.LogRetired
-			case log.State == admin.LogFenced && held.Taking != "":
-				log.State, log.Problem = admin.LogMigrating, ""
+			case log.State == api.LogFenced && held.Retired != "":
+				log.State = api.LogRetired
+			case log.State == api.LogFenced && held.Taking != "":
+				log.State, log.Problem = api.LogMigrating, ""
 			}
 		}
 	}
-	if log.State == admin.LogOpen && log.Fenced != "" { // the current leader has unfenced it
+	if log.State == api.LogOpen && log.Fenced != "" { // the current leader has unfenced it
 		log.Problem, log.Fenced = strings.TrimPrefix(log.Problem, log.Fenced), ""
 	}
 	if !l.IsOwn() && l.Leads.Load() { // a halted slave copy does not affect the master's clients
 		if s := l.Link.Status(); s.State == mirror.StateHalted {
-			log.State, log.Problem = admin.LogHalted, s.Reason
+			log.State, log.Problem = api.LogHalted, s.Reason
 		}
 	}
 	seen := l.cached()
@@ -170,16 +170,16 @@ func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 }
 
 // state returns the state of a log whose stream exists.
-func (l *Log) state(fenced bool) admin.LogState {
+func (l *Log) state(fenced bool) api.LogState {
 	switch {
 	case !l.IsOrigin():
-		return admin.LogOpen
+		return api.LogOpen
 	case !l.Opened():
-		return admin.LogOpening
+		return api.LogOpening
 	case l.Queue.Former():
-		return admin.LogClosed
+		return api.LogClosed
 	case fenced && !l.ID.Control():
-		return admin.LogFenced
+		return api.LogFenced
 	}
-	return admin.LogOpen
+	return api.LogOpen
 }

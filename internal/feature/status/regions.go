@@ -3,30 +3,30 @@ package status
 import (
 	"slices"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 )
 
 // Regions lists the configured regions and those known to gossip.
-func (c *Collector) Regions() []admin.Region {
-	var regions []admin.Region
+func (c *Collector) Regions() []api.Region {
+	var regions []api.Region
 	current := c.Settings.Current()
 	placement := current.Placement()
 	for _, name := range current.Regions {
-		region := admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}}
+		region := api.Region{Name: name, Configured: true, State: api.RegionUnknown, Nodes: []api.Node{}}
 		if current.Role != configs.RoleWitness {
 			region.FailoverOrder = placement.FailoverOrder(name, current.Regions)
 		}
 		regions = append(regions, region)
 	}
 	for _, peer := range c.Peers() {
-		at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == peer.Region })
+		at := slices.IndexFunc(regions, func(r api.Region) bool { return r.Name == peer.Region })
 		if at < 0 {
 			at = len(regions)
-			regions = append(regions, admin.Region{Name: peer.Region})
+			regions = append(regions, api.Region{Name: peer.Region})
 		}
 		regions[at].Nodes = append(regions[at].Nodes, peer)
-		regions[at].State = admin.RegionUp
+		regions[at].State = api.RegionUp
 	}
 	table, _ := c.Decisions.Now()
 	for i := range regions {
@@ -38,18 +38,18 @@ func (c *Collector) Regions() []admin.Region {
 	return regions
 }
 
-// Peers implements admin.Backend.
-func (c *Collector) Peers() []admin.Node {
+// Peers implements api.Backend.
+func (c *Collector) Peers() []api.Node {
 	members := c.Gossip.Members
 	if members == nil {
 		return nil
 	}
-	var peers []admin.Node
+	var peers []api.Node
 	for _, m := range members.Nodes() {
 		if m.Region != c.Logs.Region && c.Membership.Of(m.Region).Gone {
 			continue // removed regions are not queried
 		}
-		peers = append(peers, admin.Node{
+		peers = append(peers, api.Node{
 			Region: m.Region, Name: m.Name, Boot: m.Boot, Version: m.Version, Started: m.Started,
 			NATS: m.NATS, Admin: m.Admin, RocketMQ: m.RocketMQ, Self: m.Boot == c.Boot, Answering: true,
 		})
@@ -58,16 +58,16 @@ func (c *Collector) Peers() []admin.Node {
 }
 
 // withAbsent adds the expected brokers of this region that gossip has declared dead.
-func (c *Collector) withAbsent(regions []admin.Region) []admin.Region {
+func (c *Collector) withAbsent(regions []api.Region) []api.Region {
 	members := c.Gossip.Members
-	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == c.Logs.Region })
+	at := slices.IndexFunc(regions, func(r api.Region) bool { return r.Name == c.Logs.Region })
 	if at < 0 || members == nil {
 		return regions
 	}
 	own, all := &regions[at], max(c.Logs.Broker.Brokers, len(c.Logs.Broker.Nodes))
 	for _, gone := range members.Gone(c.Logs.Region) {
 		if len(own.Nodes) < all {
-			own.Nodes = append(own.Nodes, admin.Node{Region: gone.Region, Name: gone.Name})
+			own.Nodes = append(own.Nodes, api.Node{Region: gone.Region, Name: gone.Name})
 		}
 	}
 	return regions

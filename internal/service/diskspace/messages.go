@@ -3,7 +3,7 @@ package diskspace
 import (
 	"fmt"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // resource names the disk or the store, and the remedy when it is full.
@@ -29,12 +29,12 @@ func (m *Monitor) CheckSecondCopy() error {
 	}
 	disk, err := m.cfg.Measure(m.cfg.Dir)
 	if err != nil {
-		return fmt.Errorf("%w: cannot measure the disk of %s: %w", admin.ErrRefused, m.cfg.Node, err)
+		return fmt.Errorf("%w: cannot measure the disk of %s: %w", api.ErrRefused, m.cfg.Node, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if keep := disk.Total / 100 * uint64(m.limits.StopReplicas); disk.Total > 1 && disk.Free < stored+keep {
-		return fmt.Errorf("%w: the disk of %s has no space for a second copy of its %d MB: drain the region, stop its node, and start it with an empty data directory on another disk", admin.ErrRefused, m.cfg.Node, stored>>20)
+		return fmt.Errorf("%w: the disk of %s has no space for a second copy of its %d MB: drain the region, stop its node, and start it with an empty data directory on another disk", api.ErrRefused, m.cfg.Node, stored>>20)
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (m *Monitor) CheckSecondCopy() error {
 func (m *Monitor) Refusal() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.disk.State != admin.DiskFull {
+	if m.disk.State != api.DiskFull {
 		return ""
 	}
 	return fmt.Sprintf("%s is full: producers are refused below %d %% free; %s, and publishing resumes automatically", m.what.name, m.disk.FenceOrigins, m.what.remedy)
@@ -53,7 +53,7 @@ func (m *Monitor) Refusal() string {
 func (m *Monitor) LowReason() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.disk.State == "" || m.disk.State == admin.DiskOK {
+	if m.disk.State == "" || m.disk.State == api.DiskOK {
 		return ""
 	}
 	return fmt.Sprintf("%s is below %d %% free: its replicas are not written; %s, and replication resumes automatically", m.what.name, m.disk.StopReplicas, m.what.remedy)

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Config configures a Monitor.
@@ -37,7 +37,7 @@ type Monitor struct {
 
 	mu      sync.Mutex // guards the fields below
 	limits  configs.Disk
-	disk    admin.Disk
+	disk    api.Disk
 	what    resource      // the resource that disk describes
 	changed chan struct{} // closed and replaced at every change of state
 }
@@ -77,24 +77,24 @@ func (m *Monitor) measure() (Usage, error) {
 	return usage, nil
 }
 
-var states = map[State]admin.DiskState{
-	OK: admin.DiskOK, ReplicasStop: admin.DiskLow, OriginsFence: admin.DiskFull,
+var states = map[State]api.DiskState{
+	OK: api.DiskOK, ReplicasStop: api.DiskLow, OriginsFence: api.DiskFull,
 }
 
 // Check measures once and publishes the result.
 func (m *Monitor) Check() {
 	state, _ := m.watcher.Check()
 	free, total, what := m.scarcest()
-	now := admin.Disk{
+	now := api.Disk{
 		Region: m.cfg.Region, Node: m.cfg.Node, Directory: m.cfg.Dir, State: states[state], Free: free, Total: total,
 	}
-	if before := m.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
+	if before := m.set(now, what); before != now.State && (before != "" || now.State != api.DiskOK) {
 		m.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*m.watcher.Usage().FreeFraction()))
 	}
 }
 
 // set stores the result and returns the previous state.
-func (m *Monitor) set(now admin.Disk, what resource) (before admin.DiskState) {
+func (m *Monitor) set(now api.Disk, what resource) (before api.DiskState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before, now.Since = m.disk.State, m.disk.Since
@@ -109,7 +109,7 @@ func (m *Monitor) set(now admin.Disk, what resource) (before admin.DiskState) {
 }
 
 // Now returns the last result. Its State is empty before the first Check.
-func (m *Monitor) Now() admin.Disk {
+func (m *Monitor) Now() api.Disk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.disk
@@ -119,7 +119,7 @@ func (m *Monitor) Now() admin.Disk {
 func (m *Monitor) CanReplicate() (bool, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.disk.State == "" || m.disk.State == admin.DiskOK, m.changed
+	return m.disk.State == "" || m.disk.State == api.DiskOK, m.changed
 }
 
 // AwaitLow blocks until replication must stop or ctx is cancelled.

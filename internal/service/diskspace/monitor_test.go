@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 )
 
 // test simulates a node's disk and store.
@@ -36,7 +36,7 @@ func newTest(maxStore configs.Bytes) *test {
 }
 
 // check measures, and verifies the state and its messages.
-func (r *test) check(t *testing.T, state admin.DiskState, refusal, scarcity string) {
+func (r *test) check(t *testing.T, state api.DiskState, refusal, scarcity string) {
 	t.Helper()
 	r.Check()
 	pulls, _ := r.CanReplicate()
@@ -57,23 +57,23 @@ func TestFullDiskStopsReplicationThenProducers(t *testing.T) {
 		if pulls, _ := r.CanReplicate(); !pulls || r.Refusal() != "" {
 			t.Error("writes are blocked before the first check")
 		}
-		r.check(t, admin.DiskOK, "", "")
+		r.check(t, api.DiskOK, "", "")
 		stopped := make(chan struct{})
 		go func() { r.AwaitLow(t.Context()); close(stopped) }()
 		synctest.Wait()
 		r.free = 8
-		r.check(t, admin.DiskLow, "", "the disk of node n1 is below 10 % free")
+		r.check(t, api.DiskLow, "", "the disk of node n1 is below 10 % free")
 		<-stopped
 		since := r.Now().Since
 		time.Sleep(time.Second)
-		r.check(t, admin.DiskLow, "", "free some space")
+		r.check(t, api.DiskLow, "", "free some space")
 		if !r.Now().Since.Equal(since) {
 			t.Error("Since changed without a change of state")
 		}
 		r.free = 3
-		r.check(t, admin.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "free some space")
+		r.check(t, api.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "free some space")
 		r.free = 50
-		r.check(t, admin.DiskOK, "", "")
+		r.check(t, api.DiskOK, "", "")
 		want := []string{"the disk of node n1 is low: 8.0 % free", "the disk of node n1 is full: 3.0 % free", "the disk of node n1 is ok: 50.0 % free"}
 		if !slices.Equal(r.reported, want) {
 			t.Errorf("reported %q", r.reported)
@@ -86,13 +86,13 @@ func TestFullStoreReportsMaxStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(1000)
 		r.stored = 960
-		r.check(t, admin.DiskFull, "raise broker.max_store", "the store of node n1, broker.max_store (1kB)")
+		r.check(t, api.DiskFull, "raise broker.max_store", "the store of node n1, broker.max_store (1kB)")
 		if now := r.Now(); now.Free != 40 || now.Total != 1000 {
 			t.Errorf("%+v", now)
 		}
 		r.stored = 0
-		r.check(t, admin.DiskFull, "broker.max_store", "broker.max_store")
+		r.check(t, api.DiskFull, "broker.max_store", "broker.max_store")
 		r.stored = 1
-		r.check(t, admin.DiskOK, "", "")
+		r.check(t, api.DiskOK, "", "")
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -79,11 +79,11 @@ func refusal(op Operation, all []finding) error {
 	if !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(op.accepted(), name) }) {
 		return nil
 	}
-	return fmt.Errorf("%w: it would cause losses. %s. To proceed anyway, add --accept-loss %s", admin.ErrRefused, join(losses), strings.Join(slices.Compact(names), ","))
+	return fmt.Errorf("%w: it would cause losses. %s. To proceed anyway, add --accept-loss %s", api.ErrRefused, join(losses), strings.Join(slices.Compact(names), ","))
 }
 
-// Check returns an error wrapping admin.ErrRefused if op would lose something that it does not accept, or
-// admin.ErrBadRequest if it names an unknown feature.
+// Check returns an error wrapping api.ErrRefused if op would lose something that it does not accept, or
+// api.ErrBadRequest if it names an unknown feature.
 func (r *Registry) Check(ctx context.Context, op Operation) error {
 	var names []string
 	for _, f := range r.Features {
@@ -91,7 +91,7 @@ func (r *Registry) Check(ctx context.Context, op Operation) error {
 	}
 	for _, name := range op.accepted() {
 		if !slices.Contains(names, name) {
-			return fmt.Errorf("%w: --accept-loss takes %s, not %q", admin.ErrBadRequest, strings.Join(names, ", "), name)
+			return fmt.Errorf("%w: --accept-loss takes %s, not %q", api.ErrBadRequest, strings.Join(names, ", "), name)
 		}
 	}
 	return refusal(op, r.assess(ctx, op))
@@ -153,7 +153,7 @@ func (r *Registry) wait(ctx context.Context, s Steps, op Operation) ([]finding, 
 		default:
 			waiting = append(waiting, only(all, Loss)...)
 		}
-		s.Report(admin.Step{Name: waitStep, State: admin.StepRunning, Note: join(waiting)})
+		s.Report(api.Step{Name: waitStep, State: api.StepRunning, Note: join(waiting)})
 	}
 	return nil, context.Cause(ctx)
 }
@@ -183,7 +183,7 @@ func (r *Registry) Warning(ctx context.Context, op Operation) string {
 func list(s Steps, all []finding) {
 	seen := map[string]int{}
 	for _, f := range all {
-		step := admin.Step{Name: "effect on " + f.feature, State: admin.StepDone, Note: f.Text, Feature: f.feature}
+		step := api.Step{Name: "effect on " + f.feature, State: api.StepDone, Note: f.Text, Feature: f.feature}
 		if f.Severity == Pending {
 			step.Name = "wait for " + f.feature
 		}
@@ -192,7 +192,7 @@ func list(s Steps, all []finding) {
 			step.Name += fmt.Sprintf(" (%d)", seen[step.Name])
 		}
 		if s.Dry {
-			step.State = admin.StepPlanned
+			step.State = api.StepPlanned
 			if f.Remedy != "" {
 				step.Note += " (" + f.Remedy + ")"
 			}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 )
 
 // fakeFeature has one consequence, or an error, until a point in time.
@@ -53,10 +53,10 @@ func TestEveryLossMustBeAcceptedByName(t *testing.T) {
 		want          error
 		steps, events int
 	}{
-		{accept: "", want: admin.ErrRefused},
-		{accept: "lossy", want: admin.ErrRefused},
-		{accept: "unknown,harmless", dry: true, want: admin.ErrRefused},
-		{accept: "all", want: admin.ErrBadRequest},
+		{accept: "", want: api.ErrRefused},
+		{accept: "lossy", want: api.ErrRefused},
+		{accept: "unknown,harmless", dry: true, want: api.ErrRefused},
+		{accept: "all", want: api.ErrBadRequest},
 		{accept: "lossy,unknown", dry: true, steps: 3},
 		{accept: "lossy,unknown", steps: 3, events: 2},
 	} {
@@ -64,11 +64,11 @@ func TestEveryLossMustBeAcceptedByName(t *testing.T) {
 		r := Registry{Events: events, Features: []Feature{
 			fakeFeature{name: "harmless"}, fakeFeature{name: "lossy", severity: Loss}, fakeFeature{name: "unknown", err: errors.New("timeout")},
 		}}
-		err := r.Approve(t.Context(), NewSteps(func(admin.Step) { listed++ }, c.dry), Operation{AcceptLoss: c.accept})
+		err := r.Approve(t.Context(), NewSteps(func(api.Step) { listed++ }, c.dry), Operation{AcceptLoss: c.accept})
 		if !errors.Is(err, c.want) || listed != c.steps || len(events) != c.events {
 			t.Errorf("%+v: got %v, %d steps, %d events", c, err, listed, len(events))
 		}
-		if errors.Is(err, admin.ErrRefused) && !strings.HasSuffix(err.Error(), "--accept-loss lossy,unknown") {
+		if errors.Is(err, api.ErrRefused) && !strings.HasSuffix(err.Error(), "--accept-loss lossy,unknown") {
 			t.Errorf("the refusal does not name the flag to use: %v", err)
 		}
 	}
@@ -79,11 +79,11 @@ func TestConfirmWaitsForPendingWorkButNotForLosses(t *testing.T) {
 		severity Severity
 		lasts    time.Duration
 		want     error
-	}{{Pending, time.Hour, nil}, {Loss, lossGrace / 2, nil}, {Loss, time.Hour, admin.ErrRefused}} {
+	}{{Pending, time.Hour, nil}, {Loss, lossGrace / 2, nil}, {Loss, time.Hour, api.ErrRefused}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := fakeFeature{severity: c.severity, until: time.Now().Add(c.lasts)}
 			r := Registry{Features: []Feature{f}}
-			err := r.Confirm(t.Context(), NewSteps(func(admin.Step) {}, false), Operation{})
+			err := r.Confirm(t.Context(), NewSteps(func(api.Step) {}, false), Operation{})
 			if !errors.Is(err, c.want) || time.Now().After(f.until) != (err == nil) {
 				t.Errorf("%+v: got %v with %v left", c, err, time.Until(f.until))
 			}

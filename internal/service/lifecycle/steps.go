@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
 // Steps reports each step of an operation, from planned to done.
 type Steps struct {
-	Report admin.Report
+	Report api.Report
 	Dry    bool
 }
 
@@ -26,7 +26,7 @@ const PollInterval = 200 * time.Millisecond
 
 // Plan announces a step and its total amount of work.
 func (s Steps) Plan(name string, total uint64, note string) {
-	s.Report(admin.Step{Name: name, State: admin.StepPlanned, Total: total, Note: note})
+	s.Report(api.Step{Name: name, State: api.StepPlanned, Total: total, Note: note})
 }
 
 // Retry runs idempotent work, and repeats it while the region's records have no leader.
@@ -36,7 +36,7 @@ func (s Steps) Retry(ctx context.Context, name string, work func(context.Context
 		if err == nil || !broker.Temporary(err) || time.Since(began) > electionTimeout {
 			return err
 		}
-		s.Report(admin.Step{Name: name, State: admin.StepRunning, Note: "the region's brokers are electing a leader: retrying"})
+		s.Report(api.Step{Name: name, State: api.StepRunning, Note: "the region's brokers are electing a leader: retrying"})
 		if !sys.Sleep(ctx, time.Second/2) {
 			return err
 		}
@@ -50,19 +50,19 @@ func (s Steps) Do(ctx context.Context, name string, total uint64, note string, w
 		return nil
 	}
 	at := func(done uint64) {
-		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: done, Total: total, Note: note})
+		s.Report(api.Step{Name: name, State: api.StepRunning, Done: done, Total: total, Note: note})
 	}
 	at(0)
 	if err := work(ctx, at); err != nil {
-		s.Report(admin.Step{Name: name, State: admin.StepFailed, Total: total, Note: err.Error()})
+		s.Report(api.Step{Name: name, State: api.StepFailed, Total: total, Note: err.Error()})
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	s.Report(admin.Step{Name: name, State: admin.StepDone, Done: total, Total: total, Note: note})
+	s.Report(api.Step{Name: name, State: api.StepDone, Done: total, Total: total, Note: note})
 	return nil
 }
 
 // NewSteps returns the Steps of an operation, which is a dry run if dry is set.
-func NewSteps(report admin.Report, dry bool) Steps { return Steps{report, dry} }
+func NewSteps(report api.Report, dry bool) Steps { return Steps{report, dry} }
 
 // Until polls until done returns true. It fails only if ctx is cancelled.
 func Until(ctx context.Context, done func() bool) error {

@@ -3,9 +3,9 @@ package logs
 import (
 	"context"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 )
 
@@ -24,7 +24,7 @@ type Leadership interface {
 	// CheckLeader returns an error if another node must execute operations on the region.
 	CheckLeader() error
 	// Show adds the leader and the copies to a log's status.
-	Show(log *Log, status *admin.Log)
+	Show(log *Log, status *api.Log)
 }
 
 // HandedOver is the reason for an unclean tail after a change of master. It is stored in the shutdown marker.
@@ -51,7 +51,7 @@ func (StandaloneRole) FillFacts(*checkpoint.Facts) {}
 func (StandaloneRole) CheckLeader() error { return nil }
 
 // Show implements Leadership.
-func (StandaloneRole) Show(*Log, *admin.Log) {}
+func (StandaloneRole) Show(*Log, *api.Log) {}
 
 // Siblings returns the other nodes of a region that elects its master.
 func Siblings(cfg *configs.Config) (siblings []geo.Region) {

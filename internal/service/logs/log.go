@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 	"geomq/mirror"
 )
@@ -51,15 +51,15 @@ type Log struct {
 
 // State is a node's view of a log, as shown in its status.
 type State struct {
-	Open       bool             // at the origin: producers may write, unless fenced
-	Fenced     string           // why an open log accepts no writes
-	Err        error            // why recovery failed
-	Recovery   *admin.Opening   // at the origin, until recovery is complete
-	Began      time.Time        // when recovery started
-	Migration  *admin.Migration // progress of the migration of an existing stream
-	Incomplete string           // human-readable: what recovery could not complete
-	Home       string           // the stream's last known leader
-	DownBroker string           // the broker with the only copy, while it is unreachable
+	Open       bool           // at the origin: producers may write, unless fenced
+	Fenced     string         // why an open log accepts no writes
+	Err        error          // why recovery failed
+	Recovery   *api.Opening   // at the origin, until recovery is complete
+	Began      time.Time      // when recovery started
+	Migration  *api.Migration // progress of the migration of an existing stream
+	Incomplete string         // human-readable: what recovery could not complete
+	Home       string         // the stream's last known leader
+	DownBroker string         // the broker with the only copy, while it is unreachable
 }
 
 // State returns the current state.

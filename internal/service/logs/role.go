@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 )
 
 // Role is the full leadership interface that the node drives. Features use only Leadership.
@@ -14,7 +14,7 @@ type Role interface {
 	Leadership
 	ClientPolicy
 	Capacity
-	admin.Promoter
+	api.Promoter
 	// Run performs the role until ctx is cancelled.
 	Run(ctx context.Context)
 	// Settled reports whether the region's leader is known.
@@ -25,7 +25,7 @@ type Role interface {
 	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
 	// the region's own logs.
 	Problems() []string
-	Copies() []admin.Problem
+	Copies() []api.Problem
 }
 
 // ClientPolicy decides which node serves clients.
@@ -45,9 +45,9 @@ type ClientPolicy interface {
 // Run implements Role.
 func (StandaloneRole) Run(context.Context) {}
 
-// Promote implements admin.Promoter.
-func (StandaloneRole) Promote(_ context.Context, op admin.PromoteRequest, _ admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", admin.ErrRefused, op.Region)
+// Promote implements api.Promoter.
+func (StandaloneRole) Promote(_ context.Context, op api.PromoteRequest, _ api.Report) (api.Outcome, error) {
+	return api.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", api.ErrRefused, op.Region)
 }
 
 // Settled implements Role.
@@ -63,7 +63,7 @@ func (StandaloneRole) Full(int) string { return "" }
 func (StandaloneRole) Problems() []string { return nil }
 
 // Copies implements Role.
-func (StandaloneRole) Copies() []admin.Problem { return nil }
+func (StandaloneRole) Copies() []api.Problem { return nil }
 
 // Permit implements ClientPolicy.
 func (StandaloneRole) Permit() error { return nil }

@@ -13,12 +13,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/logs"
 )
@@ -127,19 +127,19 @@ func (l *plaintextLinks) list() (all []string) {
 }
 
 // Show returns the certificate's status for the admin API.
-func (c *Credentials) Show() []admin.Certificate {
+func (c *Credentials) Show() []api.Certificate {
 	if c.Identity == nil {
 		return nil
 	}
 	state := c.State()
-	shown := admin.Certificate{
+	shown := api.Certificate{
 		Region: c.cfg.Region, Node: c.cfg.Node, File: state.File, Until: state.Until, Optional: c.cfg.TLS.Optional, Clear: c.plaintext.list(),
 		Authorities: c.Authorities(),
 	}
 	if state.Refused != nil {
 		shown.Refused = state.Refused.Error()
 	}
-	return []admin.Certificate{shown}
+	return []api.Certificate{shown}
 }
 
 // Watch reports each certificate problem and its resolution once, and reports rejected clients.

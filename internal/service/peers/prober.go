@@ -14,10 +14,11 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 // ProbeTimeout limits the probe of one port. A request that makes another node probe needs longer.
@@ -29,7 +30,7 @@ const maxInfoBytes = 64 << 10
 // Prober probes ports on behalf of a node.
 type Prober struct {
 	// Own are the node's ports.
-	Own admin.Ports
+	Own api.Ports
 	// TLS is the client configuration, or nil for plaintext.
 	TLS *tls.Config
 	// Key encrypts gossip. Secret authenticates nodes to each other.
@@ -38,25 +39,25 @@ type Prober struct {
 	Via map[geo.Region]string
 }
 
-// Reach implements admin.ConnectivityChecker.
-func (p *Prober) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
-	return admin.Connectivity{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
+// Reach implements api.ConnectivityChecker.
+func (p *Prober) Reach(ctx context.Context, to api.Ports) api.Connectivity {
+	return api.Connectivity{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
 }
 
 // Try concurrently probes all non-empty ports of to.
-func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
+func (p *Prober) Try(ctx context.Context, to api.Ports) []api.Attempt {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
-	var all []admin.Attempt
+	var all []api.Attempt
 	var try []func() error
 	add := func(port, address string, how func() error) {
 		if address != "" {
-			all, try = append(all, admin.Attempt{Port: port, Address: address}), append(try, how)
+			all, try = append(all, api.Attempt{Port: port, Address: address}), append(try, how)
 		}
 	}
 	server := to
 	if via := p.Via[to.Region]; via != "" && to.NATS != "" {
-		server = admin.Ports{Region: to.Region, NATS: via} // any node of the region may answer
+		server = api.Ports{Region: to.Region, NATS: via} // any node of the region may answer
 	}
 	add("NATS", strings.TrimPrefix(server.NATS, "nats://"), func() error { return p.nats(ctx, server) })
 	add("admin", to.Admin, func() error { return p.admin(ctx, to) })
@@ -71,7 +72,7 @@ func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
 }
 
 // member returns the process's gossip name, or "" if its boot ID is unknown.
-func member(to admin.Ports) string {
+func member(to api.Ports) string {
 	if to.Boot == "" {
 		return ""
 	}
@@ -79,7 +80,7 @@ func member(to admin.Ports) string {
 }
 
 // nats reads a server's INFO line and verifies its certificate.
-func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
+func (p *Prober) nats(ctx context.Context, to api.Ports) error {
 	address := strings.TrimPrefix(to.NATS, "nats://")
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -135,15 +136,15 @@ func (p *Prober) Route(ctx context.Context, address string) error {
 	return nil
 }
 
-func (p *Prober) admin(ctx context.Context, to admin.Ports) error {
-	client, err := admin.Login{Secret: p.Secret}.Client(to.Admin, certs.ForRegion(p.TLS, to.Region))
+func (p *Prober) admin(ctx context.Context, to api.Ports) error {
+	client, err := apiclient.Login{Secret: p.Secret}.Client(to.Admin, certs.ForRegion(p.TLS, to.Region))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	remote, err := client.Reach(ctx, admin.Ports{})
+	remote, err := client.Reach(ctx, api.Ports{})
 	switch {
-	case errors.Is(err, admin.ErrNotFound): // a node of an earlier version
+	case errors.Is(err, api.ErrNotFound): // a node of an earlier version
 		return nil
 	case err != nil:
 		return err
@@ -158,7 +159,7 @@ func (p *Prober) admin(ctx context.Context, to admin.Ports) error {
 // ProbeProblem briefly describes why a port or node was unreachable.
 func ProbeProblem(err error) string {
 	var timed net.Error
-	var unreachable *admin.UnreachableError
+	var unreachable *apiclient.UnreachableError
 	if errors.As(err, &unreachable) && !certs.Refused(err) {
 		err = unreachable.Err
 	}

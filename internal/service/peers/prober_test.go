@@ -7,16 +7,16 @@ import (
 	"syscall"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
 // site returns the Prober of a stopped node, with a Responder on its ports.
 func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
 	t.Helper()
-	p := &Prober{Own: admin.Ports{Region: "us-east", Node: name, Boot: "boot-of-" + name}, Key: key, Secret: []byte("secret")}
+	p := &Prober{Own: api.Ports{Region: "us-east", Node: name, Boot: "boot-of-" + name}, Key: key, Secret: []byte("secret")}
 	if id != nil {
 		p.TLS = id.Client()
 	}
@@ -47,7 +47,7 @@ func identity(t *testing.T, dir, name, host string) *certs.Identity {
 }
 
 // problems lists the failed attempts by port.
-func problems(tried []admin.Attempt) string {
+func problems(tried []api.Attempt) string {
 	var all []string
 	for _, a := range tried {
 		if a.Problem != "" {
@@ -107,12 +107,12 @@ func TestProbeReportsCauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		to   admin.Ports
+		to   api.Ports
 		says []string
 	}{
 		"CA and key": {there.Own, []string{"NATS: ", "admin: ", "unknown authority", "gossip (TCP): gossip there is encrypted with another key"}},
 		"host":       {elsewhere.Own, []string{"NATS: ", "admin: ", "cannot validate certificate for 127.0.0.1"}},
-		"nobody":     {admin.Ports{NATS: closed}, []string{"NATS: refused"}},
+		"nobody":     {api.Ports{NATS: closed}, []string{"NATS: refused"}},
 	} {
 		got := problems(here.Try(t.Context(), c.to))
 		for _, part := range c.says {
@@ -122,7 +122,7 @@ func TestProbeReportsCauses(t *testing.T) {
 		}
 	}
 	here.Via = map[geo.Region]string{"us-east": here.Own.NATS}
-	if tried := here.Try(t.Context(), admin.Ports{Region: "us-east", Node: "there", NATS: closed}); problems(tried) != "" || tried[0].Address != here.Own.NATS {
+	if tried := here.Try(t.Context(), api.Ports{Region: "us-east", Node: "there", NATS: closed}); problems(tried) != "" || tried[0].Address != here.Own.NATS {
 		t.Errorf("by a tunnel: %+v", tried)
 	}
 }

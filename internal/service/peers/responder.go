@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/certs"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
 )
 
 // Addresses are the host:port addresses at which a Responder listens.
@@ -88,7 +88,7 @@ func (p *Prober) answer(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this node is not running yet", http.StatusServiceUnavailable)
 		return
 	}
-	json.NewEncoder(w).Encode(admin.Connectivity{Ports: p.Own, At: time.Now()})
+	json.NewEncoder(w).Encode(api.Connectivity{Ports: p.Own, At: time.Now()})
 }
 
 // Close frees the ports.

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -58,7 +58,7 @@ func Largest(cfg *configs.Config) int64 {
 func (st *Store) StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
 	dead := st.Log(log)
 	if dead == nil {
-		return fmt.Errorf("%w: %s has no log %s for uncommitted transactions", admin.ErrNotReady, st.Config.Region, log.DeadLetterLog())
+		return fmt.Errorf("%w: %s has no log %s for uncommitted transactions", api.ErrNotReady, st.Config.Region, log.DeadLetterLog())
 	}
 	return st.publish(ctx, dead, cmp.Or(producer, "nobody"), from, e)
 }
@@ -95,7 +95,7 @@ func (st *Store) publish(ctx context.Context, dead *logs.Log, who, from string, 
 		header, body = headerWith(nil, append(short, [2]string{headerOverflow, strconv.Itoa(len(header))})), slices.Concat(header, body)
 	}
 	if size := int64(len(header) + len(body)); size > limit {
-		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", admin.ErrRefused, size, size-limit)
+		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", api.ErrRefused, size, size-limit)
 	}
 	return st.Writer.Publish(ctx, dead, subject, header, body)
 }

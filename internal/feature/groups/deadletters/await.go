@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -43,9 +43,9 @@ func (st *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definiti
 	defer cancel()
 	for {
 		open, note, settled := describe(st.Config.Region, st.logStatus(all), st.Regions.Silent())
-		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: open, Total: total, Note: note})
+		s.Report(api.Step{Name: name, State: api.StepRunning, Done: open, Total: total, Note: note})
 		if settled || !sys.Sleep(short, openPollInterval) {
-			s.Report(admin.Step{Name: name, State: admin.StepDone, Done: open, Total: total, Note: note})
+			s.Report(api.Step{Name: name, State: api.StepDone, Done: open, Total: total, Note: note})
 			return context.Cause(ctx)
 		}
 	}

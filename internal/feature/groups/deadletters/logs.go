@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -128,18 +128,18 @@ func (st *Store) Check(g *group.Definition, on []*logs.Log) error {
 	more := 0
 	for i, log := range on {
 		if IsLog(&log.Config) {
-			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, log.ID.Log)
+			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", api.ErrRefused, log.ID.Log)
 		}
 		if _, _, err := logOf(st.Logs.now(), log.Current()); err != nil {
 			return fmt.Errorf("%w: dead letters from %s need a log %s with the topic %s, which the configuration does not allow: %w",
-				admin.ErrRefused, log.ID.Log, log.ID.Log.DeadLetterLog(), topicOf(log.ID.Log), err)
+				api.ErrRefused, log.ID.Log, log.ID.Log.DeadLetterLog(), topicOf(log.ID.Log), err)
 		}
 		if st.Log(log.ID.Log) == nil && !slices.ContainsFunc(on[:i], func(e *logs.Log) bool { return e.ID.Log == log.ID.Log }) {
 			more++
 		}
 	}
 	if why := st.Capacity.Full(more); why != "" {
-		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", admin.ErrRefused, more, why)
+		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", api.ErrRefused, more, why)
 	}
 	return nil
 }

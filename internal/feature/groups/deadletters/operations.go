@@ -9,18 +9,18 @@ import (
 	"strconv"
 	"strings"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
 
 // List returns up to limit of a group's newest dead letters from all regions, oldest first.
-func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
-	var all []admin.DeadLetter
+func (st *Store) List(ctx context.Context, name string, limit int) ([]api.DeadLetter, error) {
+	var all []api.DeadLetter
 	for _, log := range st.logsFor(ctx, name) {
 		held, err := log.Lookup(ctx)
 		if errors.Is(err, broker.ErrNoLog) {
@@ -39,14 +39,14 @@ func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.Dead
 		}
 		all = append(all, some...)
 	}
-	slices.SortStableFunc(all, func(a, b admin.DeadLetter) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(all, func(a, b api.DeadLetter) int { return a.Time.Compare(b.Time) })
 	return all[max(0, len(all)-limit):], nil
 }
 
 // logsFor returns the dead-letter logs in which the caller of an operation may use the letters of a group.
 func (st *Store) logsFor(ctx context.Context, name string) (found []*logs.Log) {
 	for _, log := range st.Workers.Logs() {
-		if _, is := log.ID.Log.CutDeadLetter(); is && admin.TeamOf(ctx).UsesGroup(name, log.ID.Log) {
+		if _, is := log.ID.Log.CutDeadLetter(); is && api.TeamOf(ctx).UsesGroup(name, log.ID.Log) {
 			found = append(found, log)
 		}
 	}
@@ -86,7 +86,7 @@ func (st *Store) FailuresOf(ctx context.Context, id geo.CommitLog, offset geo.Of
 	return found, nil
 }
 
-func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (found []admin.DeadLetter, err error) {
+func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (found []api.DeadLetter, err error) {
 	for e, err := range logs.Entries(ctx, held, r) {
 		if err != nil {
 			return nil, err
@@ -97,7 +97,7 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 		}
 		header, _ := unpack(e)
 		deliveries, _ := strconv.Atoi(value(HeaderDeliveries)) // 0 if absent
-		found = append(found, admin.DeadLetter{
+		found = append(found, api.DeadLetter{
 			Log: held.ID().Stream(), Offset: e.Offset, From: value(headerFrom), Subject: originalSubject(header), Time: e.When(),
 			Region: geo.Region(value(headerRegion)), Deliveries: deliveries, Reason: value(HeaderReason), Size: uint64(len(e.Header) + len(e.Body)),
 		})
@@ -107,17 +107,17 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 
 // Republish publishes this region's dead letters under their original subjects, and deletes them. The plan names the
 // groups that will receive them.
-func (st *Store) Republish(ctx context.Context, op admin.RepublishDeadRequest, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
+func (st *Store) Republish(ctx context.Context, op api.RepublishDeadRequest, groups []*group.Definition, report api.Report) (api.Outcome, error) {
 	n, err := st.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
 		step: "republish the dead letters in %s", reason: "republished",
-		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {
+		plan: func(_ *logs.Log, letters []api.DeadLetter) (string, error) {
 			return receivers(op.Name, letters, groups), nil
 		},
-		send: func(ctx context.Context, log *logs.Log, l admin.DeadLetter) error {
+		send: func(ctx context.Context, log *logs.Log, l api.DeadLetter) error {
 			return st.republishOne(ctx, log.Stored(), l)
 		},
 	})
-	outcome := admin.Outcome{Entries: n}
+	outcome := api.Outcome{Entries: n}
 	if err != nil {
 		return outcome, err
 	}
@@ -133,8 +133,8 @@ func (st *Store) Republish(ctx context.Context, op admin.RepublishDeadRequest, g
 type resender struct {
 	step   string // the step's name, with %s for the log
 	reason string // recorded with the deletion of the letters
-	plan   func(*logs.Log, []admin.DeadLetter) (note string, err error)
-	send   func(context.Context, *logs.Log, admin.DeadLetter) error
+	plan   func(*logs.Log, []api.DeadLetter) (note string, err error)
+	send   func(context.Context, *logs.Log, api.DeadLetter) error
 }
 
 // resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
@@ -163,7 +163,7 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 		return 0, err
 	}
 	// Checked only for logs with letters, because different brokers may lead the region's logs.
-	if err := st.Writer.Open(log); errors.Is(err, admin.ErrElsewhere) {
+	if err := st.Writer.Open(log); errors.Is(err, api.ErrElsewhere) {
 		if !s.Dry {
 			return 0, fmt.Errorf("run the command again for the dead letters in %s: %w", log.ID, err)
 		}
@@ -171,7 +171,7 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 		return 0, err
 	}
 	if why := log.Gate.Why(); why != "" {
-		return 0, fmt.Errorf("%w: %s is closed to producers: %s", admin.ErrRefused, log.ID, why)
+		return 0, fmt.Errorf("%w: %s is closed to producers: %s", api.ErrRefused, log.ID, why)
 	}
 	note, err := r.plan(log, letters)
 	if err != nil {
@@ -186,7 +186,7 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 				err = fmt.Errorf("%s/%d: %w", l.Log, l.Offset, err)
 			}
 			switch {
-			case errors.Is(err, admin.ErrRefused): // continue with the others
+			case errors.Is(err, api.ErrRefused): // continue with the others
 				refused = append(refused, err)
 				continue
 			case err != nil:
@@ -214,11 +214,11 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 }
 
 // receivers describes who receives the letters when they are republished.
-func receivers(name string, letters []admin.DeadLetter, groups []*group.Definition) string {
+func receivers(name string, letters []api.DeadLetter, groups []*group.Definition) string {
 	var names []string
 	hint := ""
 	for _, g := range groups {
-		if !g.Deleted && slices.ContainsFunc(letters, func(l admin.DeadLetter) bool { return g.Filter().Matches(l.Subject) }) {
+		if !g.Deleted && slices.ContainsFunc(letters, func(l api.DeadLetter) bool { return g.Filter().Matches(l.Subject) }) {
 			names = append(names, "group "+g.Name)
 			if g.Name == name {
 				hint = "; to reach one group only: geomq group dead-letters retry " + name
@@ -229,10 +229,10 @@ func receivers(name string, letters []admin.DeadLetter, groups []*group.Definiti
 }
 
 // republishOne republishes a dead letter, with its log and offset as the message ID.
-func (st *Store) republishOne(ctx context.Context, held logs.Stored, l admin.DeadLetter) error {
+func (st *Store) republishOne(ctx context.Context, held logs.Stored, l api.DeadLetter) error {
 	target := st.logFor(l.Subject)
 	if target == nil {
-		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", admin.ErrRefused, st.Config.Region, l.Subject)
+		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", api.ErrRefused, st.Config.Region, l.Subject)
 	}
 	for e, err := range logs.Entries(ctx, held, geo.Range{First: l.Offset, Last: l.Offset}) {
 		if err != nil {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -38,13 +38,13 @@ func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition
 func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition) (uint64, error) {
 	return k.resendAll(ctx, s, g.Name, resender{
 		step: "retry the dead letters in %s", reason: "retried",
-		plan: func(log *logs.Log, _ []admin.DeadLetter) (string, error) {
+		plan: func(log *logs.Log, _ []api.DeadLetter) (string, error) {
 			if k.Logs.Retries(&log.Config, g) == nil {
-				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", admin.ErrRefused, g.Name, log.ID)
+				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", api.ErrRefused, g.Name, log.ID)
 			}
 			return fmt.Sprintf("for group %s only; members that read single origins must also fetch from %s", g.Name, log.ID.Log), nil
 		},
-		send: func(ctx context.Context, log *logs.Log, l admin.DeadLetter) error {
+		send: func(ctx context.Context, log *logs.Log, l api.DeadLetter) error {
 			e, err := log.Stored().Entry(ctx, l.Offset)
 			if err != nil {
 				return err
@@ -53,7 +53,7 @@ func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition
 			lines := [][2]string{{entry.MessageID, fmt.Sprintf("%s/%d", l.Log, l.Offset)}, {headerFrom, l.From}, {headerSubject, l.Subject}}
 			header := headerWith(block, append(lines, producersID(block)...))
 			if len(header) > maxHeaderBytes {
-				return fmt.Errorf("%w: its headers are too large for a retry; use geomq group dead-letters republish", admin.ErrRefused)
+				return fmt.Errorf("%w: its headers are too large for a retry; use geomq group dead-letters republish", api.ErrRefused)
 			}
 			return k.Writer.Publish(ctx, log, letterSubject(g.RetryPrefix(Source(log.ID.Log), k.Config.Region), l.Subject), header, body)
 		},

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/lifecycle"
@@ -96,17 +96,17 @@ func (c *claim) end() {
 	c.claims = false
 }
 
-// Promote implements admin.Promoter.
-func (c *claim) Promote(ctx context.Context, op admin.PromoteRequest, report admin.Report) (admin.Outcome, error) {
+// Promote implements api.Promoter.
+func (c *claim) Promote(ctx context.Context, op api.PromoteRequest, report api.Report) (api.Outcome, error) {
 	if op.Node != c.Config.Node {
-		return admin.Outcome{}, fmt.Errorf("%w: this is %s", admin.ErrElsewhere, c.Config.Node)
+		return api.Outcome{}, fmt.Errorf("%w: this is %s", api.ErrElsewhere, c.Config.Node)
 	}
 	override := vote.Override{By: "an operator", Reason: op.Reason, Stopped: op.Stopped}
 	for _, name := range op.Without {
 		override.Without = append(override.Without, vote.PeerID(name))
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", op.Node, op.Region, op.Without)}
+	outcome := api.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", op.Node, op.Region, op.Without)}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s would run for master of %s without asking %v. %s", op.Node, op.Region, op.Without, c.election.Status().Text)
 	}
@@ -134,11 +134,11 @@ func (c *claim) force(ctx context.Context, override vote.Override) error {
 		c.mu.Unlock()
 		switch {
 		case refused != "":
-			return fmt.Errorf("%w: %s", admin.ErrRefused, refused)
+			return fmt.Errorf("%w: %s", api.ErrRefused, refused)
 		case c.term.Permit() == nil && c.Readiness.Unready() == nil:
 			return nil
 		case time.Now().After(end):
-			return fmt.Errorf("%w: it is not master yet: %s", admin.ErrRefused, c.election.Status().Text)
+			return fmt.Errorf("%w: it is not master yet: %s", api.ErrRefused, c.election.Status().Text)
 		}
 	}
 	return context.Cause(ctx)

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/logs"
@@ -115,7 +115,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 			return nil
 		}
 		if n.CheckLeader() != nil || n.term.Epoch() != epoch {
-			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", admin.ErrRefused, n.Config.Node)
+			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", api.ErrRefused, n.Config.Node)
 		}
 		if !sys.Sleep(ctx, decidePollInterval) {
 			return context.Cause(ctx)
@@ -129,7 +129,7 @@ func (n *notes) propose(g logs.Generation) error {
 	defer n.proposing.Unlock()
 	region := n.Config.Region
 	if unsupported := n.election.WithoutNotes(); len(unsupported) > 0 {
-		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, unsupported, region)
+		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", api.ErrRefused, unsupported, region)
 	}
 	room := n.election.Status().FreeLogSlots
 	n.term.mu.Lock()
@@ -159,7 +159,7 @@ func (n *notes) propose(g logs.Generation) error {
 	case pending:
 		return fmt.Errorf("%w: another change was decided, or is about to be", broker.ErrTaken)
 	case more > room || !note.Fits():
-		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", admin.ErrRefused, region, max(room, 0), more)
+		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", api.ErrRefused, region, max(room, 0), more)
 	}
 	n.term.want(note)
 	return nil

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // shared is the state common to all components of a Member.
@@ -30,7 +30,7 @@ func (s *shared) CheckLeader() error {
 	if s.Elected() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is not the master of %s now", admin.ErrElsewhere, s.Config.Node, s.Config.Region)
+	return fmt.Errorf("%w: %s is not the master of %s now", api.ErrElsewhere, s.Config.Node, s.Config.Region)
 }
 
 // Lease returns the remaining time of this node's lease. elected is always true.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -102,26 +102,26 @@ func (m *Member) whyBlocked(l *ownLog, master string) string {
 }
 
 // Show implements logs.Leadership. It adds the election state and this node's copy.
-func (m *Member) Show(of *logs.Log, log *admin.Log) {
+func (m *Member) Show(of *logs.Log, log *api.Log) {
 	if !of.IsOwn() {
 		return
 	}
 	l := m.of(of)
 	master := m.Master()
 	status := m.election.Status()
-	log.Term, log.Election = status.Voted.N, &admin.Election{Term: status.Voted.N}
+	log.Term, log.Election = status.Voted.N, &api.Election{Term: status.Voted.N}
 	if master == "" {
 		log.Election.Text = status.Text
 	}
-	if why := m.whyBlocked(l, master); why != "" && (log.State == admin.LogOpen || log.State == admin.LogFenced) {
-		log.State, log.Problem = admin.LogWaiting, why
+	if why := m.whyBlocked(l, master); why != "" && (log.State == api.LogOpen || log.State == api.LogFenced) {
+		log.State, log.Problem = api.LogWaiting, why
 	}
-	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, m.offline()...)
+	log.Copies = append([]api.Copy{l.copy(master, log.Last)}, m.offline()...)
 }
 
 // copy returns the status of this node's copy.
-func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
-	c := admin.Copy{Node: l.shared.Config.Node, Master: master == l.shared.Config.Node}
+func (l *ownLog) copy(master string, last geo.Offset) api.Copy {
+	c := api.Copy{Node: l.shared.Config.Node, Master: master == l.shared.Config.Node}
 	if l.IsOrigin() {
 		c.InSync, c.SlaveAckOffset = true, last
 		return c
@@ -136,7 +136,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 }
 
 // Copies reports this slave's copies that are being rebuilt or have halted.
-func (m *Member) Copies() (all []admin.Problem) {
+func (m *Member) Copies() (all []api.Problem) {
 	for _, l := range m.all() {
 		if l.IsOrigin() {
 			continue
@@ -150,12 +150,12 @@ func (m *Member) Copies() (all []admin.Problem) {
 
 // copyProblem returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
 // operator, and newer entries are lost if the master fails meanwhile.
-func (m *Member) copyProblem(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Problem {
-	t := admin.Problem{Kind: admin.ProblemLog, Region: m.Config.Region, Log: id.Stream(), Node: m.Config.Node, Text: mending}
+func (m *Member) copyProblem(id geo.CommitLog, link mirror.LinkStatus, mending string) api.Problem {
+	t := api.Problem{Kind: api.ProblemLog, Region: m.Config.Region, Log: id.Stream(), Node: m.Config.Node, Text: mending}
 	if link.State != mirror.StateHalted {
 		return t
 	}
-	t.Kind, t.Grave = admin.ProblemLink, true
+	t.Kind, t.Grave = api.ProblemLink, true
 	if t.Text == "" {
 		t.Text = fmt.Sprintf("the copy of %s on its slave %s has halted: %s; fix the cause, or start %s with an empty data directory to copy everything again (keep the old one)",
 			id, t.Node, link.Reason, t.Node)
@@ -178,10 +178,10 @@ func masterEnd(s *mirror.LinkStatus) geo.Offset {
 }
 
 // offline returns the copies of the nodes that have not been seen for a lease.
-func (m *Member) offline() (copies []admin.Copy) {
+func (m *Member) offline() (copies []api.Copy) {
 	for _, name := range m.Config.Broker.Nodes {
 		if silent := m.election.SinceSeen(vote.PeerID(name)); name != m.Config.Node && silent > leaseLength {
-			copies = append(copies, admin.Copy{Node: name, Offline: true, SilentSeconds: silent.Seconds()})
+			copies = append(copies, api.Copy{Node: name, Offline: true, SilentSeconds: silent.Seconds()})
 		}
 	}
 	return copies

@@ -4,9 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/mirror"
 )
 
@@ -29,7 +30,7 @@ func TestHaltedSlaveCopyIsCritical(t *testing.T) {
 		{"has halted, and cannot be repaired", "offset 7 is missing", mirror.StateHalted, "offset 7 is missing", true},
 	} {
 		found := p.copyProblem(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
-		assessment := admin.Assess(admin.Status{Region: "us-east", Findings: []admin.Problem{found}})
+		assessment := assess.Assess(api.Status{Region: "us-east", Findings: []api.Problem{found}})
 		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || assessment.Critical() != c.grave {
 			t.Errorf("a copy that %s: %+v", c.name, found)
 		}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
@@ -39,7 +39,7 @@ type BalancerDeps struct {
 	Readiness logs.Readiness
 }
 
-// Balancer transfers the leadership of a node's broker. It implements admin.Drainer.
+// Balancer transfers the leadership of a node's broker. It implements api.Drainer.
 type Balancer struct {
 	BalancerDeps
 	drain drain
@@ -82,57 +82,57 @@ const (
 	stepAgain = "return it to service"
 )
 
-// Drain implements admin.Drainer.
-func (b *Balancer) Drain(ctx context.Context, op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
+// Drain implements api.Drainer.
+func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Report) (api.Outcome, error) {
 	if op.Node != b.Config.Node {
-		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, b.Config.Node, op.Node)
+		return api.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", api.ErrElsewhere, b.Config.Node, op.Node)
 	}
 	if op.Undo {
 		return b.undrain(op, report)
 	}
 	fit := b.eligibleLeaders(ctx)
 	if !b.Config.Broker.Clustered() || len(fit) == 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, b.Config.Region, b.Config.Node)
+		return api.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", api.ErrRefused, b.Config.Region, b.Config.Node)
 	}
 	if op.DryRun {
-		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways move them gracefully"})
-		report(admin.Step{Name: stepLeads, State: admin.StepPlanned})
-		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", b.Config.Node, len(fit))}, nil
+		report(api.Step{Name: stepLeave, State: api.StepPlanned, Note: "gateways move them gracefully"})
+		report(api.Step{Name: stepLeads, State: api.StepPlanned})
+		return api.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", b.Config.Node, len(fit))}, nil
 	}
 	b.drain.set(true)
-	report(admin.Step{Name: stepLeave, State: admin.StepDone, Note: "gateways now move them gracefully"})
+	report(api.Step{Name: stepLeave, State: api.StepDone, Note: "gateways now move them gracefully"})
 	if err := b.handOver(ctx, fit, report); err != nil {
-		report(admin.Step{Name: stepLeads, State: admin.StepFailed, Note: err.Error()})
-		return admin.Outcome{}, err
+		report(api.Step{Name: stepLeads, State: api.StepFailed, Note: err.Error()})
+		return api.Outcome{}, err
 	}
-	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)}, nil
+	return api.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)}, nil
 }
 
-func (b *Balancer) undrain(op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
+func (b *Balancer) undrain(op api.DrainRequest, report api.Report) (api.Outcome, error) {
 	if op.DryRun {
-		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
-		return admin.Outcome{Text: b.Config.Node + " would return to service"}, nil
+		report(api.Step{Name: stepAgain, State: api.StepPlanned})
+		return api.Outcome{Text: b.Config.Node + " would return to service"}, nil
 	}
 	b.drain.set(false)
-	report(admin.Step{Name: stepAgain, State: admin.StepDone})
-	return admin.Outcome{Text: b.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
+	report(api.Step{Name: stepAgain, State: api.StepDone})
+	return api.Outcome{Text: b.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
 }
 
 // handOver retries until the broker leads nothing, because others may still be catching up or electing a leader.
-func (b *Balancer) handOver(ctx context.Context, fit candidates, report admin.Report) error {
+func (b *Balancer) handOver(ctx context.Context, fit candidates, report api.Report) error {
 	for deadline := time.Now().Add(drainTimeout); ; {
 		err := b.Broker.HandOver(ctx, fit.has, func(done, total int) {
-			state := admin.StepRunning
+			state := api.StepRunning
 			if done == total {
-				state = admin.StepDone
+				state = api.StepDone
 			}
-			report(admin.Step{Name: stepLeads, State: state, Done: uint64(done), Total: uint64(total)})
+			report(api.Step{Name: stepLeads, State: state, Done: uint64(done), Total: uint64(total)})
 		})
 		if err == nil {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%w: %w; gateways still route its clients elsewhere, and it keeps trying", admin.ErrNotReady, err)
+			return fmt.Errorf("%w: %w; gateways still route its clients elsewhere, and it keeps trying", api.ErrNotReady, err)
 		}
 		if !sys.Sleep(ctx, drainInterval/4) {
 			return errors.Join(ctx.Err(), err)
@@ -204,13 +204,13 @@ func (c candidates) has(node string) bool { return c[node] }
 func (b *Balancer) eligibleLeaders(ctx context.Context) candidates {
 	ctx, cancel := context.WithTimeout(ctx, drainInterval)
 	defer cancel()
-	return b.others(ctx, func(node *admin.Client) bool {
-		return node.Ready(ctx) == nil && diskIn(ctx, node, admin.DiskOK, admin.DiskLow)
+	return b.others(ctx, func(node *peers.Client) bool {
+		return node.Ready(ctx) == nil && diskIn(ctx, node, api.DiskOK, api.DiskLow)
 	})
 }
 
 // others returns the region's other reachable nodes that satisfy should.
-func (b *Balancer) others(ctx context.Context, should func(*admin.Client) bool) candidates {
+func (b *Balancer) others(ctx context.Context, should func(*peers.Client) bool) candidates {
 	fit := candidates{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -236,9 +236,9 @@ func (b *Balancer) others(ctx context.Context, should func(*admin.Client) bool) 
 }
 
 // diskIn reports whether a node's disk is in one of the states.
-func diskIn(ctx context.Context, node *admin.Client, states ...admin.DiskState) bool {
-	status, err := node.Status(ctx, admin.ScopeLocal)
-	return err == nil && !slices.ContainsFunc(status.Disks, func(d admin.Disk) bool { return !slices.Contains(states, d.State) })
+func diskIn(ctx context.Context, node *peers.Client, states ...api.DiskState) bool {
+	status, err := node.Status(ctx, api.ScopeLocal)
+	return err == nil && !slices.ContainsFunc(status.Disks, func(d api.Disk) bool { return !slices.Contains(states, d.State) })
 }
 
 // HasSuccessor reports whether another broker could take over now.
@@ -248,5 +248,5 @@ func (b *Balancer) HasSuccessor(ctx context.Context) bool {
 
 // SpaceElsewhere reports whether another reachable node of the region has free disk space.
 func (b *Balancer) SpaceElsewhere(ctx context.Context) bool {
-	return len(b.others(ctx, func(node *admin.Client) bool { return diskIn(ctx, node, admin.DiskOK) })) > 0
+	return len(b.others(ctx, func(node *peers.Client) bool { return diskIn(ctx, node, api.DiskOK) })) > 0
 }

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/logs"
 )
 
@@ -116,12 +116,12 @@ func (r *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 }
 
 // Describe returns the state of each broker's copy of a log.
-func (r *Reconciler) Describe(held broker.Held) []admin.Copy {
-	var copies []admin.Copy
+func (r *Reconciler) Describe(held broker.Held) []api.Copy {
+	var copies []api.Copy
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	for _, c := range held.Copies {
 		behind := min(c.Behind, uint64(held.Extent.Last))
-		shown := admin.Copy{
+		shown := api.Copy{
 			Node: c.Broker, Master: c.Leads, InSync: c.InSync, Offline: c.Offline, SilentSeconds: c.Silent.Seconds(),
 			Diff: behind, SlaveAckOffset: held.Extent.Last - geo.Offset(behind),
 		}

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/saved"
+)
+
+// SavedQuery selects data for a backup. An empty Node means any node of Region.
+type SavedQuery struct {
+	Region geo.Region
+	Node   string
+	// Team and Stream identify a stream. Range selects its messages.
+	Team, Stream string
+	Range        geo.Range
+}
+
+// BackupSource is an optional Backend interface for backups.
+type BackupSource interface {
+	// Saved describes the data that the node can back up.
+	Saved(context.Context) (saved.Region, error)
+	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
+	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
+	// SavedMessages writes a range of messages in the format of package internal/feature/export.
+	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
+}
+
+// BackupTimeout limits how long a node may take to return backup metadata.
+const BackupTimeout = time.Minute
+
+// BackupDoneRequest records that a backup of Region is complete, for monitoring.
+type BackupDoneRequest struct {
+	Region geo.Region `json:"region"`
+	ID     string     `json:"id"`
+}
+
+// Verb implements Operation.
+func (BackupDoneRequest) Verb() string { return "backup done" }
+
+// Dry implements Operation.
+func (BackupDoneRequest) Dry() bool { return false }
+
+// In implements Operation.
+func (o BackupDoneRequest) In() (geo.Region, error) { return o.Region, checkRegion(o.Region) }
+
+// BackupHistory is an optional Backend interface.
+type BackupHistory interface {
+	// LastBackup returns the time of the last BackupDoneRequest for the node's region, or the zero time.
+	LastBackup() time.Time
+}

@@ -1,0 +1,65 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/geo"
+)
+
+// Copy is one broker's copy of a log. Its fields follow RocketMQ's haStatus.
+type Copy struct {
+	Node string `json:"node"`
+	// Master reports whether the broker accepts the log's writes.
+	Master bool `json:"master"`
+	// InSync reports whether the copy is caught up with the master, or was very recently.
+	InSync bool `json:"inSync"`
+	// Diff is a slave's lag in writes. SlaveAckOffset is a lower bound on the offset it has acknowledged; for the
+	// master it is the last offset.
+	Diff           uint64     `json:"diff"`
+	SlaveAckOffset geo.Offset `json:"slaveAckOffset"`
+	// TransferredByteInSecond is a slave's recent replication rate. With mode async it is the compressed traffic of its
+	// link. With mode sync JetStream has no per-log counter, so it is the stored size of the acknowledged entries.
+	TransferredByteInSecond uint64 `json:"transferredByteInSecond"`
+	// Offline means that the master's broker cannot reach it.
+	Offline bool `json:"offline,omitempty"`
+	// SilentSeconds is the time since an offline node was last seen.
+	SilentSeconds float64 `json:"silentSeconds,omitempty"`
+}
+
+// Drain is a broker that is draining or drained.
+type Drain struct {
+	Region geo.Region `json:"region"`
+	Node   string     `json:"node"`
+	Since  time.Time  `json:"since"`
+}
+
+// DrainRequest makes a broker transfer its leaderships and move its clients through the gateways, so that it can be
+// stopped. It stays drained until it restarts or the operation is sent with Undo.
+type DrainRequest struct {
+	Region geo.Region `json:"region"`
+	Node   string     `json:"node"`
+	Undo   bool       `json:"undo,omitempty"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (DrainRequest) Verb() string { return "broker drain" }
+
+// Dry implements Operation.
+func (r DrainRequest) Dry() bool { return r.DryRun }
+
+// In implements Operation. It returns the broker's region.
+func (r DrainRequest) In() (geo.Region, error) {
+	if r.Node == "" {
+		return "", fmt.Errorf("%w: specify the broker to drain; geomq broker ls lists them", ErrBadRequest)
+	}
+	return r.Region, checkRegion(r.Region)
+}
+
+// Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
+// another node.
+type Drainer interface {
+	Drain(ctx context.Context, op DrainRequest, report Report) (Outcome, error)
+}

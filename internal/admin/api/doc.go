@@ -1,0 +1,6 @@
+// Package api defines the requests and responses of a node's HTTP API, and the interfaces through which features serve
+// them. Features import only this package. Package admin exports its types under stable names.
+//
+// The JSON form of these types is a stable interface: nodes of different releases exchange it, and --json prints it.
+// A request validates itself in its method In, which also returns the region that must run it.
+package api

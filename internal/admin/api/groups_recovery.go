@@ -1,0 +1,74 @@
+package api
+
+import (
+	"context"
+
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// GroupRecoverer is implemented by a Backend that handles the messages a group failed to process.
+type GroupRecoverer interface {
+	AcceptGroupLoss(ctx context.Context, op AcceptGroupLossRequest, report Report) (Outcome, error)
+	RetryDead(ctx context.Context, op RetryDeadRequest, report Report) (Outcome, error)
+}
+
+// AcceptGroupLossRequest clears the report of the messages that retention has removed so far before
+// a group acknowledged them. It does not move the group.
+type AcceptGroupLossRequest struct {
+	Name   string `json:"name"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (AcceptGroupLossRequest) Verb() string { return "group accept-loss" }
+
+// Dry implements Operation.
+func (o AcceptGroupLossRequest) Dry() bool { return o.DryRun }
+
+// In implements Operation: any region can execute it.
+func (o AcceptGroupLossRequest) In() (geo.Region, error) {
+	return "", badGroup(group.CheckName(o.Name))
+}
+
+// RetryDeadRequest redelivers the dead letters in Region's own log to their group and to no other.
+type RetryDeadRequest struct {
+	Name   string     `json:"name"`
+	Region geo.Region `json:"region"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (RetryDeadRequest) Verb() string { return "group retry-dead" }
+
+// Dry implements Operation.
+func (r RetryDeadRequest) Dry() bool { return r.DryRun }
+
+// In implements Operation: the named region.
+func (r RetryDeadRequest) In() (geo.Region, error) { return RepublishDeadRequest(r).In() }
+
+// DropDeadRequest deletes one of a group's dead letters in every region. It runs in the origin of Log.
+type DropDeadRequest struct {
+	Name string `json:"name"`
+	// Log and Offset are those of the DeadLetter.
+	Log    string     `json:"log"`
+	Offset geo.Offset `json:"offset"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (DropDeadRequest) Verb() string { return "group drop-dead" }
+
+// Dry implements Operation.
+func (o DropDeadRequest) Dry() bool { return o.DryRun }
+
+// In implements Operation.
+func (o DropDeadRequest) In() (geo.Region, error) {
+	origin, err := originOf(o.Log)
+	return origin, FirstError(badGroup(group.CheckName(o.Name)), err)
+}
+
+// DeadLetterDropper is implemented by a Backend that deletes dead letters.
+type DeadLetterDropper interface {
+	DropDead(ctx context.Context, op DropDeadRequest, report Report) (Outcome, error)
+}

@@ -1,0 +1,41 @@
+package api
+
+import (
+	"context"
+	"fmt"
+
+	"geomq/geo"
+)
+
+// PromoteRequest lets a node become its region's master without the votes of unreachable nodes.
+type PromoteRequest struct {
+	Region geo.Region `json:"region"`
+	Node   string     `json:"node"`
+	// Without lists the voters to exclude.
+	Without []string `json:"without"`
+	// Stopped asserts that the excluded voters serve no clients. It is required if they could form a majority.
+	Stopped bool   `json:"stopped,omitempty"`
+	Reason  string `json:"reason"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+}
+
+const verbPromote = "region promote"
+
+// Verb implements Operation.
+func (PromoteRequest) Verb() string { return verbPromote }
+
+// Dry implements Operation.
+func (o PromoteRequest) Dry() bool { return o.DryRun }
+
+// In implements Operation.
+func (o PromoteRequest) In() (geo.Region, error) {
+	if o.Node == "" || len(o.Without) == 0 || o.Reason == "" {
+		return "", fmt.Errorf("%w: specify the node, the voters to exclude, and a reason", ErrBadRequest)
+	}
+	return o.Region, checkRegion(o.Region)
+}
+
+// Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.
+type Promoter interface {
+	Promote(ctx context.Context, op PromoteRequest, report Report) (Outcome, error)
+}

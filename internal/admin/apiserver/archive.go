@@ -1,0 +1,171 @@
+package apiserver
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
+)
+
+const (
+	pageSize = 100
+	// maxWait limits a long poll for events and must be below writeTimeout. pollInterval is how often it checks.
+	maxWait      = 20 * time.Second
+	pollInterval = 200 * time.Millisecond
+)
+
+// archive returns the Backend as an Archive, or an error.
+func (s *Server) archive() (api.Archive, error) {
+	if a, ok := s.cfg.Backend.(api.Archive); ok {
+		return a, nil
+	}
+	return nil, fmt.Errorf("%w: this node has no ledger or control logs", api.ErrNotReady)
+}
+
+// elsewhere forwards r and returns true if r names another region or node.
+func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
+	region, node := geo.Region(r.URL.Query().Get("region")), r.URL.Query().Get("node")
+	self := s.identity(api.Outcome{})
+	if region == "" {
+		region = self.Region
+	}
+	if region == self.Region && (node == "" || node == self.Node) {
+		return false
+	}
+	s.forward(w, r, region, nil)
+	return true
+}
+
+func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request) {
+	if s.elsewhere(w, r) {
+		return
+	}
+	query, err := ledgerQuery(r.URL.Query())
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	archive, err := s.archive()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	page, err := archive.LedgerEntries(r.Context(), query)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	page.Records = append([]api.LedgerRecord{}, page.Records...)
+	api.WriteJSON(w, http.StatusOK, page)
+}
+
+func ledgerQuery(values url.Values) (api.LedgerQuery, error) {
+	q := api.LedgerQuery{Stream: values.Get("stream"), After: values.Get("after"), Limit: pageSize}
+	switch open := values.Get("open"); open {
+	case "", "0", "false":
+	case "1", "true":
+		q.Open = true
+	default:
+		return q, fmt.Errorf("%w: open must be true or false, not %q", api.ErrBadRequest, open)
+	}
+	return q, limitParam(values, &q.Limit)
+}
+
+func limitParam(values url.Values, to *int) error {
+	if !values.Has("limit") {
+		return nil
+	}
+	n, err := strconv.Atoi(values.Get("limit"))
+	if err != nil || n < 1 || n > maxPage {
+		return fmt.Errorf("%w: limit must be a number from 1 to %d, not %q", api.ErrBadRequest, maxPage, values.Get("limit"))
+	}
+	*to = n
+	return nil
+}
+
+func (s *Server) serveLedgerEntry(w http.ResponseWriter, r *http.Request) {
+	if s.elsewhere(w, r) {
+		return
+	}
+	id := r.URL.Query().Get("id")
+	archive, err := s.archive()
+	if err == nil && id == "" {
+		err = fmt.Errorf("%w: name the record, e.g. ?id=ORDERS@us-east/1/42", api.ErrBadRequest)
+	}
+	var entry api.LedgerEntry
+	if err == nil {
+		entry, err = archive.LedgerEntry(r.Context(), id)
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	api.WriteJSON(w, http.StatusOK, entry)
+}
+
+// serveEvents returns the matching events after the cursor, optionally waiting for the first.
+func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
+	query, err := eventQuery(r.URL.Query())
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	archive, err := s.archive()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	deadline := time.Now().Add(query.Wait)
+	for {
+		page, err := archive.Events(r.Context(), query.After, query.Limit)
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		query.After = page.Next
+		page.Events = slices.DeleteFunc(slices.Clone(page.Events), func(e api.Event) bool { return !matchesEvent(query, e) })
+		timedOut := !page.More && !time.Now().Before(deadline)
+		if len(page.Events) > 0 || timedOut {
+			page.Events = append([]api.Event{}, page.Events...)
+			api.WriteJSON(w, http.StatusOK, page)
+			return
+		}
+		if !page.More && !sys.Sleep(r.Context(), pollInterval) {
+			fail(w, fmt.Errorf("%w: the node is stopping", api.ErrNotReady)) // or the client has disconnected
+			return
+		}
+	}
+}
+
+func eventQuery(values url.Values) (api.EventQuery, error) {
+	q := api.EventQuery{Kinds: values["kind"], Log: values.Get("log"), Region: geo.Region(values.Get("from")), Limit: pageSize}
+	var err error
+	if q.After, err = api.ParseEventCursor(values.Get("after")); err != nil {
+		return q, err
+	}
+	if values.Has("wait") {
+		q.Wait, err = time.ParseDuration(values.Get("wait"))
+		if err != nil || q.Wait < 0 || q.Wait > maxWait {
+			return q, fmt.Errorf("%w: wait must be a duration of at most %v, not %q", api.ErrBadRequest, maxWait, values.Get("wait"))
+		}
+	}
+	return q, limitParam(values, &q.Limit)
+}
+
+// matchesEvent reports whether e passes the filters.
+func matchesEvent(q api.EventQuery, e api.Event) bool {
+	ofKind := func(kind string) bool { return e.Kind == kind || strings.HasPrefix(e.Kind, kind+".") }
+	return (len(q.Kinds) == 0 || slices.ContainsFunc(q.Kinds, ofKind)) &&
+		(q.Log == "" || e.Log == q.Log || strings.HasPrefix(e.Log, q.Log+"@")) &&
+		(q.Region == "" || e.Region == q.Region)
+}
+
+// maxPage limits the number of rows in a response.
+const maxPage = 1000

@@ -1,0 +1,78 @@
+package apiserver
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"geomq/geo/certs"
+	"geomq/geo/gateway"
+	"geomq/geo/users"
+	"geomq/internal/admin/api"
+)
+
+const (
+	// peerTimeout is the total time that other nodes have to respond.
+	peerTimeout = 2 * time.Second
+	// A status request gets timeoutPerLog extra for each local log, up to maxExtraTimeout. Two rounds of requests must
+	// stay below requestTimeout.
+	timeoutPerLog   = 2 * time.Millisecond
+	maxExtraTimeout = 4 * time.Second
+)
+
+// Config configures a Server. Listen and Backend are required.
+type Config struct {
+	// Listen is HOST:PORT. Port 0 picks a free port; see Server.Addr.
+	Listen  string
+	Backend api.Backend
+	// Names lists the accepted host names besides IP addresses and "localhost". Requests for other names are rejected.
+	Names []string
+	// Insecure allows operations without a client certificate on a non-loopback listener.
+	Insecure bool
+	// Identity, if set, enables TLS for the server and for requests to other nodes. Verify requires a client
+	// certificate for everything except health checks and metrics.
+	Identity *certs.Identity
+	Verify   bool
+	// Optional accepts both TLS and plaintext.
+	Optional bool
+	// Users returns the current users; nil means that there is no users file. Secret authenticates nodes to each other;
+	// nil disables that.
+	Users  func() *users.Directory
+	Secret []byte
+	// Secrets, if set, replaces Secret to allow rotation. It returns all valid secrets, and requests are signed with
+	// the first.
+	Secrets func() [][]byte
+	// Version is the node's version for the metric geomq_build_info.
+	Version string
+	// PeerTimeout limits the wait for other nodes. The default is 2 s. A status of many logs gets up to 4 s more.
+	PeerTimeout time.Duration
+	// Gateway returns the status of the node's gateway. It is nil if the node has none.
+	Gateway func() gateway.Status
+	// Clients, if not nil, receives the reports that gateways send with their readiness requests.
+	Clients *gateway.Clients
+	// Isolation, if not nil, reports to gateways whether too few regions confirm the messages of a log.
+	Isolation func() gateway.Isolation
+	// Collectors are additional metrics of the node.
+	Collectors []prometheus.Collector
+	// Profiles, if not nil, returns the handler of a runtime profile. Administrators reach it at /debug/pprof/NAME.
+	Profiles func(name string) http.Handler
+	// Log is the logger. The default is slog.Default.
+	Log *slog.Logger
+}
+
+// withDefaults applies defaults to cfg. The error wraps ErrConfig.
+func (cfg Config) withDefaults() (Config, error) {
+	if cfg.Backend == nil || cfg.Listen == "" {
+		return cfg, fmt.Errorf("%w: Listen and Backend are required", api.ErrConfig)
+	}
+	if cfg.PeerTimeout == 0 {
+		cfg.PeerTimeout = peerTimeout
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.Default()
+	}
+	return cfg, nil
+}

@@ -1,0 +1,119 @@
+package apiserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
+)
+
+var errNoDelayed = fmt.Errorf("%w: this node does not handle delayed messages", api.ErrNotReady)
+
+func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
+	service, ok := s.cfg.Backend.(api.DelayedService)
+	if !ok {
+		fail(w, errNoDelayed)
+		return
+	}
+	limit := pageSize
+	err := limitParam(r.URL.Query(), &limit)
+	var list api.DelayedList
+	if name, team := r.URL.Query().Get("log"), visibleTo(r); err == nil && team == nil {
+		list, err = s.gatherDelayed(r, service, name, limit)
+	} else if err == nil { // the team's messages among those that are due first
+		list, err = s.gatherDelayed(r, service, name, maxPage)
+		list.Missing = slices.DeleteFunc(list.Missing, func(stream string) bool { return !team.derived(stream) })
+		list.Messages = slices.DeleteFunc(list.Messages, func(m api.DelayedMessage) bool { return !team.subject(m.Subject) })
+		list.Waiting, list.Messages = len(list.Messages), list.Messages[:min(limit, len(list.Messages))]
+		stream, _, _ := strings.Cut(name, "/")
+		readable := team.derived(stream) || team.log(geo.LogName(stream).Base())
+		if !readable {
+			list.Outcome = ""
+		}
+		if !readable && name != "" && errors.Is(err, api.ErrNotFound) { // an unknown log must look like another team's
+			err = nil
+		}
+	}
+	if errors.Is(err, api.ErrElsewhere) {
+		s.forward(w, r, s.region(), nil, err)
+		return
+	}
+	// Procedures wait for an empty list, and older clients ignore Missing.
+	if err == nil && list.Waiting == 0 && len(list.Missing) > 0 && !isLocal(r) {
+		err = fmt.Errorf("%w: no leader is ready to list the pending messages of %s; try again, or see geomq status", api.ErrNotReady, api.JoinNames(list.Missing))
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	list.Messages = append([]api.DelayedMessage{}, list.Messages...)
+	api.WriteJSON(w, http.StatusOK, list)
+}
+
+// isLocal reports whether r asks only for what this node knows, instead of what the nodes of its region know.
+func isLocal(r *http.Request) bool { return api.Scope(r.URL.Query().Get("scope")) == api.ScopeLocal }
+
+// gatherDelayed adds the pending messages of the logs that other nodes of the region lead to those of this node.
+func (s *Server) gatherDelayed(r *http.Request, service api.DelayedService, name string, limit int) (api.DelayedList, error) {
+	list, err := service.Later(r.Context(), name, limit)
+	if err != nil || isLocal(r) {
+		return list, err
+	}
+	for _, n := range s.nodesOf(s.region()) {
+		s.addDelayedOf(r.Context(), n, &list, name, limit)
+	}
+	slices.SortStableFunc(list.Messages, func(a, b api.DelayedMessage) int { return a.Due.Compare(b.Due) })
+	list.Messages = list.Messages[:min(limit, len(list.Messages))]
+	return list, nil
+}
+
+// addDelayedOf asks n for each log that is missing from list, until n fails to respond. It asks for one log at a time,
+// because a node of an earlier release does not report which logs its list lacks.
+func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.DelayedList, name string, limit int) {
+	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	if err != nil {
+		return
+	}
+	for _, stream := range slices.Clone(list.Missing) {
+		log, _, _ := strings.Cut(stream, "@")
+		if _, origin, ofOneOrigin := strings.Cut(name, "@"); ofOneOrigin {
+			log += "@" + origin
+		}
+		query := url.Values{"scope": {string(api.ScopeLocal)}, "log": {log}, "limit": {strconv.Itoa(limit)}}
+		var part api.DelayedList
+		err := apiclient.Get(ctx, client, 2*s.cfg.PeerTimeout, api.Prefix+"later?"+query.Encode(), &part)
+		if errors.Is(err, api.ErrNoAnswer) {
+			return
+		}
+		if err != nil || len(part.Missing) > 0 {
+			continue
+		}
+		list.Waiting += part.Waiting
+		list.Messages = append(list.Messages, part.Messages...)
+		list.Missing = slices.DeleteFunc(list.Missing, func(other string) bool { return other == stream })
+	}
+}
+
+func (s *Server) serveDelayedBacklog(w http.ResponseWriter, r *http.Request) {
+	counter, ok := s.cfg.Backend.(api.BacklogCounter)
+	if !ok {
+		fail(w, errNoDelayed)
+		return
+	}
+	switch backlog, err := counter.LaterBacklog(r.Context(), r.URL.Query().Get("log")); {
+	case errors.Is(err, api.ErrElsewhere):
+		s.forward(w, r, s.region(), nil, err)
+	case err != nil:
+		fail(w, err)
+	default:
+		api.WriteJSON(w, http.StatusOK, backlog)
+	}
+}

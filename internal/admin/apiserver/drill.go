@@ -1,0 +1,64 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
+)
+
+const (
+	// drillPollInterval is how often a drill checks whether its region has failed back early.
+	drillPollInterval = 100 * time.Millisecond
+	// drillFailbackTimeout is how long a drill tries to fail back.
+	drillFailbackTimeout = 5 * time.Minute
+)
+
+func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillRequest, report api.Report) (api.Outcome, error) {
+	// It must not end an operator's drain, or leave the deployment with a second region unavailable.
+	for _, r := range s.cfg.Backend.Regions() {
+		if state := cmp.Or(r.Standing.State, states.Up); r.Configured && state != states.Up {
+			return api.Outcome{}, fmt.Errorf("%w: %s is %s; a drill needs all regions up, see geomq region ls", api.ErrRefused, r.Name, state)
+		}
+	}
+	reason, hold := cmp.Or(op.Reason, "drill"), time.Duration(op.HoldSeconds*float64(time.Second))
+	outcome, err := operator.DrainRegion(ctx, api.DrainRegionRequest{Region: op.Region, Reason: reason, DryRun: op.DryRun}, report)
+	if op.DryRun {
+		outcome.Text += fmt.Sprintf(", and fail back after %s", hold)
+		return outcome, err
+	}
+	if err != nil { // a drain that fails or is cancelled reopens the logs
+		return api.Outcome{}, err
+	}
+	step := api.Step{Name: api.DrillHoldStep, State: api.StepRunning}
+	report(step)
+	isUp := func() bool {
+		return slices.ContainsFunc(s.cfg.Backend.Regions(), func(r api.Region) bool { return r.Name == op.Region && r.Standing.State == states.Up })
+	}
+	holding, endHold := context.WithTimeout(ctx, hold)
+	defer endHold()
+	for sys.Sleep(holding, drillPollInterval) && !isUp() {
+	}
+	step.State = api.StepDone
+	report(step)
+
+	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillFailbackTimeout)
+	defer cancel()
+	for {
+		_, err = operator.Failback(back, api.FailbackRequest{Region: op.Region, Reason: reason}, report)
+		failedBackEarly := errors.Is(err, api.ErrRefused) && isUp()
+		if err == nil || failedBackEarly {
+			return api.Outcome{Text: fmt.Sprintf("%s was drained, and has failed back", op.Region)}, ctx.Err()
+		}
+		if errors.Is(err, api.ErrElsewhere) || !sys.Sleep(back, time.Second) {
+			// The error is not wrapped, because a refusal would mean that nothing was changed.
+			return api.Outcome{}, fmt.Errorf("%s is still drained: %v; run geomq failback %[1]s", op.Region, err)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package apiserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"mime"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"geomq/geo/users"
+	"geomq/internal/admin/api"
+)
+
+// guard rejects requests for other hosts, which prevents DNS rebinding, and operations that a foreign web page could
+// have sent.
+func (s *Server) guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Cache-Control", "no-store")
+		isOperation := strings.HasPrefix(r.URL.Path, api.OperationPath)
+		switch {
+		case !api.AllowedHost(r.Host, s.cfg.Names):
+			api.WriteError(w, http.StatusMisdirectedRequest, api.CodeHost, fmt.Sprintf(
+				"unknown host name %q; use the node's IP address, or add the name to its configuration", r.Host))
+		case isOperation && r.Method != http.MethodPost:
+			w.Header().Set("Allow", "POST")
+			api.WriteError(w, http.StatusMethodNotAllowed, api.CodeMethod, "operations must be sent with POST")
+		case !isOperation && r.Method != http.MethodGet && r.Method != http.MethodHead:
+			w.Header().Set("Allow", "GET, HEAD")
+			api.WriteError(w, http.StatusMethodNotAllowed, api.CodeMethod, "this part of the API is read-only: use GET or HEAD")
+		case slices.Contains(openPaths, r.URL.Path):
+			next.ServeHTTP(w, r)
+		default:
+			if a, ok := s.admit(w, r); ok {
+				next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, a)))
+			}
+		}
+	})
+}
+
+// admit authenticates the caller, requires read access, and rejects possibly forged operations. The role for each
+// operation is checked by its handler.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
+	a, err := s.authenticate(w, r)
+	if s.users() != nil && !a.known {
+		s.unlisted.record(r, err)
+	}
+	var unauthenticated unauthenticatedError
+	switch {
+	case errors.As(err, &unauthenticated):
+		requireLogin(w, err.Error())
+	case err != nil:
+		fail(w, err)
+	case s.cfg.Verify && !hasClientCert(r) && !a.known:
+		const text = "this node requires a client certificate signed by its CA; geomq reads one from GEOMQ_CERT and GEOMQ_KEY"
+		if s.users() != nil {
+			requireLogin(w, text+", or a user name and password from GEOMQ_USER and GEOMQ_PASSWORD")
+		} else {
+			api.WriteError(w, http.StatusForbidden, api.CodeForbidden, text)
+		}
+	case !a.role.Covers(users.View) && !s.admitsTeam(r, a):
+		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, s.denyReason(a, users.View, "reading this"))
+	default:
+		if !a.role.Covers(users.View) {
+			w.Header().Set(teamHeader, "1")
+		}
+		reason := s.forbids(r, a)
+		if !strings.HasPrefix(r.URL.Path, api.OperationPath) || reason == "" {
+			return a, true
+		}
+		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, reason)
+	}
+	return a, false
+}
+
+// openPaths need no authentication. They are for monitoring and reveal no message data.
+var openPaths = []string{"/healthz", "/readyz", "/metrics"}
+
+// hasClientCert reports whether the caller presented a verified certificate.
+func hasClientCert(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
+
+// forbids returns why the operation in r is rejected regardless of a's role, or "".
+func (s *Server) forbids(r *http.Request, a caller) string {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	switch {
+	case r.Header.Get(api.OperationHeader) == "" || kind != "application/json":
+		return "operations require the headers Geomq-Verb: 1 and Content-Type: application/json, to prevent cross-site requests"
+	case !api.SameSite(r):
+		return "cross-site operations are not allowed"
+	case !s.trusts(r, a):
+		return fmt.Sprintf("this node listens on the non-loopback address %s and you presented no certificate: operations there require tls.verify or insecure: true in its configuration", s.Addr())
+	}
+	return ""
+}
+
+// trusts reports whether the caller is authenticated, local, or allowed by Insecure.
+func (s *Server) trusts(r *http.Request, a caller) bool {
+	return s.cfg.Insecure || a.known || hasClientCert(r) || onLoopback(s.listener.Addr())
+}
+
+func onLoopback(address net.Addr) bool {
+	tcp, ok := address.(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}

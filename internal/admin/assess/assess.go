@@ -1,0 +1,309 @@
+package assess
+
+import (
+	"cmp"
+	"slices"
+
+	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/mirror"
+)
+
+// Values of LogAssessment.Reason.
+const (
+	reasonBehind        = "behind"
+	reasonOnlyHere      = "kept only here"
+	reasonNoReport      = "no replica reports"
+	reasonConflict      = "replicas contradict"
+	reasonNoOrigin      = "origin does not answer"
+	reasonDuplicateNode = "in a closed process"
+)
+
+// copyID identifies one region's copy of a CommitLog.
+type copyID struct {
+	stream string
+	region geo.Region
+}
+
+// contradictions returns the replicas that have diverged from their origin. Their offsets do not show what is safe.
+func contradictions(s api.Status) map[copyID]bool {
+	found := map[copyID]bool{}
+	for _, l := range s.Links {
+		if contradicts(&l) {
+			found[copyID{s.StreamOf(l), l.To}] = true
+		}
+	}
+	return found
+}
+
+// contradicts reports whether the link is halted because its replica has diverged.
+func contradicts(l *api.Link) bool {
+	return l.State == api.LinkHalted && mirror.Cause(l.Cause).Contradicts()
+}
+
+// evidence collects the data in a Status about one CommitLog.
+type evidence struct {
+	log    geo.LogName
+	queue  string
+	region geo.Region // the log's origin
+	origin *api.Log   // the origin's own report, or nil
+	// holders has the reports of the replicas whose offsets are known.
+	holders []*api.Log
+	// applied is the highest last offset of any replica. head is the origin's latest known last offset, and fresh means
+	// that it is at most one heartbeat old.
+	applied, head geo.Offset
+	replicas      bool       // at least one other region reports
+	epochs        geo.Epochs // the longest reported table
+	conflict      bool       // a replica is halted because it has diverged
+	fresh         bool
+	seconds       *float64             // the lag of the most advanced replica
+	bounded       bool                 // seconds is an upper bound
+	numbered      bool                 // it is one of several queues
+	ended         geo.Offset           // the last offset known in the origin's region before the log became unavailable
+	heartbeat     *api.OriginHeartbeat // the origin's latest heartbeat to any reporting link
+}
+
+// Assess computes the safety assessment from s alone.
+func Assess(s api.Status) api.Assessment {
+	all := collect(s)
+	v := api.Assessment{Regions: []api.RegionAssessment{}, Troubles: findProblems(s)}
+	for _, region := range regionsOf(s) {
+		rv := api.RegionAssessment{Region: region.Name, Safe: api.Safe, RPOZero: findRPOZero(&s, region, all)}
+		for _, e := range all {
+			if e.region == region.Name && !rpoZeroCovers(rv.RPOZero, e) {
+				addLog(&rv, e.assess(s))
+			}
+		}
+		for _, t := range s.Twins {
+			if t.Region == region.Name {
+				addDuplicate(&rv, t)
+			}
+		}
+		responded := s.Scope == api.ScopeAll && region.State == api.RegionUp
+		reported := region.Name == s.Region || responded
+		if !reported && rv.Safe == api.Safe {
+			rv.Safe = api.Uncertain
+		}
+		rv.Text = describeRegion(&rv, &s, reported, region.State) + clientStreamsText(&s, region.Name) + bucketHomeText(&s, region.Name)
+		v.Regions = append(v.Regions, rv)
+		v.Code = Worse(v.Code, rv.Safe)
+		v.Troubles = append(v.Troubles, throttledLinks(&s, &rv)...)
+	}
+	return v
+}
+
+// Worse updates the exit code with one region's safety. Unsafe outweighs uncertain.
+func Worse(code int, safe api.Safety) int {
+	switch {
+	case safe == api.Unsafe || code == 1:
+		return 1
+	case safe == api.Uncertain:
+		return 2
+	}
+	return code
+}
+
+// regionsOf lists the regions of s, and origins that s has no Region for.
+func regionsOf(s api.Status) []api.Region {
+	regions := slices.DeleteFunc(slices.Clone(s.Regions), func(r api.Region) bool { return api.IsWitness(&s, r.Name) })
+	add := func(name geo.Region) {
+		if name != "" && !api.IsWitness(&s, name) && !slices.ContainsFunc(regions, func(r api.Region) bool { return r.Name == name }) {
+			regions = append(regions, api.Region{Name: name, State: api.RegionUnknown})
+		}
+	}
+	add(s.Region)
+	for _, l := range s.Logs {
+		if !l.NoOrigin {
+			add(l.Origin)
+		}
+	}
+	for _, l := range s.Links {
+		if !l.NoOrigin {
+			add(l.Origin)
+		}
+	}
+	return regions
+}
+
+// collect groups s by CommitLog, sorted by name. It skips control logs, whose records can be written again.
+func collect(s api.Status) []*evidence {
+	byStream := map[string]*evidence{}
+	of := func(stream string, log geo.LogName, queue string, origin geo.Region) *evidence {
+		if byStream[stream] == nil {
+			c, err := geo.ParseCommitLog(stream)
+			byStream[stream] = &evidence{log: log, queue: queue, region: origin, numbered: err == nil && c.Queue != geo.SoleQueue}
+		}
+		return byStream[stream]
+	}
+	contradicts := contradictions(s)
+	for i := range s.Logs {
+		l := &s.Logs[i]
+		if !l.Log.Internal() && !l.NoOrigin && !contradicts[copyID{l.Stream, l.Region}] {
+			of(l.Stream, l.Log, l.Queue, l.Origin).addLog(l)
+		}
+	}
+	for i := range s.Links {
+		l := &s.Links[i]
+		if !l.Log.Internal() && !l.NoOrigin {
+			of(s.StreamOf(*l), l.Log, l.Queue, l.Origin).addLink(l)
+		}
+	}
+	for i := range s.Links {
+		l := &s.Links[i]
+		if e := byStream[s.StreamOf(*l)]; e != nil && e.origin == nil && e.applied == 0 && l.From == l.Origin && l.Cause == string(mirror.CauseDenied) {
+			delete(byStream, s.StreamOf(*l)) // the region does not write this log, so there is nothing to lose
+		}
+	}
+	addRetired(&s, byStream)
+	var out []*evidence
+	for _, e := range byStream {
+		out = append(out, e)
+	}
+	slices.SortFunc(out, func(a, b *evidence) int {
+		return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.queue, b.queue), cmp.Compare(a.region, b.region))
+	})
+	return out
+}
+
+func (e *evidence) addLog(l *api.Log) {
+	if len(l.Epochs) > len(e.epochs) {
+		e.epochs = l.Epochs
+	}
+	if l.State == api.LogWaiting || l.State == api.LogConflict {
+		if l.State == api.LogWaiting && l.Region == l.Origin && !l.Unknown {
+			e.ended = max(e.ended, l.Last)
+		}
+		return // its offsets are unknown or belong to another stream
+	}
+	if l.Region == l.Origin {
+		e.origin = l
+		e.head = max(e.head, l.Last)
+		e.fresh = true
+		return
+	}
+	e.replicas = true
+	e.applied = max(e.applied, l.Last)
+	e.holders = append(e.holders, l)
+}
+
+func (e *evidence) addLink(l *api.Link) {
+	if contradicts(l) {
+		e.conflict = true // a diverged replica does not protect the origin's data
+		return
+	}
+	started := l.State == api.LinkStreaming || l.Applied != 0
+	if l.To == l.Origin || !started {
+		return
+	}
+	e.replicas = true
+	e.applied = max(e.applied, l.Applied)
+	if h := l.OriginHeard; h != nil && (e.heartbeat == nil || h.At.After(e.heartbeat.At)) {
+		e.heartbeat = h
+	}
+	e.addLag(l)
+	if l.From != l.Origin {
+		return // the origin may be ahead of a relay's head
+	}
+	e.head = max(e.head, l.Head)
+	e.fresh = e.fresh || l.LagEntries != nil
+}
+
+// addLag keeps the lowest lag. A lag based on a response from the origin is an upper bound and is preferred to the
+// unbounded lags of older versions.
+func (e *evidence) addLag(l *api.Link) {
+	bounded := !l.OriginAsked.IsZero()
+	switch {
+	case l.LagSeconds == nil:
+		return
+	case !bounded && e.bounded:
+		return // keep the upper bound
+	case !bounded && l.From != l.Origin:
+		return // the origin may be ahead of the relay
+	}
+	firstBound := bounded && !e.bounded
+	if e.seconds == nil || firstBound || *l.LagSeconds < *e.seconds {
+		e.seconds, e.bounded = l.LagSeconds, bounded
+	}
+}
+
+// assess determines whether the CommitLog is replicated to another region within the tolerance.
+func (e *evidence) assess(s api.Status) api.LogAssessment {
+	v := api.LogAssessment{Log: e.log, Queue: e.queue, Safe: api.Safe, Numbered: e.numbered}
+	switch {
+	case e.onlyHere(s):
+		atRisk(&v, api.Unsafe, reasonOnlyHere, e.origin.Entries)
+	case !e.replicas && e.conflict:
+		v.Safe, v.Reason = api.Unsafe, reasonConflict
+		if e.origin != nil {
+			v.Entries = e.origin.Entries
+		}
+	case !e.replicas:
+		v.Safe, v.Reason = api.Uncertain, reasonNoReport
+		if e.origin != nil {
+			v.Entries = e.origin.Entries
+		}
+	case !e.fresh:
+		e.estimate(&v)
+	default:
+		atRisk(&v, api.Unsafe, reasonBehind, e.lag())
+		if v.Safe == api.Unsafe {
+			v.Seconds = e.seconds
+		}
+		if e.bounded && *e.seconds <= s.ToleranceSeconds {
+			v.Safe = api.Safe
+		}
+	}
+	return v
+}
+
+// estimate computes the possible loss for an unreachable origin: the lag at its last heartbeat plus the writes until
+// the next one was due. Writes after that are unknown.
+func (e *evidence) estimate(v *api.LogAssessment) {
+	v.Safe = api.Uncertain
+	v.Reason = reasonNoOrigin
+	v.Estimated = true
+	e.head = max(e.head, e.ended)
+	if e.heartbeat == nil {
+		v.Entries = e.lag()
+		return
+	}
+	e.head = max(e.head, e.heartbeat.Last)
+	v.Entries = e.lag() + e.heartbeat.UnheardEntries
+	v.Heard = e.heartbeat.At
+	v.Seconds = e.heartbeat.WindowSeconds
+}
+
+// atRisk sets the assessment if at least one entry is at risk.
+func atRisk(a *api.LogAssessment, safe api.Safety, reason string, entries uint64) {
+	if entries > 0 {
+		a.Safe = safe
+		a.Reason = reason
+		a.Entries = entries
+	}
+}
+
+// onlyHere reports whether the log is meant to exist only in its origin's region.
+func (e *evidence) onlyHere(s api.Status) bool {
+	if e.origin == nil || e.replicas {
+		return false
+	}
+	if e.origin.State == api.LogRetired {
+		return allResponded(&s)
+	}
+	if len(e.origin.Regions) > 0 {
+		return len(e.origin.Regions) == 1
+	}
+	return len(regionsOf(s)) == 1
+}
+
+// lag returns an upper bound on the entries that exist only at the origin.
+func (e *evidence) lag() uint64 {
+	from := e.applied
+	if e.origin != nil && e.origin.First > 0 {
+		from = max(from, e.origin.First-1)
+	}
+	if e.head <= from {
+		return 0
+	}
+	return e.epochs.Between(from, e.head)
+}

@@ -1,0 +1,136 @@
+package assess
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/admin/api"
+)
+
+// regionProblems reports a region that is suspect or has failed over.
+func regionProblems(s *api.Status, r *api.Region) []api.Problem {
+	t := api.Problem{Kind: api.ProblemRegion, Region: r.Name}
+	switch r.Standing.State {
+	case states.Suspect:
+		t.Grave = s.At.Sub(r.Standing.Since) >= offlineGracePeriod // a majority would have decided by now
+		t.Text = fmt.Sprintf("%s; if no majority can decide, fail over manually: geomq failover --from %s", r.Standing, r.Name)
+	case states.Down:
+		t.Grave = true
+		t.Text = fmt.Sprintf("%s; start its nodes and it fails back", r.Standing)
+		switch {
+		case r.Standing.Forced:
+			t.Text = fmt.Sprintf("%s; the failover was forced, and lasts until geomq failback %s", r.Standing, r.Name)
+		case r.Standing.Impairment != "":
+			t.Text = fmt.Sprintf("%s is down and has failed over to %s: %s; it can fail back once that is repaired", r.Name, r.Standing.StandIn, r.Standing.Impairment)
+		}
+	case states.Returning:
+		t.Text = fmt.Sprintf("%s; it fails back after it has been up to date and healthy for at least failover.home_after, or now with: geomq failback %s", r.Standing, r.Name)
+		if e := failbackBlocker(s, r.Name); e != nil {
+			t.Text = fmt.Sprintf("%s; it fails back once %s has caught up with %s. %s Fix: %s", r.Standing, e.To, e.From, e.Text, e.Command)
+		}
+	case states.Draining:
+		t.Text = r.Standing.String()
+	case states.Drained:
+		t.Text = fmt.Sprintf("%s; it may be stopped, or brought back: geomq failback %s", r.Standing, r.Name)
+	default:
+		return nil
+	}
+	return []api.Problem{t}
+}
+
+// failbackBlocker returns the rate limit that delays a region's failback, or nil. Failback does not wait for paused
+// links.
+func failbackBlocker(s *api.Status, region geo.Region) *api.Explanation {
+	for _, other := range s.Regions {
+		for _, e := range []*api.Explanation{s.Explain(other.Name, region), s.Explain(region, other.Name)} {
+			if e != nil && e.By == api.HeldByCap {
+				return e
+			}
+		}
+	}
+	return nil
+}
+
+// offlineGracePeriod is how long a node may be unreachable before it is reported. A restart takes less.
+const offlineGracePeriod = 10 * time.Second
+
+// offlineNodes reports each unreachable witness, and each unreachable node of a region with several copies.
+func offlineNodes(s *api.Status) (all []api.Problem) {
+	for i := range s.Logs {
+		l := &s.Logs[i]
+		left := len(slices.DeleteFunc(slices.Clone(l.Copies), func(c api.Copy) bool { return c.Offline }))
+		for _, c := range l.Copies {
+			offline := time.Duration(c.SilentSeconds * float64(time.Second))
+			result := slices.ContainsFunc(all, func(t api.Problem) bool { return t.Region == l.Region && t.Node == c.Node })
+			if !c.Offline || offline < offlineGracePeriod || result {
+				continue
+			}
+			text := fmt.Sprintf("%s, a node of %s, has not responded for %s: start it", c.Node, l.Region, api.FormatAge(offline))
+			if slices.ContainsFunc(s.Disks, func(d api.Disk) bool { return d.Region == l.Region && d.Node == c.Node && d.State != api.DiskOK }) { // it did respond
+				text = fmt.Sprintf("%s, a node of %s, has not replicated for %s: check its disk", c.Node, l.Region, api.FormatAge(offline))
+			}
+			switch {
+			case l.Election != nil && left < 2:
+				text += "; without it the region has no copy to fail over to"
+			case l.Election == nil && len(l.Copies) > 2 && left <= len(l.Copies)/2:
+				text += "; too few nodes are left for the region's logs to accept writes"
+			case l.Election == nil && len(l.Copies) > 2 && left == len(l.Copies)/2+1:
+				text += "; if another one fails, the region's logs stop accepting writes"
+			}
+			all = append(all, api.Problem{Kind: api.ProblemRegion, Grave: true, Region: l.Region, Node: c.Node, Text: text})
+		}
+	}
+	for _, w := range s.Witnesses {
+		if offline := time.Duration(w.SilentSeconds * float64(time.Second)); offline >= offlineGracePeriod {
+			all = append(all, api.Problem{Kind: api.ProblemRegion, Grave: true, Region: w.Name, Text: fmt.Sprintf(
+				"%s, a witness, has not responded to %s for %s: start it; until then, a region failure may leave no quorum for failover", w.Name, s.Region, api.FormatAge(offline))})
+		}
+	}
+	return all
+}
+
+// riskAge is the age in seconds at which an unreplicated entry becomes critical. It matches the alert
+// GeomqRegionAtRisk.
+const riskAge = 30
+
+// riskProblems reports regions with unreplicated entries older than riskAge. It requires ScopeAll.
+func riskProblems(s *api.Status) (all []api.Problem) {
+	if s.Scope != api.ScopeAll {
+		return nil
+	}
+	for _, v := range s.Verdict.Regions {
+		old := func(l api.LogAssessment) bool {
+			return l.Reason == reasonBehind && (l.Seconds == nil || *l.Seconds > riskAge)
+		}
+		if !slices.ContainsFunc(v.Logs, old) {
+			continue
+		}
+		text := fmt.Sprintf("%s is not safe to lose: %s %s not replicated", v.Region, geo.Entries(v.Entries), geo.Are(v.Entries))
+		if v.Seconds != nil {
+			text += fmt.Sprintf(", the oldest for %s", api.FormatAge(time.Duration(*v.Seconds*float64(time.Second))))
+		}
+		if e := nearestCopy(s, v.Region); e != nil {
+			text += fmt.Sprintf(". %s Fix: %s", e.Text, cmp.Or(e.Command, fmt.Sprintf("geomq link explain %s:%s", e.From, e.To)))
+		}
+		all = append(all, api.Problem{Kind: api.ProblemRisk, Grave: true, Region: v.Region, Text: text})
+	}
+	return all
+}
+
+// nearestCopy explains the bottleneck of origin's least-lagging replica, or returns nil.
+func nearestCopy(s *api.Status, origin geo.Region) *api.Explanation {
+	var best *api.DashboardLinks
+	for _, c := range s.Dashboard().Copies {
+		if c.From == origin && c.LagSeconds != nil && (best == nil || *c.LagSeconds < *best.LagSeconds) {
+			best = &c
+		}
+	}
+	if best == nil {
+		return nil
+	}
+	return best.HeldBack
+}
