@@ -87,6 +87,9 @@ func commandLines(parent string, cmd *cobra.Command) (lines []string) {
 		lines = append(lines, "command "+path)
 		cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 			lines = append(lines, strings.TrimSpace(fmt.Sprintf("flag %s --%s %s %s", path, f.Name, f.Value.Type(), f.Shorthand)))
+			if f.Value.Type() == "stringArray" { // a repeatable flag accepts everything that a single one did
+				lines = append(lines, strings.TrimSpace(fmt.Sprintf("flag %s --%s string %s", path, f.Name, f.Shorthand)))
+			}
 		})
 		for _, child := range cmd.Commands() {
 			lines = append(lines, commandLines(path+" ", child)...)
