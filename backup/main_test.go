@@ -6,4 +6,11 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }
+func TestMain(m *testing.M) {
+	// One test for each feature. The others run with -tags deployment.
+	parallel.Sample(
+		"TestLostRegionIsRestoredAndCatchesUp",
+		"TestInterruptedAndCorruptBackups",
+	)
+	parallel.Run(m, parallel.All)
+}

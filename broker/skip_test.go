@@ -161,6 +161,7 @@ func TestMain(m *testing.M) {
 	if data := os.Getenv(killedData); data != "" {
 		skipAndHang(data)
 	}
+	parallel.Sample("TestCluster") // the other clusters run with -tags deployment
 	parallel.Run(m, 24)
 }
 

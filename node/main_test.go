@@ -6,4 +6,36 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }
+func TestMain(m *testing.M) {
+	// One test for each feature. The others run with -tags deployment.
+	parallel.Sample(
+		"TestLogsReplicateAtSameOffsets",
+		"TestLogsOfSeveralBrokers",
+		"TestSlaveTakesOverAfterCleanShutdown",
+		"TestOriginRecoversFromOldDisk",
+		"TestReplicaWithHoleIsRebuilt",
+		"TestScrubReplacesCorruptEntry",
+		"TestAutomaticFailoverAndFailback",
+		"TestDrainAndFailback",
+		"TestAddAndRemoveRegion",
+		"TestEmbeddedGatewayServesClientsAndMetrics",
+		"TestApplicationsConsumeAllRegions",
+		"TestSavedSequenceResumesInAnyRegion",
+		"TestGroupFailoverAndFailback",
+		"TestDeadLetters",
+		"TestDelayedMessagesAndTransactions",
+		"TestBucketIsConsistentAcrossRegions",
+		"TestOtherRegionsConfirmMessage",
+		"TestConfirmedLog",
+		"TestQueueCountChangePreservesKeyOrder",
+		"TestViewHasEachKeyOnce",
+		"TestBroadcastReachesEachSubscriberOnce",
+		"TestRocketMQRedeliversUncommittedMessages",
+		"TestStreamMigration",
+		"TestPurge",
+		"TestPauseLinks",
+		"TestReloadAppliesConfiguration",
+		"TestUsersFileReload",
+	)
+	parallel.Run(m, parallel.All)
+}

@@ -6,4 +6,13 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }
+func TestMain(m *testing.M) {
+	// One test for each feature. The others run with -tags deployment.
+	parallel.Sample(
+		"TestKill",
+		"TestPowerCutOfAReplica",
+		"TestSlaveTakesOverFromKilledMaster",
+		"TestGatewayClientFailsOverAndBack",
+	)
+	parallel.Run(m, parallel.All)
+}

@@ -84,6 +84,7 @@ func (c contents) configureStore(cfg *configs.Config, dir string) {
 // TestStoresFromEarlierReleasesOpen checks that data directories and backups written by releases have the
 // same contents after an upgrade, and accept new writes.
 func TestStoresFromEarlierReleasesOpen(t *testing.T) {
+	parallel.SkipUnlessSampled(t)
 	t.Parallel()
 	stores, err := filepath.Glob("testdata/stores/*.tar.gz")
 	if err != nil || len(stores) == 0 {

@@ -6,10 +6,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"geomq/internal/testkit/parallel"
 )
 
 // slowShards is the number of suites that the tests with the build tag "slow" are divided into.
 const slowShards = 8
+
+// sampledPackages call parallel.Sample, so go test ./... runs only some of their deployments.
+var sampledPackages = []string{"backup", "broker", "node", "test/chaos", "test/docs"}
 
 // A suite is a set of tests and the way to run them.
 type suite struct {
@@ -79,11 +84,13 @@ func suites(all []test) ([]*suite, error) {
 	}
 
 	list := []*suite{
-		module(suite{name: "unit", gate: true, dir: "."}),
+		module(suite{name: "unit", gate: true, dir: ".", skips: []string{parallel.NotInSample}}),
+		packages(suite{name: "deployment", gate: true, dir: ".", build: []string{"-tags=deployment"}},
+			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
 		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
 		// The tests under test exercise child processes, which have no race detector.
 		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
-		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
+		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race", "-tags=deployment"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
 			func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) }),
 		// Go 1.26 shares one race context among the timers of a synctest bubble, and crashes if two threads run expired
 		// timers at once (go.dev/issue/78156). The detector tracks synchronization, so it also works with one thread.
@@ -116,7 +123,7 @@ func suites(all []test) ([]*suite, error) {
 		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, tagged("planned,slow")),
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
 			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
-		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
+		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
 		module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
 		// Watermill's conformance suite skips the tests that do not apply to a package's features.
 		module(suite{name: "frameworks", dir: "test/frameworks", timeout: 30 * time.Minute,

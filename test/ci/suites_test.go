@@ -1,7 +1,10 @@
 package main
 
 import (
+	"io/fs"
 	"os"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -74,5 +77,40 @@ func TestSuitesSelectByTagAndModule(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), orphan) {
 			t.Errorf("got %v, want an error that names %s", err, orphan)
 		}
+	}
+}
+
+// A package with a sample skips its other deployments in the suite unit, so the suite deployment must run it.
+func TestSamplesNameTestsOfTheDeploymentSuite(t *testing.T) {
+	tree := os.DirFS("../..")
+	tests, err := inventory(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	call := regexp.MustCompile(`\tparallel\.Sample\(([^)]*)\)`)
+	found := 0
+	err = fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		source, err := fs.ReadFile(tree, name)
+		sample := call.FindSubmatch(source)
+		if sample == nil {
+			return err
+		}
+		found++
+		dir := path.Dir(name)
+		if !slices.Contains(sampledPackages, dir) {
+			t.Errorf("%s calls parallel.Sample: add it to sampledPackages", dir)
+		}
+		for _, sampled := range regexp.MustCompile(`\w+`).FindAllString(string(sample[1]), -1) {
+			if !slices.ContainsFunc(tests, func(t test) bool { return t.Dir == dir && t.Name == sampled }) {
+				t.Errorf("the sample of %s has %s, which does not exist", dir, sampled)
+			}
+		}
+		return nil
+	})
+	if err != nil || found != len(sampledPackages) {
+		t.Errorf("found %d samples, want %d: %v", found, len(sampledPackages), err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // prerequisites maps pages to the page whose deployments they continue to use.
@@ -20,6 +21,7 @@ var prerequisites = map[string]string{"docs/backup.md": "docs/operating.md"}
 
 // TestGuideCommandsRun runs the sh blocks of README.md and of every document below docs/.
 func TestGuideCommandsRun(t *testing.T) {
+	parallel.SkipUnlessSampled(t)
 	t.Parallel()
 	for _, document := range documents(t) {
 		if prerequisites[document] != "" {

@@ -6,4 +6,7 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.RunExclusive(m, 10) }
+func TestMain(m *testing.M) {
+	parallel.Sample("TestTutorialSessionsRun") // the commands of the other pages run with -tags deployment
+	parallel.RunExclusive(m, 10)
+}

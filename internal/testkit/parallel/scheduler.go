@@ -51,6 +51,7 @@ func Long(t *testing.T) {
 // go first, then larger deployments.
 func Deploy(t testing.TB, brokers int) {
 	t.Helper()
+	SkipUnlessSampled(t)
 	RealNodes(t)
 	scheduler.Lock()
 	defer scheduler.Unlock()

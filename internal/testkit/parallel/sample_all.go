@@ -1,0 +1,6 @@
+//go:build deployment || slow
+
+package parallel
+
+// allDeployments makes Sample ineffective.
+const allDeployments = true

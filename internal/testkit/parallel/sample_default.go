@@ -1,0 +1,5 @@
+//go:build !deployment && !slow
+
+package parallel
+
+const allDeployments = false
