@@ -12,6 +12,19 @@
 //	return client.Consume(ctx, client.FollowConfig{URL: urls, Log: "ORDERS", Max: 1},
 //		func(order client.Received) error { return eat(order.Body) })
 //
+// The URL lists the addresses of several regions, the local one first.
+//
+// # Installation
+//
+// The package does not depend on the server. Point the module geomq at its git URL, ending in .git, and a branch, commit
+// or tag:
+//
+//	go env -w GOPRIVATE=git.example.com
+//	go mod edit -replace geomq=git.example.com/team/geomq.git@main
+//	go mod tidy
+//
+// For a local clone, use -replace geomq=../geomq. docs/security.md explains credentials.
+//
 // # Choosing an API
 //
 //	Producer.Produce       sends a message and waits until it is stored, failing over if necessary
@@ -28,14 +41,17 @@
 //	Producer.Confirm       waits until a message is replicated to other regions; ConfirmAll for several
 //	Producer.Commit        commits a transactional message (see DeliveryOptions); Drop cancels it
 //
-// Use Hooks for metrics and tracing, and package importer to import files.
+// Use Hooks for metrics and tracing, as examples/tracing does with OpenTelemetry, and package importer to import files.
 //
 // # Guarantees
 //
 // A Producer gives each message a UUIDv7 as its Nats-Msg-Id and returns once a log has acknowledged it. Until then it
 // retries with the same key at each address in turn. A log discards duplicates within its duplicate window, and Consume
-// discards them in any case. Publish makes one attempt at one address. ProduceAsync does not block; Flush and Close
-// wait until every message is acknowledged or has failed.
+// discards them in any case. Publish makes one attempt at one address. ProduceAsync does not wait for the
+// acknowledgement; Flush waits until every message is acknowledged or has failed, and Close does so for up to 25 s.
+//
+// Messages that a failed region had acknowledged but not replicated are unavailable until it recovers. If ConfirmAll
+// fails for that reason, produce the messages again with the same IDs.
 //
 // A message can be delayed, or held until Commit, before it enters its log (see DeliveryOptions). Drop cancels it from any
 // region. Answer responds to transaction checks, which regions send for messages whose producer has crashed.
@@ -53,6 +69,34 @@
 //
 // Token encodes any text as a single subject token, without collisions.
 //
+// # Consumer groups
+//
+//	cfg := client.WorkConfig{URL: urls, Group: "BILLING", Create: &client.GroupConfig{Topics: []string{"orders.>"}}}
+//	err := client.Work(ctx, cfg, func(ctx context.Context, order client.Received) error { return bill(ctx, order) })
+//
+// Ordered groups, groups with the scope "everywhere" and groups over several logs must be created with geomq group
+// create. If an operator has configured the group, the topics in Create must be the group's.
+//
+// A message that waits after RetryAfter counts towards MaxAckPending, and delivery stops at that limit. For a long wait,
+// publish it again as a delayed message. Work does not prefetch for a group with MaxDeliver, because a crash would use up
+// a delivery of each prefetched message.
+//
+// Run members in every region that has producers. Otherwise a member also consumes the logs of regions without members,
+// and when it fails back, those logs stall until its absence is detected, which takes about 10 s.
+//
+// # Transactions
+//
+//	ack, err := producer.Produce(ctx, client.Message{Subject: "orders.paid", Body: order, Terms: client.DeliveryOptions{Producer: "SHOP"}})
+//	if err != nil {
+//		return err
+//	}
+//	if err := pay(order); err != nil {
+//		return errors.Join(err, producer.Drop(ctx, ack))
+//	}
+//	return producer.Commit(ctx, ack)
+//
+// Every instance also runs Answer for the name SHOP. examples/shop is a complete program.
+//
 // # Concurrency
 //
 // All functions are safe for concurrent use. Each call opens and closes its own connection; a Producer keeps one per
@@ -65,7 +109,8 @@
 // ctx ends. With several addresses, a client fails over to the next one within 5 s, even if the region hangs: a
 // connection is considered lost after 3 s without a response (configurable with nats.PingInterval and
 // nats.MaxPingsOutstanding in the Options). A Producer fails back to an earlier address 2 to 4 s after its region has
-// recovered, and a group member after 3 to 5 s. Readers do not fail back.
+// recovered, and a group member after 3 to 5 s. A member does not move within a region, or to a region that does not
+// have the group. Readers do not fail back.
 //
 // # Testing
 //

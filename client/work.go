@@ -43,8 +43,10 @@ type WorkConfig struct {
 	// Settings made by an operator are never changed. If a group of another log has the name Group, the new group's name is
 	// Group, a hyphen and the log's name. A team needs the right create_groups.
 	Create *GroupConfig
-	// Filter is a condition on headers in the syntax of package geomq/internal/base/filter, such as "total > 5"; empty matches all
-	// messages. A message that does not match is acknowledged for the whole group, so all members need the same Filter.
+	// Filter is a condition on headers, such as "total > 5"; empty matches all messages. The section "Filters" of
+	// docs/consuming.md has the syntax. A message that does not match is acknowledged for the whole group, so all members
+	// need the same Filter. The member evaluates the condition, so such messages still cross the network; WorkBatches
+	// skips them with fewer round trips.
 	Filter string
 	// Stay disables failback: after a failover the member stays at its address until that connection ends.
 	Stay bool

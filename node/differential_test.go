@@ -24,7 +24,7 @@ import (
 
 // difference is a way in which a log may differ from a JetStream stream.
 type difference struct {
-	// request is the first cell of its row in docs/consumers.md.
+	// request is the first cell of its row in docs/consuming.md.
 	request string
 	// refusal matches the error with which a log refuses the request. It is empty if the difference is not an error; the
 	// test then avoids it, or leaves it out of the comparison.
@@ -54,7 +54,7 @@ func isPermittedRefusal(result string) bool {
 }
 
 func TestDocumentedDifferencesMatchTheTest(t *testing.T) {
-	page := string(need(os.ReadFile("../docs/consumers.md"))(t))
+	page := string(need(os.ReadFile("../docs/consuming.md"))(t))
 	_, section, _ := strings.Cut(page, "## Differences from nats-server")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, table, _ := strings.Cut(section, "|---|---|\n")
@@ -67,7 +67,7 @@ func TestDocumentedDifferencesMatchTheTest(t *testing.T) {
 		permitted = append(permitted, d.request)
 	}
 	if !slices.Equal(documented, permitted) {
-		t.Errorf("docs/consumers.md lists %q, but the test permits %q", documented, permitted)
+		t.Errorf("docs/consuming.md lists %q, but the test permits %q", documented, permitted)
 	}
 }
 

@@ -3,6 +3,15 @@
 // In this package, "line" means one object, even if objects span or share lines. Its number is that of the line on
 // which it starts, or the next unused number if that one is taken.
 //
+// # Formats
+//
+// JSON objects may be one per line, indented, or in arrays, also mixed in one file. An object that is nested in a
+// malformed value is reported and not published.
+//
+// In CSV, a quote in an unquoted field is kept as text, and a line break within quotes is kept as it is, LF or CRLF.
+// Spaces before an opening quote or after a closing quote are dropped. A row with text after a closing quote, a row with
+// the wrong number of fields, and a repeated header are reported and not published.
+//
 // # Guarantees
 //
 // Every line that is reported as acknowledged is in the log. Each line has a Nats-Msg-Id, so the log discards a resent

@@ -68,7 +68,7 @@ func TestSlowDirectClientsLeaveFrozenRegion(t *testing.T) {
 // settingsFor returns the guide's recommended settings for a client library.
 func settingsFor(t *testing.T, library string) string {
 	t.Helper()
-	guide, err := os.ReadFile("../../docs/guide.md")
+	guide, err := os.ReadFile("../../docs/producing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

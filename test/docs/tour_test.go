@@ -18,11 +18,11 @@ var (
 	readOnly = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
-// TestTutorialSessionsRun runs the sessions of the README and of the guide, which continues in docs/later.md.
+// TestTutorialSessionsRun runs the sessions of the README and of docs/producing.md, each with the pages that continue it.
 func TestTutorialSessionsRun(t *testing.T) {
 	t.Parallel()
-	least := map[string]int{"README.md": 2, "docs/tutorial.md": 2, "docs/guide.md": 3, "docs/later.md": 2}
-	for _, pages := range [][]string{{"README.md", "docs/tutorial.md"}, {"docs/guide.md", "docs/later.md"}} {
+	least := map[string]int{"README.md": 2, "docs/tutorial.md": 2, "docs/producing.md": 2, "docs/consuming.md": 4, "docs/features.md": 2}
+	for _, pages := range [][]string{{"README.md", "docs/tutorial.md"}, {"docs/producing.md", "docs/consuming.md", "docs/features.md"}} {
 		t.Run(filepath.Base(pages[0]), func(t *testing.T) {
 			t.Parallel()
 			shell := openSession(t)

@@ -51,7 +51,7 @@ var rules = map[string]rule{
 		return when(f.stream.NoAck, "the stream has no_ack, and the cut-over needs an acknowledgement to find its end: turn no_ack off first")
 	}},
 	"allow_msg_counter": {refuse: func(f preflight) string {
-		return when(f.stream.AllowMsgCounter, "the stream holds counters (allow_msg_counter), and a log rejects every increment: create a stream of your own for them instead (docs/buckets.md)")
+		return when(f.stream.AllowMsgCounter, "the stream holds counters (allow_msg_counter), and a log rejects every increment: create a stream of your own for them instead (docs/features.md)")
 	}},
 	"max_consumers": {
 		refuse: func(f preflight) string {
@@ -63,7 +63,7 @@ var rules = map[string]rule{
 	},
 
 	"allow_msg_schedules": {warn: func(f preflight) string {
-		return when(f.stream.AllowMsgSchedules, "pending schedules are copied as ordinary messages and never fire in the log, which rejects new ones; let them fire before the cut-over, and use delayed messages instead (docs/later.md)")
+		return when(f.stream.AllowMsgSchedules, "pending schedules are copied as ordinary messages and never fire in the log, which rejects new ones; let them fire before the cut-over, and use delayed messages instead (docs/features.md)")
 	}},
 	"allow_msg_ttl": {warn: func(f preflight) string {
 		return when(f.stream.AllowMsgTTL, "copied messages do not expire by their TTL, and the log rejects messages with Nats-TTL; remove that header from producers, and use retention.max_age")
@@ -84,7 +84,7 @@ var rules = map[string]rule{
 		return fmt.Sprintf("the log republishes nothing, so subscribers of %s receive no messages after the cut-over; give them a consumer", f.stream.RePublish.Destination)
 	}},
 	"max_msgs_per_subject": {warn: func(f preflight) string {
-		return when(f.stream.MaxMsgsPerSubject > 0, "the log keeps all messages of a subject, not only the last %d; for the latest value of each key, use a bucket (docs/buckets.md)", f.stream.MaxMsgsPerSubject)
+		return when(f.stream.MaxMsgsPerSubject > 0, "the log keeps all messages of a subject, not only the last %d; for the latest value of each key, use a bucket (docs/features.md)", f.stream.MaxMsgsPerSubject)
 	}},
 	"discard": {warn: func(f preflight) string {
 		return when(f.stream.Discard == jetstream.DiscardNew, "a full log removes its oldest messages instead of rejecting new ones; set its retention high enough")
