@@ -23,5 +23,13 @@
 //
 // # Failure
 //
-// A failed backup leaves existing backups unchanged.
+// A failed backup leaves existing backups unchanged. A backup fails if one of its segments is deleted or archived while
+// it runs. If Check may write to the store, it marks the corrupt segments that it finds, and the next backup writes their
+// messages again.
+//
+// # Archived objects
+//
+// A segment that has moved to a storage class such as GLACIER or DEEP_ARCHIVE, or to an archive tier of
+// Intelligent-Tiering, is not reused. Classes that can be read at once, such as GLACIER_IR, make no difference. Pruning
+// removes nothing while an Index is archived, because it cannot know which segments are in use.
 package backup

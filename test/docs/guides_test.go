@@ -16,14 +16,17 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-// prerequisites maps pages to the page whose deployments they continue to use.
-var prerequisites = map[string]string{"docs/backup.md": "docs/operating.md"}
+// drills exercise the operator's procedures in more detail than the manual shows.
+var drills = []string{"test/docs/testdata/drills.md", "test/docs/testdata/loss-of-all-regions.md"}
 
-// TestGuideCommandsRun runs the sh blocks of README.md and of every document below docs/.
+// prerequisites maps pages to the page whose deployments they continue to use.
+var prerequisites = map[string]string{"docs/backup.md": "test/docs/testdata/drills.md"}
+
+// TestGuideCommandsRun runs the sh blocks of README.md, of every document below docs/, and of the drills.
 func TestGuideCommandsRun(t *testing.T) {
 	parallel.SkipUnlessSampled(t)
 	t.Parallel()
-	for _, document := range documents(t) {
+	for _, document := range slices.Concat(documents(t), drills) {
 		if prerequisites[document] != "" {
 			continue
 		}

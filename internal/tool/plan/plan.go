@@ -92,14 +92,14 @@ const (
 	batchDelay = 3 * time.Millisecond
 	// minBatchedRate is the rate in entries per second below which each entry may have its own frame.
 	minBatchedRate = 2000
-	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64. See docs/tuning.md.
+	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64 in geomq bench tuning.
 	catchUpRatio = 7.8
 	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
-	// theoretical maximum at 80 ms and 70 % at 200 ms. See docs/tuning.md.
+	// theoretical maximum at 80 ms and 70 % at 200 ms in geomq bench tuning.
 	creditUtilization = 0.65
 	// replicationLatency excludes the network. The comparison "steady" in test/peers measures a p99 of 3 to 4 ms.
 	replicationLatency = 5 * time.Millisecond
-	// maxLinkRate is the measured events per second of one link at 200 ms. See docs/tuning.md.
+	// maxLinkRate is the events per second of one link at 200 ms, measured with geomq bench tuning.
 	maxLinkRate = 90_000
 	// maxPublishRate is the measured rate of one client at one broker. See docs/performance.md.
 	maxPublishRate = 55_000
