@@ -245,10 +245,10 @@ func TestTeamStorageLimit(t *testing.T) {
 	}
 }
 
-// TestTeamsGuideExample runs the example program for teams in docs/users.md.
+// TestTeamsGuideExample runs the example program for teams in docs/security.md.
 func TestTeamsGuideExample(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/users.md")
+	guide, err := os.ReadFile("../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

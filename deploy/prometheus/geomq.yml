@@ -197,4 +197,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of {{ $labels.node }} in {{ $labels.region }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/certificates.md#renewing-a-certificate
+          runbook: docs/security.md#renewing-a-certificate

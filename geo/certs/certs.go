@@ -1,7 +1,3 @@
-// Package certs creates and loads the TLS certificates of nodes, gateways and tools.
-//
-// Certificates and CAs are read from PEM files and reloaded when the files change, so they can be replaced without a
-// restart. That affects only new connections. A [Replacement] moves a directory of certificates to a new CA.
 package certs
 
 import (

@@ -12,5 +12,23 @@
 // life of the process, across directories, and at most half of the CPUs verify at once. An unknown name takes as long
 // as a wrong password.
 //
+// # Teams
+//
+// Teams choose the names of their groups independently, so access is decided by the log that an object belongs to, and
+// never by its name alone. The broker, the admin API and the RocketMQ listener all use the methods of [Team] for that.
+// Read-only users form one team, [Readers], and therefore share their consumers. They cannot read control logs.
+//
+// A team may ask which regions have a message of a log that it reads or publishes to. If it only publishes, the response
+// omits the message's digest and the replicas' last offsets.
+//
+// # Gateways
+//
+// A gateway that terminates TLS connects to the broker with its own certificate, and reports the subject of its client's
+// certificate in a [Forwarded] statement. A node's gateway signs the statement with a secret derived from the gossip key.
+// A standalone gateway runs beside applications and must not have that key. Its statement is unsigned, and any client
+// could send the same, so it never logs a user in and never lifts a restriction.
+//
+// # Concurrency
+//
 // All functions are safe for concurrent use. Package configs reads and writes the file.
 package users

@@ -17,7 +17,7 @@ import (
 	"geomq/internal/testkit"
 )
 
-// plannedOperation is a procedure of docs/operating.md or docs/certificates.md.
+// plannedOperation is a procedure of docs/operating.md or docs/security.md.
 type plannedOperation struct {
 	name, title string
 	from        string           // the commit of the release that runs at first, or empty for this version

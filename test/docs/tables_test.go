@@ -49,7 +49,7 @@ func TestOtherOptionsTablesMatchReferences(t *testing.T) {
 		reference     []configs.Field
 	}{
 		{"docs/reference.md", "### Standalone gateway options", configs.GatewayReference()},
-		{"docs/users.md", "## The users file", configs.UsersReference()},
+		{"docs/security.md", "## The users file", configs.UsersReference()},
 	} {
 		var want [][]string
 		for _, f := range c.reference {

@@ -8,6 +8,11 @@
 // restore path. It is served and replicated as usual. At the operator's cut-over the stream loses its subjects, and the
 // log catches up and opens.
 //
+// Before it starts, and again at the cut-over, a migration checks every setting of the stream. The rules in settings.go
+// refuse a setting with which the log cannot replace the stream, and warn about behaviour that clients lose. A stream
+// that JetStream has sealed can be migrated, and its log accepts new messages afterwards. After an abort the log stays
+// closed, and starting again resumes the migration.
+//
 // # Guarantees
 //
 //   - In every region and after any crash, an offset holds either the stream's message with that sequence number or

@@ -2,7 +2,7 @@ package rocketmq
 
 import "time"
 
-// Limits besides those of package remoting. docs/rocketmq.md lists them.
+// Limits besides those of package remoting. docs/rocketmq.md lists those that applications may reach.
 const (
 	maxConnections = 4096
 	// maxBuffered bounds the request bodies in progress, and separately the unsent responses, of all connections.
