@@ -11,6 +11,7 @@ import (
 	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -149,10 +150,8 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 			return err
 		}
 		logReconnect(f.cfg.Logger, err, "log", string(cfg.Log))
-		select {
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, reconnectDelay) {
 			return ctx.Err()
-		case <-time.After(reconnectDelay):
 		}
 	}
 }

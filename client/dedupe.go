@@ -10,6 +10,7 @@ import (
 	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // recallBatch is the number of keys fetched per request.
@@ -109,10 +110,8 @@ func (s *session) awaitEnd(ctx context.Context, stretch dedupe.Span) (*jetstream
 		if !logged {
 			s.cfg.Logger.Warn("waiting for the region to replicate messages that were already read elsewhere", "log", stretch.Log.Stream(), "offset", stretch.Last)
 		}
-		select {
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, reconnectDelay) {
 			return nil, ctx.Err()
-		case <-time.After(reconnectDelay):
 		}
 	}
 }

@@ -78,17 +78,14 @@ func (s *session) awaitGeneration(ctx context.Context, r *streamReader, offset g
 		return nil
 	}
 	for _, former := range r.table.Former(r.log, offset) {
-		for s.wantsAll(former) && !s.hasReader(former.Stream()) && !s.isGone(former.Stream()) {
-			if !sys.Sleep(ctx, generationPollInterval) {
-				return ctx.Err()
-			}
+		ready := func() bool { return !s.wantsAll(former) || s.hasReader(former.Stream()) || s.isGone(former.Stream()) }
+		if !sys.Poll(ctx, generationPollInterval, ready) {
+			return ctx.Err()
 		}
 	}
 	for _, other := range s.siblings(r) {
-		for !s.passed(ctx, other, generation) {
-			if !sys.Sleep(ctx, generationPollInterval) {
-				return ctx.Err()
-			}
+		if !sys.Poll(ctx, generationPollInterval, func() bool { return s.passed(ctx, other, generation) }) {
+			return ctx.Err()
 		}
 	}
 	r.generation = generation

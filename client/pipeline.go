@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/base/sys"
 )
 
 // pipeline holds the asynchronous messages of a Producer and sends them in order over one connection. If the connection
@@ -22,13 +24,13 @@ type pipeline struct {
 	submitted chan *asyncMessage // receives from ProduceAsync
 	replies   chan *nats.Msg
 	opened    chan *route
-	wakeup    chan struct{}      // makes run check for lost routes and for completion
+	wakeup    sys.Signal         // makes run check for lost routes and for completion
 	retried   chan *asyncMessage // receives from deliver
 	finished  chan *asyncMessage
+	empty     sys.Notifier // notified when no message is in flight any more
 
 	mu     sync.Mutex
-	empty  chan struct{} // closed when no message is in flight; nil if there is no waiter
-	failed error         // first error since the last Flush of a message without a callback
+	failed error // first error since the last Flush of a message without a callback
 
 	// The remaining fields are owned by run.
 	lastNumber uint64
@@ -76,19 +78,12 @@ func (pl *pipeline) start(p *Producer) {
 	pl.finished = make(chan *asyncMessage, limit)
 	pl.replies = make(chan *nats.Msg, 2*limit)
 	pl.opened = make(chan *route, 1)
-	pl.wakeup = make(chan struct{}, 1)
+	pl.wakeup = sys.NewSignal()
 	pl.sent = map[uint64]*asyncMessage{}
 	pl.queues = map[string][]*asyncMessage{}
 	pl.routes = make([]*route, len(p.endpoints))
 	go pl.run()
 	go pl.runCallbacks()
-}
-
-func (pl *pipeline) wake() {
-	select {
-	case pl.wakeup <- struct{}{}:
-	default: // a wakeup is already pending
-	}
 }
 
 // release frees an in-flight slot.
@@ -97,23 +92,16 @@ func (pl *pipeline) release() {
 	if len(pl.slots) > 0 {
 		return
 	}
-	pl.wake()
-	pl.mu.Lock()
-	defer pl.mu.Unlock()
-	if pl.empty != nil {
-		close(pl.empty)
-		pl.empty = nil
-	}
+	pl.wakeup.Notify()
+	pl.empty.Notify()
 }
 
 func (pl *pipeline) flush(ctx context.Context) error {
 	for {
+		empty := pl.empty.Receive()
 		pl.mu.Lock()
-		if pl.empty == nil {
-			pl.empty = make(chan struct{})
-		}
-		empty, failed := pl.empty, pl.failed
 		if len(pl.slots) == 0 {
+			failed := pl.failed
 			pl.failed = nil
 			pl.mu.Unlock()
 			return failed

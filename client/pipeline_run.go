@@ -122,7 +122,7 @@ func (pl *pipeline) open(at int) {
 			if _, err = conn.nc.ChanSubscribe(w.inbox+"*", pl.replies); err == nil {
 				pl.p.active.Store(int64(at))
 				pl.opened <- w
-				context.AfterFunc(conn.gone, pl.wake)
+				context.AfterFunc(conn.gone, pl.wakeup.Notify)
 				return
 			}
 		}

@@ -74,7 +74,7 @@ func (s *sinkSession) execute(ctx context.Context, appender Appender, b *batch) 
 // append appends the new entries of a frame. Deleted entries are never stored: their offsets become holes.
 func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, without geo.Ranges) error {
 	if len(b.fresh) == 0 {
-		s.wake() // nothing to apply, but the frame's credit is free again
+		s.advanced.Notify() // nothing to apply, but the frame's credit is free again
 		return nil
 	}
 	newest := &b.fresh[len(b.fresh)-1]
@@ -130,7 +130,7 @@ func (s *sinkSession) delete(ctx context.Context, appender Appender, d geo.Delet
 		return err
 	}
 	s.recorded.Store(d.Number)
-	s.wake()
+	s.advanced.Notify()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/internal/base/sys"
 	"geomq/mirror/internal/holders"
 )
 
@@ -87,16 +88,16 @@ type Link struct {
 	ends          endHistory // recent end offsets of the log's origin
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
-	retuned chan struct{} // closed when the session must restart with new settings
+	retuned sys.Notifier // notified when the session must restart with new settings
 	account limiterAccount
 
-	originReady chan struct{} // capacity 1: signals that the origin has finished recovery
+	originReady sys.Signal // signals that the origin has finished recovery
 }
 
 // NewLink returns a Link that is ready to Run. The heartbeat is clamped to between 50 ms and 30 s.
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
-	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), originReady: make(chan struct{}, 1), retuned: make(chan struct{})}
+	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), originReady: sys.NewSignal()}
 	l.SetHolders(cfg.Holders, cfg.NoOrigin)
 	l.tuning = Tuning{Credit: cfg.Credit, Frame: cfg.Frame, Codec: cfg.Codec}
 	l.status = LinkStatus{Log: cfg.Log, From: cfg.Holders[0], Origin: !cfg.NoOrigin, To: cfg.To, State: StateConnecting, Since: time.Now(), Codec: cfg.Codec, Credit: cfg.Credit}
@@ -219,9 +220,7 @@ func (l *Link) loadReplica(ctx context.Context) (replica Replica, initial Replic
 		if err != nil || !initial.Surplus || settled || i == maxRechecks {
 			return replica, initial, err
 		}
-		select {
-		case <-time.After(recheckDelay):
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, recheckDelay) {
 			return nil, ReplicaState{}, ctx.Err()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 	"geomq/mirror/internal/holders"
 )
 
@@ -41,7 +42,7 @@ type linkRun struct {
 	stop       context.CancelFunc // ends the current session
 	leaving    holders.Reason
 	streaming  bool
-	backoff    time.Duration
+	backoff    sys.Backoff
 	lastLogged string // holder and cause that were logged last
 	haltReason End    // the reason for the halt, if halted
 	reached    time.Time
@@ -54,7 +55,7 @@ func newLinkRun(l *Link) *linkRun {
 	defer l.mu.Unlock()
 	return &linkRun{
 		link: l, noOrigin: l.noOrigin, start: time.Now(), events: make(chan holders.Event, len(l.holders)), ended: make(chan End, 1),
-		unanswered: make(map[geo.Region]int), backoff: minBackoff, before: l.stats.switches.Load(),
+		unanswered: make(map[geo.Region]int), backoff: sys.Backoff{Min: minBackoff, Max: maxBackoff}, before: l.stats.switches.Load(),
 		chooser: holders.New(holders.Config{
 			Holders: l.holders, NoOrigin: l.noOrigin, NoQueries: l.cfg.Asker == nil, IdleTimeout: peerTimeout(l.cfg.Heartbeat),
 		}),
@@ -81,7 +82,7 @@ func (r *linkRun) loop(ctx context.Context) {
 		case end := <-r.ended:
 			r.end(ctx, end)
 		case <-r.link.originReady:
-			r.backoff = minBackoff // a session in progress may still fail because the log was closed
+			r.backoff.Reset() // a session in progress may still fail because the log was closed
 			r.step(ctx, holders.OriginReady{})
 		case <-timer.C:
 			r.step(ctx, holders.Tick{})
@@ -177,7 +178,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	}
 	l.mu.Lock()
 	if l.status.From != holder {
-		r.backoff = minBackoff
+		r.backoff.Reset()
 		l.status.RoundTrip = 0
 	}
 	l.status.From, l.status.Origin = holder, !r.noOrigin && holder == l.cfg.Holders[0]
@@ -268,15 +269,16 @@ func (r *linkRun) failed(end End, elapsed time.Duration) time.Duration {
 		r.haltReason = end
 	}
 	if elapsed > 10*maxBackoff {
-		r.backoff, r.lastLogged = minBackoff, ""
+		r.backoff.Reset()
+		r.lastLogged = ""
 	}
 	if what := string(r.path.holder) + string(end.Cause); what != r.lastLogged { // once per cause, not per attempt
 		r.lastLogged = what
 		r.path.log.Warn("link ended, reconnecting", "cause", end.Cause, "reason", end.Text)
 	}
 	// Time spent waiting for a reply counts towards the backoff.
-	wait := max(r.backoff/2+rand.N(r.backoff/2+1)-elapsed, rand.N(minBackoff))
-	r.backoff = min(2*r.backoff, maxBackoff)
+	half := r.backoff.Next() / 2
+	wait := max(half+rand.N(half+1)-elapsed, rand.N(minBackoff))
 	if r.path.holder == r.link.cfg.Holders[0] && r.link.OriginRecovering() {
 		return recoveryBackoff
 	}

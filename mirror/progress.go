@@ -6,14 +6,15 @@ import (
 	"sync"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // applied tracks the last offset of a session's replica. It is safe for concurrent use, with at most one waiter.
 type applied struct {
 	mu    sync.Mutex
 	last  geo.Offset
-	hole  geo.Range     // the hole in progress, or the most recent one
-	moved chan struct{} // capacity 1: signals that last has grown
+	hole  geo.Range  // the hole in progress, or the most recent one
+	moved sys.Signal // signals that last has grown
 }
 
 // begin sets the last offset at the start of a session.
@@ -22,7 +23,7 @@ func (a *applied) begin(last geo.Offset) {
 	defer a.mu.Unlock()
 	a.last = last
 	if a.moved == nil {
-		a.moved = make(chan struct{}, 1)
+		a.moved = sys.NewSignal()
 	}
 }
 
@@ -48,10 +49,7 @@ func (a *applied) grow(last geo.Offset) (entries uint64) {
 		return 0
 	}
 	a.last = last
-	select {
-	case a.moved <- struct{}{}:
-	default:
-	}
+	a.moved.Notify()
 	return r.Len() - r.Intersect(a.hole).Len()
 }
 
@@ -80,5 +78,5 @@ func (s *sinkSession) advance(last geo.Offset) {
 		s.link.status.AppliedTime = when
 		s.link.mu.Unlock()
 	}
-	s.wake()
+	s.advanced.Notify()
 }

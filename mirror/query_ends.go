@@ -179,10 +179,7 @@ func (l *Link) setOriginReady(open bool) {
 	}
 	if !l.recoveringAt.IsZero() {
 		l.recoveringAt = time.Time{}
-		select {
-		case l.originReady <- struct{}{}:
-		default: // a signal is already pending
-		}
+		l.originReady.Notify()
 	}
 }
 

@@ -3,6 +3,8 @@ package mirror
 import (
 	"sync"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -19,12 +21,13 @@ const (
 // source's frames without delaying heartbeats. Links with a debt share the rate equally, except for those with
 // priority. A zero or nil RateLimiter sets no limit.
 type RateLimiter struct {
+	changed sys.Notifier // notified by Set
+
 	mu      sync.Mutex // guards the fields below
 	rate    float64    // wire bytes per second; 0 means no limit
 	links   float64    // number of links that share the rate, with or without a debt
 	at      time.Time  // time of the last refill
 	waiting map[*limiterAccount]bool
-	changed chan struct{} // closed by the next Set
 }
 
 // Set limits the given number of links to a total of rate wire bytes per second. A rate of 0 removes the limit.
@@ -36,10 +39,7 @@ func (l *RateLimiter) Set(rate uint64, links int) {
 	}
 	l.refill()
 	l.rate, l.links = float64(rate), float64(links)
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
+	l.changed.Notify()
 }
 
 // updated returns a channel that the next Set closes.
@@ -47,12 +47,7 @@ func (l *RateLimiter) updated() <-chan struct{} {
 	if l == nil {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-	return l.changed
+	return l.changed.Receive()
 }
 
 // refill reduces the debts by the budget that has accrued since the last call. Unused budget is discarded.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // sinkSession drives one Sink with this pipeline of goroutines:
@@ -34,8 +35,8 @@ type sinkSession struct {
 	applied  applied
 	// expires indicates that the origin expires deletion records. An older one could not recover from a replica that does.
 	expires  atomic.Bool
-	recorded atomic.Uint64 // number of the last deletion in the replica
-	advanced chan struct{}
+	recorded atomic.Uint64  // number of the last deletion in the replica
+	advanced sys.Signal     // makes run read the newest applied and recorded
 	work     *queue[Action] // each an Apply, Leave, Delete or ReleaseWindow
 	checks   *queue[geo.Seal]
 	trims    chan geo.Offset // the latest pending Trim, if any
@@ -60,7 +61,7 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	defer cancel()
 	s.start = time.Now()
 	s.in, s.failures = make(chan received, 4), make(chan Failed, 4)
-	s.advanced = make(chan struct{}, 1)
+	s.advanced = sys.NewSignal()
 	s.work, s.checks = newQueue[Action](), newQueue[geo.Seal]()
 	s.trims = make(chan geo.Offset, 1)
 	defer s.work.close()
@@ -240,13 +241,6 @@ func (s *sinkSession) trimAll(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-func (s *sinkSession) wake() {
-	select {
-	case s.advanced <- struct{}{}:
-	default: // the machine will read the newest value
 	}
 }
 

@@ -31,8 +31,7 @@ func (l *Link) Tune(t Tuning) {
 	l.status.Codec = t.Codec
 	prev.First = t.First // a change of priority alone needs no restart
 	if prev != t {
-		close(l.retuned)
-		l.retuned = make(chan struct{})
+		l.retuned.Notify()
 	}
 }
 
@@ -40,7 +39,7 @@ func (l *Link) Tune(t Tuning) {
 func (l *Link) tuned() (Tuning, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.tuning, l.retuned
+	return l.tuning, l.retuned.Receive()
 }
 
 // throttle tracks the bytes that a session has received and the rate limiter has not released. It is empty without a

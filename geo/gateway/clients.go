@@ -77,12 +77,11 @@ func (c *Clients) Leave(ctx context.Context) (remaining int) {
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, MoveTimeout)
 	defer cancel()
-	for {
+	sys.Poll(ctx, leavingInterval/4, func() bool {
 		remaining, _ = c.count()
-		if remaining == 0 || !sys.Sleep(ctx, leavingInterval/4) {
-			return remaining
-		}
-	}
+		return remaining == 0
+	})
+	return remaining
 }
 
 func (c *Clients) count() (atNode, inRegion int) {

@@ -18,7 +18,7 @@ func (g *Gateway) connectBackend(ctx context.Context, p *session) (*backendConn,
 	timeout := time.NewTimer(g.cfg.Patience)
 	defer timeout.Stop()
 	for {
-		changed := g.stateChanged()
+		changed := g.changed.Receive()
 		f, err := g.tryAll(ctx, p)
 		if f != nil || errors.Is(err, errEnded) {
 			return f, err
@@ -32,13 +32,6 @@ func (g *Gateway) connectBackend(ctx context.Context, p *session) (*backendConn,
 			return nil, errNoBackend
 		}
 	}
-}
-
-// stateChanged returns a channel that is closed when a backend changes state.
-func (g *Gateway) stateChanged() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.changed
 }
 
 // tryAll tries every backend once, the best first.

@@ -24,6 +24,7 @@ type Gateway struct {
 	group     sync.WaitGroup // sessions
 	closing   sync.Once
 	throttles throttleSet
+	changed   sys.Notifier // notified when a backend changes state
 
 	mu          sync.Mutex // guards the fields below
 	machine     *Machine
@@ -32,7 +33,6 @@ type Gateway struct {
 	sessions    map[*session]struct{}
 	counters    map[string]*counters
 	closed      map[Cause]uint64 // sessions that never reached a backend
-	changed     chan struct{}    // closed when a backend changes state
 	unavailable bool             // no backend is available, and this was logged
 	full        bool             // the connection limit is reached, and this was logged
 }
@@ -51,7 +51,7 @@ func New(cfg Config) (*Gateway, error) {
 	return &Gateway{
 		cfg: cfg, id: rand.Text(), listener: listener.(*net.TCPListener), dialer: dialer{timeout: cfg.DialTimeout, tls: cfg.TLS},
 		machine: NewMachine(cfg.Terms), sessions: map[*session]struct{}{}, counters: map[string]*counters{},
-		closed: map[Cause]uint64{}, changed: make(chan struct{}),
+		closed: map[Cause]uint64{},
 	}, nil
 }
 

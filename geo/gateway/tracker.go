@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"geomq/geo/group"
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -28,7 +29,7 @@ type tracker struct {
 	connect []byte // the client's CONNECT line
 	options connectOptions
 	// answered is signalled when the last request in flight is answered.
-	answered chan struct{}
+	answered sys.Signal
 
 	mu            sync.Mutex // guards the fields below
 	fromClient    framer
@@ -73,7 +74,7 @@ func (s *subscription) size() int {
 // newTracker returns a tracker for a client that has sent this first line.
 func newTracker(connect []byte) *tracker {
 	t := &tracker{
-		connect: bytes.Clone(connect), options: connectOptions{Verbose: true}, answered: make(chan struct{}, 1),
+		connect: bytes.Clone(connect), options: connectOptions{Verbose: true}, answered: sys.NewSignal(),
 		subscriptions: map[string]*subscription{}, bySubject: map[string]*subscription{},
 	}
 	if text, ok := argument(connect, connectOp); ok {
@@ -105,10 +106,7 @@ func (t *tracker) observeBackend(p []byte) {
 		p = p[t.fromBackend.next(p, backendObserver{t}):]
 	}
 	if t.requests.empty() {
-		select {
-		case t.answered <- struct{}{}:
-		default:
-		}
+		t.answered.Notify()
 	}
 }
 

@@ -119,8 +119,7 @@ func (g *Gateway) stepLocked(event Event) (after func()) {
 				todo = append(todo, g.abortDraining(a.Backend, Cause(a.To))...)
 			}
 			todo = append(todo, func() { g.logChange(a) })
-			close(g.changed)
-			g.changed = make(chan struct{})
+			g.changed.Notify()
 		}
 	}
 	todo = append(todo, g.logAvailability())

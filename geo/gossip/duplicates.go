@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // duplicateTimeout is how long another incarnation of this node has to answer before it is presumed ended. If it
@@ -34,7 +36,7 @@ func (n Node) prevails(other Node) bool {
 func (m *Members) Duplicates() (duplicates []Duplicate, complete bool, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.duplicates, m.complete, m.duplicatesChanged
+	return m.duplicates, m.complete, m.duplicatesChanged.Receive()
 }
 
 // Duplicate is a duplicate node: another process that runs under this node's name.
@@ -129,12 +131,8 @@ func (m *Members) probeIncarnation(ctx context.Context, other incarnation) {
 			_, _ = m.list.Join([]string{other.addr.String()})
 			return
 		}
-		timer := time.NewTimer(m.cfg.Timing.Gossip)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !sys.Sleep(ctx, m.cfg.Timing.Gossip) {
 			return
-		case <-timer.C:
 		}
 		if !m.isAlive(member) {
 			return

@@ -7,7 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"time"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -34,12 +35,8 @@ func (m *Members) joinLoop(ctx context.Context) {
 		case pause == full:
 			m.logAlone(ctx, err)
 		}
-		timer := time.NewTimer(jitter(pause, rand.Float64()))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !sys.Sleep(ctx, jitter(pause, rand.Float64())) {
 			return
-		case <-timer.C:
 		}
 		pause = min(2*pause, full)
 	}

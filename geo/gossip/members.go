@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // notifyFanout is the number of nodes that are notified directly when a node leaves or changes its metadata.
@@ -26,26 +27,25 @@ type Members struct {
 	keys  *memberlist.Keyring // nil if gossip is plaintext
 	seeds atomic.Pointer[[]string]
 	// number is the announced incarnation number.
-	number atomic.Uint64
-	// wake signals follow. One token suffices, because follow re-reads all state.
-	wake    chan struct{}
+	number  atomic.Uint64
+	wake    sys.Signal    // makes follow read all state again
 	moved   chan struct{} // see Moved
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
+	changed           sys.Notifier // notified when nodes changes
+	duplicatesChanged sys.Notifier // notified when duplicates or complete changes
+
 	mu         sync.Mutex // guards the fields below
 	view       *view
-	nodes      []Node // view.nodes() as last published
-	changed    chan struct{}
+	nodes      []Node          // view.nodes() as last published
 	joined     bool            // the first join attempt has finished
 	probing    map[string]bool // own incarnations being probed, by member name
 	duplicates []Duplicate     // as last published, like complete
 	complete   bool
-	dirty      bool // our metadata has changed and must be announced
-	// duplicatesChanged is closed and replaced when duplicates or complete changes.
-	duplicatesChanged chan struct{}
-	reached           map[string]netip.AddrPort // gossip addresses of all living members, by member name
-	stopped           bool                      // set by Close; updates are ignored
+	dirty      bool                      // our metadata has changed and must be announced
+	reached    map[string]netip.AddrPort // gossip addresses of all living members, by member name
+	stopped    bool                      // set by Close; updates are ignored
 
 	peersMu sync.Mutex // guards the peers and their file
 	peers   peers
@@ -103,11 +103,7 @@ func (m *Members) Gone(region geo.Region) (gone []Node) {
 //	}
 //
 // The channel is never closed after Close, so also select on your own context.
-func (m *Members) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.changed
-}
+func (m *Members) Changed() <-chan struct{} { return m.changed.Receive() }
 
 // SetRocketMQ changes the announced address for RocketMQ clients.
 func (m *Members) SetRocketMQ(address string) {
@@ -169,18 +165,13 @@ func (m *Members) publish() {
 	complete = complete && m.joined
 	if !slices.Equal(duplicates, m.duplicates) || complete != m.complete {
 		m.duplicates, m.complete = duplicates, complete
-		close(m.duplicatesChanged)
-		m.duplicatesChanged = make(chan struct{})
+		m.duplicatesChanged.Notify()
 	}
 	if nodes := m.view.nodes(); !slices.Equal(nodes, m.nodes) {
 		m.nodes = nodes
-		close(m.changed)
-		m.changed = make(chan struct{})
+		m.changed.Notify()
 	}
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wake.Notify()
 }
 
 // Leave announces this node's departure, so that others remove it at once. It waits until they were notified; on

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -28,15 +30,13 @@ func Open(cfg Config) (*Members, error) {
 		return nil, err
 	}
 	m := &Members{
-		cfg:               cfg,
-		logs:              newLogBridge(cfg.Log),
-		wake:              make(chan struct{}, 1),
-		view:              newView(cfg.Self),
-		changed:           make(chan struct{}),
-		reached:           make(map[string]netip.AddrPort),
-		probing:           make(map[string]bool),
-		moved:             make(chan struct{}),
-		duplicatesChanged: make(chan struct{}),
+		cfg:     cfg,
+		logs:    newLogBridge(cfg.Log),
+		wake:    sys.NewSignal(),
+		view:    newView(cfg.Self),
+		reached: make(map[string]netip.AddrPort),
+		probing: make(map[string]bool),
+		moved:   make(chan struct{}),
 	}
 	m.number.Store(1)
 	m.seeds.Store(&m.cfg.Join)

@@ -12,6 +12,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -84,10 +85,8 @@ func (f *Form) isEscaped(ctx context.Context, offset geo.Offset) (bool, error) {
 		case err == nil:
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, lookupRetryDelay) {
 			return false, ctx.Err()
-		case <-time.After(lookupRetryDelay):
 		}
 	}
 	return f.escaped.Contains(offset), nil

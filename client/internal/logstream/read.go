@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // ErrGone means that the stream does not exist, or was deleted.
@@ -99,10 +100,8 @@ func Read(ctx context.Context, js jetstream.JetStream, cfg ReadConfig, each func
 		case isPermanent(err):
 			return fmt.Errorf("read %s: %w", cfg.Stream, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()
-		case <-time.After(retryDelay):
 		}
 	}
 }

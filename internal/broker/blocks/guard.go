@@ -184,10 +184,7 @@ func (g *guard) FloorMoved() {
 	}
 	_ = g.write(boundsRecord{Bounds: now, reserved: last.reserved}) // the next tick retries, and reports the error
 	if now.FloorBlock != last.FloorBlock && now.Floor > last.reserved {
-		select {
-		case g.manager.overtaken <- struct{}{}:
-		default:
-		}
+		g.manager.overtaken.Notify()
 	}
 }
 

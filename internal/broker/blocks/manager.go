@@ -47,7 +47,7 @@ type Manager struct {
 	stop    func()
 	running sync.WaitGroup
 
-	overtaken chan struct{} // signals that retention has passed a log's reserved floor
+	overtaken sys.Signal // signals that retention has passed a log's reserved floor
 
 	mu          sync.Mutex // guards the fields below; never held while a store is locked
 	fronts      map[string]front
@@ -67,7 +67,7 @@ type checkpoint struct {
 // New returns a Manager that has not been started.
 func New(cfg Config) *Manager {
 	return &Manager{
-		cfg: cfg, stop: func() {}, overtaken: make(chan struct{}, 1),
+		cfg: cfg, stop: func() {}, overtaken: sys.NewSignal(),
 		fronts: map[string]front{}, guards: map[string]*guard{}, suspects: map[string]geo.Ranges{}, checkpoints: map[string]checkpoint{},
 	}
 }

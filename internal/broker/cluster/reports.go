@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/jsapi"
 )
 
@@ -56,7 +57,7 @@ type message struct {
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
-	updates chan struct{}
+	updates sys.Signal
 	stop    func()
 	sending sync.WaitGroup
 
@@ -67,7 +68,7 @@ type Reports struct {
 
 // NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
-	return &Reports{name: name, updates: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
+	return &Reports{name: name, updates: sys.NewSignal(), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
 }
 
 // Exchange starts sending and receiving reports, and detecting failed brokers, until Close. stalled reports whether
@@ -137,10 +138,7 @@ func (r *Reports) receive(body []byte) {
 	r.mu.Unlock()
 	for stream, end := range m.Ends {
 		if end != before.Ends[stream] {
-			select {
-			case r.updates <- struct{}{}:
-			default:
-			}
+			r.updates.Notify()
 			return
 		}
 	}

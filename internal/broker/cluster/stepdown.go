@@ -171,9 +171,5 @@ func awaitLeader(ctx context.Context, raft server.RaftNode) {
 func poll(ctx context.Context, timeout time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for !done() {
-		if !sys.Sleep(ctx, stepDownInterval) {
-			return
-		}
-	}
+	sys.Poll(ctx, stepDownInterval, done)
 }

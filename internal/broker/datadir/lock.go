@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -55,14 +58,11 @@ func Hold(dir string) (io.Closer, error) {
 
 // lockOrClose locks an open file, and closes it on failure.
 func lockOrClose(file *os.File, dir string, timeout time.Duration) (io.Closer, error) {
-	const pause = 50 * time.Millisecond
-	var err error
-	for began := time.Now(); ; time.Sleep(pause) {
-		err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Since(began) >= timeout {
-			break
-		}
-	}
+	began := time.Now()
+	retryable := func(err error) bool { return errors.Is(err, syscall.EWOULDBLOCK) && time.Since(began) < timeout }
+	err := sys.Retry(context.Background(), sys.Backoff{Min: 50 * time.Millisecond}, retryable, func() error {
+		return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	})
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = &DataInUseError{Folder: dir}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/base/jserr"
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
 )
@@ -173,9 +174,7 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamI
 		if err != nil || Led(info) {
 			return info, err
 		}
-		select {
-		case <-time.After(leaderInterval):
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, leaderInterval) {
 			return nil, fmt.Errorf("%w: %s", errNoLeader, stream)
 		}
 	}
@@ -317,18 +316,6 @@ func (c *Client) Await(ctx context.Context, what string, attempt func() error) e
 
 // Retry repeats attempt on temporary errors until ctx is cancelled.
 func Retry(ctx context.Context, attempt func() error) error {
-	pause := time.NewTimer(0)
-	defer pause.Stop()
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 250*time.Millisecond) {
-		err := attempt()
-		if err == nil || !Temporary(err) {
-			return err
-		}
-		pause.Reset(wait)
-		select {
-		case <-ctx.Done():
-			return err
-		case <-pause.C:
-		}
-	}
+	backoff := sys.Backoff{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+	return sys.Retry(ctx, backoff, Temporary, attempt)
 }

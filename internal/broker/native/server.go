@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -123,19 +125,14 @@ func (s *Server) CreateOrigin(ctx context.Context, name string, subjects ...stri
 
 // AwaitHub waits until a leaf can reach its hub's JetStream, so that a mirror would start immediately.
 func (s *Server) AwaitHub(ctx context.Context) error {
-	for {
+	responds := func() bool {
 		_, err := s.conn.RequestWithContext(ctx, "$JS."+hubDomain+".API.INFO", nil)
-		if err == nil {
-			return nil
-		}
-		pause := time.NewTimer(10 * time.Millisecond)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
-			return fmt.Errorf("reach the hub: %w", ctx.Err())
-		}
+		return err == nil
 	}
+	if !sys.Poll(ctx, 10*time.Millisecond, responds) {
+		return fmt.Errorf("reach the hub: %w", ctx.Err())
+	}
+	return nil
 }
 
 // CreateMirror creates a file-backed mirror of the hub's stream name.

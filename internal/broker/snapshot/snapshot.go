@@ -33,6 +33,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
@@ -176,10 +177,8 @@ func (a *Archives) awaitOffset(ctx context.Context, team, name string, through g
 		if time.Since(began) > catchUpTimeout {
 			return nil, fmt.Errorf("this broker's copy of %s ends at %d, but the leader's ends at %d", name, info.State.LastSeq, through)
 		}
-		select {
-		case <-ctx.Done():
+		if !sys.Sleep(ctx, catchUpInterval) {
 			return nil, context.Cause(ctx)
-		case <-time.After(catchUpInterval):
 		}
 	}
 }

@@ -60,9 +60,6 @@ func (r *Reader) empty() *segment {
 func (r *Reader) notify() {
 	if r.waiting {
 		r.waiting = false
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
+		r.wake.Notify()
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/wire"
 )
@@ -45,7 +46,7 @@ type Reader struct {
 	window   int    // bytes
 	segment  int    // bytes after which a segment is full
 	watchdog *time.Timer
-	wake     chan struct{} // capacity 1
+	wake     sys.Signal
 	closing  sync.Once
 
 	borrowed *segment // last result of Next; owned by the caller's goroutine
@@ -106,7 +107,7 @@ func newReader(ctx context.Context, log ReadSource, from geo.Offset, window int)
 		log: log, conn: conn, consumer: consumer.Name, window: window, segment: max(window/(2*pulls), 1),
 		next:      jsapi.RawPrefix + jsapi.NextEndpoint + log.ID.Stream() + "." + consumer.Name,
 		quota:     max(window/pulls, log.MaxMessage),
-		wake:      make(chan struct{}, 1),
+		wake:      sys.NewSignal(),
 		filling:   &segment{},
 		streamSeq: uint64(from) - 1,
 		pending:   consumer.NumPending,

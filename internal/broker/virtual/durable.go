@@ -203,7 +203,7 @@ const applyTimeout, applyInterval = time.Second, 10 * time.Millisecond
 // awaitApplied waits briefly until a change of a group is in effect at this broker, so that a pull that does not wait
 // finds the right messages. old is nil for a new group.
 func (s durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group.Definition) {
-	s.wakeUp()
+	s.wake.Notify()
 	if one := s.session(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
 		one.tick()
 	}
@@ -219,8 +219,7 @@ func (s durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group
 	parts := s.cfg.Catalog.Parts(r.Stream.Log)
 	for _, part := range parts {
 		starts := wasStopped && !g.Paused(now)
-		for !s.isApplied(ctx, part, g, starts && s.canDeliver(ctx, g, part)) && sys.Sleep(ctx, applyInterval) {
-		}
+		sys.Poll(ctx, applyInterval, func() bool { return s.isApplied(ctx, part, g, starts && s.canDeliver(ctx, g, part)) })
 	}
 }
 

@@ -84,7 +84,8 @@ func (s *Server) streamsOf(ctx context.Context, c *Caller) (streams []Stream, er
 // watchNames keeps track of shadowed names, and of the streams that teams can consume, until ctx is cancelled.
 func (s *Server) watchNames(ctx context.Context) {
 	exposed := map[string][]string{}
-	for interval := redialInterval; ; interval = min(2*interval, idleInterval) {
+	backoff := sys.Backoff{Min: redialInterval, Max: idleInterval}
+	for {
 		current := s.cfg.Catalog.Streams()
 		s.mu.Lock()
 		maps.DeleteFunc(s.shadows, func(key shadowKey, _ bool) bool {
@@ -105,7 +106,7 @@ func (s *Server) watchNames(ctx context.Context) {
 		if !maps.EqualFunc(wanted, exposed, slices.Equal) && s.cfg.Broker.Expose(wanted) == nil {
 			exposed = wanted
 		}
-		if !sys.Sleep(ctx, interval) {
+		if !sys.Sleep(ctx, backoff.Next()) {
 			return
 		}
 	}

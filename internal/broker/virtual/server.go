@@ -42,7 +42,7 @@ type Server struct {
 	families   families
 	members    members
 	waiting    atomic.Int64  // pull requests in all sessions
-	wake       chan struct{} // requests maintenance now
+	wake       sys.Signal    // requests maintenance now
 	directGets chan struct{} // has one element for each direct get in progress
 
 	mu            sync.Mutex // guards the following fields; never held while locking a session
@@ -58,7 +58,7 @@ type sessionKey struct{ stream, name string }
 // New returns a Server. It answers API requests at once, and delivers messages while Run is running.
 func New(cfg Config) *Server {
 	s := &Server{
-		partReader: &partReader{cfg: cfg}, id: brokerID(cfg.Name), wake: make(chan struct{}, 1), directGets: make(chan struct{}, maxDirectGets),
+		partReader: &partReader{cfg: cfg}, id: brokerID(cfg.Name), wake: sys.NewSignal(), directGets: make(chan struct{}, maxDirectGets),
 		sessions: map[sessionKey]*session{}, shadows: map[shadowKey]bool{},
 	}
 	s.orders.byLog = map[geo.LogName]*logOrder{}
@@ -191,7 +191,7 @@ func (s *Server) wakeOnSubscribe(subject, queue string) {
 	for sys.Sleep(ctx, applyInterval) {
 		sender, err := s.cfg.Broker.Sender()
 		if err == nil && sender.Bound(subject, queue) {
-			s.wakeUp()
+			s.wake.Notify()
 			return
 		}
 	}
@@ -230,13 +230,6 @@ func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.M
 	return embedded.Subscribe(app, subject, func(subject, reply, header, body []byte) {
 		handler(&wire.Msg{Subject: subject, Reply: reply, Header: header, Body: body})
 	})
-}
-
-func (s *Server) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
 }
 
 // stream returns the virtual stream of that name.
@@ -327,7 +320,7 @@ func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session
 	}
 	s.sessions[key] = one
 	if len(s.sessions) == 1 {
-		s.wakeUp()
+		s.wake.Notify()
 	}
 	return one, nil
 }

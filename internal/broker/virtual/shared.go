@@ -52,10 +52,8 @@ func (s durables) putEphemeralGroup(ctx context.Context, r *apiRequest, existing
 func (s durables) awaitEphemeralGroups(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
-	for s.cfg.Catalog.Leader() == "" {
-		if !sys.Sleep(ctx, retryInterval) {
-			return errors.New("the region's brokers have no leader")
-		}
+	if !sys.Poll(ctx, retryInterval, func() bool { return s.cfg.Catalog.Leader() != "" }) {
+		return errors.New("the region's brokers have no leader")
 	}
 	return s.cfg.Catalog.AwaitServing(ctx)
 }
@@ -103,8 +101,7 @@ func (s durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	for s.groupOf(&r.Stream, r.Caller.stored(r.Consumer)) == nil && sys.Sleep(ctx, applyInterval) {
-	}
+	sys.Poll(ctx, applyInterval, func() bool { return s.groupOf(&r.Stream, r.Caller.stored(r.Consumer)) != nil })
 	return response, nil
 }
 
@@ -130,10 +127,8 @@ func (s durables) checkEphemeralGroupRead(ctx context.Context, stream *Stream, p
 	if _, err := s.backingInfo(ctx, part.Stream(), name); err != nil {
 		return nil
 	}
-	for !s.isKnown(name) {
-		if !sys.Sleep(ctx, applyInterval) {
-			return fmt.Errorf("this broker has not read the definition of group %s yet", name)
-		}
+	if !sys.Poll(ctx, applyInterval, func() bool { return s.isKnown(name) }) {
+		return fmt.Errorf("this broker has not read the definition of group %s yet", name)
 	}
 	return nil
 }
