@@ -101,23 +101,23 @@ type tiered struct {
 	archived map[string]bool
 }
 
-func (s tiered) archive(t *testing.T, prefix string) {
-	for object, err := range s.Store.List(t.Context(), prefix) {
-		s.archived[must(object, err)(t).Name] = true
+func (ts tiered) archive(t *testing.T, prefix string) {
+	for object, err := range ts.Store.List(t.Context(), prefix) {
+		ts.archived[must(object, err)(t).Name] = true
 	}
 }
 
-func (s tiered) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	if s.archived[name] {
+func (ts tiered) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if ts.archived[name] {
 		return nil, store.ErrArchived
 	}
-	return s.Store.Get(ctx, name)
+	return ts.Store.Get(ctx, name)
 }
 
-func (s tiered) List(ctx context.Context, prefix string) iter.Seq2[store.Object, error] {
+func (ts tiered) List(ctx context.Context, prefix string) iter.Seq2[store.Object, error] {
 	return func(yield func(store.Object, error) bool) {
-		for object, err := range s.Store.List(ctx, prefix) {
-			if object.Archived = s.archived[object.Name]; !yield(object, err) {
+		for object, err := range ts.Store.List(ctx, prefix) {
+			if object.Archived = ts.archived[object.Name]; !yield(object, err) {
 				return
 			}
 		}
@@ -155,12 +155,12 @@ type interleaved struct {
 	listings  int
 }
 
-func (s *interleaved) List(ctx context.Context, prefix string) iter.Seq2[store.Object, error] {
+func (i *interleaved) List(ctx context.Context, prefix string) iter.Seq2[store.Object, error] {
 	return func(yield func(store.Object, error) bool) {
-		s.Store.List(ctx, prefix)(yield)
-		s.listings++
-		if s.listings == s.at {
-			s.meanwhile()
+		i.Store.List(ctx, prefix)(yield)
+		i.listings++
+		if i.listings == i.at {
+			i.meanwhile()
 		}
 	}
 }
@@ -254,10 +254,10 @@ type corrupting struct {
 	dir string
 }
 
-func (s corrupting) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	err := s.Store.Put(ctx, name, r, size)
+func (c corrupting) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	err := c.Store.Put(ctx, name, r, size)
 	if err == nil && strings.HasPrefix(name, "data/") {
-		corrupt(s.t, s.dir, name)
+		corrupt(c.t, c.dir, name)
 	}
 	return err
 }

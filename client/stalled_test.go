@@ -68,35 +68,35 @@ func newStallableRegions(t *testing.T, logs ...string) *stallableRegions {
 }
 
 // js connects directly to a region, even if it is stalled.
-func (f *stallableRegions) js(region int, do func(jetstream.JetStream)) {
-	f.t.Helper()
-	nc, err := nats.Connect("", nats.InProcessServer(f.regions[fmt.Sprint(region)]))
+func (s *stallableRegions) js(region int, do func(jetstream.JetStream)) {
+	s.t.Helper()
+	nc, err := nats.Connect("", nats.InProcessServer(s.regions[fmt.Sprint(region)]))
 	if err != nil {
-		f.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	if err != nil {
-		f.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	do(js)
 }
 
 const stallableURL = "nats://127.0.0.1:1,nats://127.0.0.1:2"
 
-func (f *stallableRegions) setStalled(region int, stalled bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.stalled[fmt.Sprint(region)] = stalled
-	close(f.changed)
-	f.changed = make(chan struct{})
+func (s *stallableRegions) setStalled(region int, stalled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stalled[fmt.Sprint(region)] = stalled
+	close(s.changed)
+	s.changed = make(chan struct{})
 }
 
-func (f *stallableRegions) waitWhileStalled(port string) {
+func (s *stallableRegions) waitWhileStalled(port string) {
 	for {
-		f.mu.Lock()
-		stalled, changed := f.stalled[port], f.changed
-		f.mu.Unlock()
+		s.mu.Lock()
+		stalled, changed := s.stalled[port], s.changed
+		s.mu.Unlock()
 		if !stalled {
 			return
 		}
@@ -105,19 +105,19 @@ func (f *stallableRegions) waitWhileStalled(port string) {
 }
 
 // Dial implements nats.CustomDialer.
-func (f *stallableRegions) Dial(_, address string) (net.Conn, error) {
+func (s *stallableRegions) Dial(_, address string) (net.Conn, error) {
 	_, port, _ := net.SplitHostPort(address)
-	broker, err := f.regions[port].InProcessConn()
+	broker, err := s.regions[port].InProcessConn()
 	if err != nil {
 		return nil, err
 	}
 	client, way := net.Pipe()
-	go f.forward(port, way, broker, true)
-	go f.forward(port, broker, way, false)
+	go s.forward(port, way, broker, true)
+	go s.forward(port, broker, way, false)
 	return client, nil
 }
 
-func (f *stallableRegions) forward(port string, from, to net.Conn, out bool) {
+func (s *stallableRegions) forward(port string, from, to net.Conn, out bool) {
 	defer from.Close()
 	defer to.Close()
 	packets := make(chan []byte, 10_000)
@@ -129,14 +129,14 @@ func (f *stallableRegions) forward(port string, from, to net.Conn, out bool) {
 			if err != nil {
 				return
 			}
-			if out && f.full {
-				f.waitWhileStalled(port)
+			if out && s.full {
+				s.waitWhileStalled(port)
 			}
 			packets <- b[:n]
 		}
 	}()
 	for b := range packets {
-		f.waitWhileStalled(port)
+		s.waitWhileStalled(port)
 		if _, err := to.Write(b); err != nil {
 			go func() { _, _ = io.Copy(io.Discard, from) }()
 			return

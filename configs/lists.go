@@ -11,23 +11,23 @@ type texts[T ~string] struct{ at *[]T }
 
 func textsOf[T ~string](at *[]T) value { return texts[T]{at} }
 
-func (v texts[T]) decode(d *decoder, path string, n *yaml.Node) {
+func (ts texts[T]) decode(d *decoder, path string, n *yaml.Node) {
 	if n.Kind != yaml.SequenceNode {
 		d.fail(path, "is %s, not a list; write e.g. [a, b]", kindOf(n))
 		return
 	}
-	*v.at = make([]T, len(n.Content))
+	*ts.at = make([]T, len(n.Content))
 	for i, item := range n.Content {
-		d.read(index(path, i), item.Line, item, text[T]{&(*v.at)[i]})
+		d.read(index(path, i), item.Line, item, text[T]{&(*ts.at)[i]})
 	}
 }
 
-func (v texts[T]) encode() *yaml.Node {
-	if *v.at == nil {
+func (ts texts[T]) encode() *yaml.Node {
+	if *ts.at == nil {
 		return nil
 	}
 	n := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
-	for _, t := range *v.at {
+	for _, t := range *ts.at {
 		n.Content = append(n.Content, textNode(string(t)))
 	}
 	return n

@@ -50,17 +50,17 @@ type networks struct {
 	at *map[geo.Region][]netip.Prefix
 }
 
-func (v networks) decode(d *decoder, path string, n *yaml.Node) {
-	decodeByRegion(d, path, n, v.at, "{us-east: [10.1.0.0/16]}", func(at *[]netip.Prefix) value { return prefixes{at} })
+func (ns networks) decode(d *decoder, path string, n *yaml.Node) {
+	decodeByRegion(d, path, n, ns.at, "{us-east: [10.1.0.0/16]}", func(at *[]netip.Prefix) value { return prefixes{at} })
 }
 
-func (v networks) encode() *yaml.Node {
-	if *v.at == nil {
+func (ns networks) encode() *yaml.Node {
+	if *ns.at == nil {
 		return nil
 	}
 	n := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
-	for _, r := range slices.Sorted(maps.Keys(*v.at)) {
-		list := (*v.at)[r]
+	for _, r := range slices.Sorted(maps.Keys(*ns.at)) {
+		list := (*ns.at)[r]
 		n.Content = append(n.Content, textNode(string(r)), prefixes{&list}.encode())
 	}
 	return n
@@ -69,21 +69,21 @@ func (v networks) encode() *yaml.Node {
 // prefixes is a list of IP networks in CIDR notation.
 type prefixes struct{ at *[]netip.Prefix }
 
-func (v prefixes) decode(d *decoder, path string, n *yaml.Node) {
+func (ps prefixes) decode(d *decoder, path string, n *yaml.Node) {
 	var list []string
 	textsOf(&list).decode(d, path, n)
-	*v.at = make([]netip.Prefix, len(list))
+	*ps.at = make([]netip.Prefix, len(list))
 	for i, text := range list {
 		var err error
-		if (*v.at)[i], err = netip.ParsePrefix(text); err != nil && text != "" { // an empty item is already reported
+		if (*ps.at)[i], err = netip.ParsePrefix(text); err != nil && text != "" { // an empty item is already reported
 			d.fail(index(path, i), "%s is not a network; write e.g. 10.1.0.0/16", quote(text))
 		}
 	}
 }
 
-func (v prefixes) encode() *yaml.Node {
-	list := make([]string, len(*v.at))
-	for i, p := range *v.at {
+func (ps prefixes) encode() *yaml.Node {
+	list := make([]string, len(*ps.at))
+	for i, p := range *ps.at {
 		list[i] = p.String()
 	}
 	return textsOf(&list).encode()

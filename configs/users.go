@@ -152,31 +152,31 @@ type items[T any] struct {
 	fields func(*T) section
 }
 
-func (v items[T]) decode(d *decoder, path string, n *yaml.Node) {
+func (it items[T]) decode(d *decoder, path string, n *yaml.Node) {
 	if n.Kind != yaml.SequenceNode {
-		d.fail(path, "is %s, not a list of %s; begin each with %q", kindOf(n), v.name, v.begin)
+		d.fail(path, "is %s, not a list of %s; begin each with %q", kindOf(n), it.name, it.begin)
 		return
 	}
-	*v.at = make([]T, len(n.Content))
+	*it.at = make([]T, len(n.Content))
 	for i, item := range n.Content {
-		d.read(index(path, i), item.Line, item, v.fields(&(*v.at)[i]))
+		d.read(index(path, i), item.Line, item, it.fields(&(*it.at)[i]))
 	}
 }
 
 // encode writes each item on a line of its own.
-func (v items[T]) encode() *yaml.Node {
-	if len(*v.at) == 0 {
+func (it items[T]) encode() *yaml.Node {
+	if len(*it.at) == 0 {
 		return nil
 	}
 	n := &yaml.Node{Kind: yaml.SequenceNode}
-	for i := range *v.at {
-		item := v.fields(&(*v.at)[i]).encode()
+	for i := range *it.at {
+		item := it.fields(&(*it.at)[i]).encode()
 		item.Style = yaml.FlowStyle
 		n.Content = append(n.Content, item)
 	}
 	return n
 }
 
-func (v items[T]) reference(path string) []Field {
-	return v.fields(new(T)).reference(path + "[]")
+func (it items[T]) reference(path string) []Field {
+	return it.fields(new(T)).reference(path + "[]")
 }

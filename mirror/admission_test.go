@@ -57,45 +57,45 @@ func withManyLinks(t *testing.T, relays []geo.Region, setup, test func(*manyLink
 	})
 }
 
-func (c *manyLinks) Write(line []byte) (int, error) {
-	c.lines.Add(1)
+func (m *manyLinks) Write(line []byte) (int, error) {
+	m.lines.Add(1)
 	return len(line), nil
 }
 
 // Dial makes the holder process a hello even if its sink has timed out.
-func (c *manyLinks) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
-	c.dials.Add(1)
-	c.mu.Lock()
-	c.busy = time.Now().Add(max(time.Until(c.busy), 0) + c.takes)
-	served := time.After(time.Until(c.busy))
-	c.mu.Unlock()
+func (m *manyLinks) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
+	m.dials.Add(1)
+	m.mu.Lock()
+	m.busy = time.Now().Add(max(time.Until(m.busy), 0) + m.takes)
+	served := time.After(time.Until(m.busy))
+	m.mu.Unlock()
 	select {
 	case <-served:
-		return c.regions.Dial(ctx, to, hello)
+		return m.regions.Dial(ctx, to, hello)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (c *manyLinks) asked(holder geo.Region) int {
-	c.regions.mu.Lock()
-	defer c.regions.mu.Unlock()
-	return c.queries[holder]
+func (m *manyLinks) asked(holder geo.Region) int {
+	m.regions.mu.Lock()
+	defer m.regions.mu.Unlock()
+	return m.queries[holder]
 }
 
 // stream waits until all links stream from a holder.
-func (c *manyLinks) stream(limit time.Duration, from geo.Region) {
-	c.t.Helper()
-	c.within(limit, func() string {
+func (m *manyLinks) stream(limit time.Duration, from geo.Region) {
+	m.t.Helper()
+	m.within(limit, func() string {
 		time.Sleep(50 * time.Millisecond)
 		n := 0
-		for _, link := range c.links {
+		for _, link := range m.links {
 			if s := link.Status(); s.State == StateStreaming && s.From == from {
 				n++
 			}
 		}
-		if n < len(c.links) {
-			return fmt.Sprintf("%d of %d links stream from %s, with %d dials", n, len(c.links), from, c.dials.Load())
+		if n < len(m.links) {
+			return fmt.Sprintf("%d of %d links stream from %s, with %d dials", n, len(m.links), from, m.dials.Load())
 		}
 		return ""
 	})

@@ -97,18 +97,18 @@ type relayDialer struct {
 	from *relay
 }
 
-func (w *relayDialer) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
-	if to == "us-east" && !w.isDead(to) {
-		return w.from.back.Dial(ctx, to, hello)
+func (d *relayDialer) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
+	if to == "us-east" && !d.isDead(to) {
+		return d.from.back.Dial(ctx, to, hello)
 	}
-	return w.regions.Dial(ctx, to, hello)
+	return d.regions.Dial(ctx, to, hello)
 }
 
-func (w *relayDialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+func (d *relayDialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	if to == "us-east" {
-		return w.askOver(ctx, to, w.from.back, request)
+		return d.askOver(ctx, to, d.from.back, request)
 	}
-	return w.regions.Ask(ctx, to, request)
+	return d.regions.Ask(ctx, to, request)
 }
 
 var errDead = errors.New("connection refused")

@@ -27,12 +27,12 @@ import (
 // inProcess serves requests without opening a connection.
 type inProcess http.HandlerFunc
 
-func (h inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
 	w := httptest.NewRecorder()
-	h(w, r)
+	p(w, r)
 	response := w.Result()
 	response.Request = r
 	return response, nil

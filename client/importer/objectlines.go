@@ -206,14 +206,14 @@ type pushback struct {
 	err     error
 }
 
-func (r *pushback) Read(p []byte) (n int, err error) {
-	if len(r.pending) > 0 {
-		n = copy(p, r.pending)
-		r.pending = r.pending[n:]
+func (pb *pushback) Read(p []byte) (n int, err error) {
+	if len(pb.pending) > 0 {
+		n = copy(p, pb.pending)
+		pb.pending = pb.pending[n:]
 		return n, nil
 	}
-	if r.err == nil {
-		n, r.err = r.from.Read(p)
+	if pb.err == nil {
+		n, pb.err = pb.from.Read(p)
 	}
-	return n, r.err
+	return n, pb.err
 }

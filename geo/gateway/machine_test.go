@@ -39,63 +39,63 @@ func newDriver(t interface{ Fatalf(string, ...any) }, opts Options, backends ...
 	return p
 }
 
-func (p *driver) list() { p.step(Listed{Entries: slices.Clone(p.entries)}) }
+func (dr *driver) list() { dr.step(Listed{Entries: slices.Clone(dr.entries)}) }
 
-func (p *driver) entry(name string) *Entry {
-	i := slices.IndexFunc(p.entries, func(e Entry) bool { return e.Name == name })
-	return &p.entries[i]
+func (dr *driver) entry(name string) *Entry {
+	i := slices.IndexFunc(dr.entries, func(e Entry) bool { return e.Name == name })
+	return &dr.entries[i]
 }
 
-func (p *driver) step(e Event) {
-	for _, action := range p.m.Step(p.now, e) {
+func (dr *driver) step(e Event) {
+	for _, action := range dr.m.Step(dr.now, e) {
 		switch a := action.(type) {
 		case Changed:
-			p.changes = append(p.changes, a)
+			dr.changes = append(dr.changes, a)
 		case Close:
-			if a.Count <= 0 || a.Count > p.open[a.Backend] {
-				p.t.Fatalf("%+v while %d are open", a, p.open[a.Backend])
+			if a.Count <= 0 || a.Count > dr.open[a.Backend] {
+				dr.t.Fatalf("%+v while %d are open", a, dr.open[a.Backend])
 			}
-			p.closed[a.Cause] += a.Count
-			p.open[a.Backend] -= a.Count
+			dr.closed[a.Cause] += a.Count
+			dr.open[a.Backend] -= a.Count
 			for range a.Count {
-				p.step(Closed{Backend: a.Backend})
+				dr.step(Closed{Backend: a.Backend})
 			}
 		}
 	}
 }
 
 // connect routes a client to the first choice.
-func (p *driver) connect() string {
-	chosen := p.m.Choose()
+func (dr *driver) connect() string {
+	chosen := dr.m.Choose()
 	if len(chosen) == 0 {
 		return ""
 	}
-	p.open[chosen[0].Name]++
-	p.step(Opened{Backend: chosen[0].Name})
+	dr.open[chosen[0].Name]++
+	dr.step(Opened{Backend: chosen[0].Name})
 	return chosen[0].Name
 }
 
 // run advances the time. Live backends answer every 500 ms.
-func (p *driver) run(d time.Duration) {
-	for end := p.now.Add(d); p.now.Before(end); {
-		p.now = p.now.Add(p.beat)
-		if p.now.Sub(p.answered) >= 500*time.Millisecond {
-			p.answered = p.now
-			for _, e := range p.entries {
-				if p.answers[e.Name] {
-					p.step(Answered{Backend: e.Name, RoundTrip: cmp.Or(p.rtts[e.Name], time.Millisecond)})
+func (dr *driver) run(d time.Duration) {
+	for end := dr.now.Add(d); dr.now.Before(end); {
+		dr.now = dr.now.Add(dr.beat)
+		if dr.now.Sub(dr.answered) >= 500*time.Millisecond {
+			dr.answered = dr.now
+			for _, e := range dr.entries {
+				if dr.answers[e.Name] {
+					dr.step(Answered{Backend: e.Name, RoundTrip: cmp.Or(dr.rtts[e.Name], time.Millisecond)})
 				}
 			}
 		}
-		p.step(Tick{})
+		dr.step(Tick{})
 	}
 }
 
-func (p *driver) state(name string) State { return p.m.backend(name).state }
+func (dr *driver) state(name string) State { return dr.m.backend(name).state }
 
-func (p *driver) want(name string, state State) {
-	if got := p.state(name); got != state {
-		p.t.Fatalf("%s is %s, not %s: %s", name, got, state, p.m.backend(name).why)
+func (dr *driver) want(name string, state State) {
+	if got := dr.state(name); got != state {
+		dr.t.Fatalf("%s is %s, not %s: %s", name, got, state, dr.m.backend(name).why)
 	}
 }
 
@@ -523,23 +523,23 @@ func injectFault(t *rapid.T, p *driver, name string) {
 	p.list()
 }
 
-func (p *driver) check(t *rapid.T, names []string) {
-	for _, b := range p.m.Choose() {
-		if s := p.state(b.Name); s == StateFenced || s == StateLapsed || s == StateDraining {
+func (dr *driver) check(t *rapid.T, names []string) {
+	for _, b := range dr.m.Choose() {
+		if s := dr.state(b.Name); s == StateFenced || s == StateLapsed || s == StateDraining {
 			t.Fatalf("%s, which is %s, was chosen", b.Name, s)
 		}
 	}
 	for _, name := range names {
-		h := p.m.backend(name)
-		if h.open != p.open[name] || h.ending != 0 {
-			t.Fatalf("%s: the machine counts %d and %d, want %d", name, h.open, h.ending, p.open[name])
+		h := dr.m.backend(name)
+		if h.open != dr.open[name] || h.ending != 0 {
+			t.Fatalf("%s: the machine counts %d and %d, want %d", name, h.open, h.ending, dr.open[name])
 		}
-		gone := h.state == StateFenced || h.state == StateLapsed || h.state == StateDead && p.m.hasAlternative(h)
+		gone := h.state == StateFenced || h.state == StateLapsed || h.state == StateDead && dr.m.hasAlternative(h)
 		if gone && h.open > 0 {
 			t.Fatalf("%s is %s and keeps %d clients", name, h.state, h.open)
 		}
 	}
-	for _, c := range p.changes {
+	for _, c := range dr.changes {
 		if c.From == c.To {
 			t.Fatalf("%+v is no change", c)
 		}

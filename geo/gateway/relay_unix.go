@@ -51,19 +51,19 @@ type rawRead struct {
 }
 
 // read reports false if no data is available yet.
-func (in *rawRead) read(fd uintptr) bool {
-	in.buffer = buffers.Get().(*[bufferSize]byte)
+func (r *rawRead) read(fd uintptr) bool {
+	r.buffer = buffers.Get().(*[bufferSize]byte)
 	for {
-		in.n, in.failed = syscall.Read(int(fd), in.buffer[:])
-		if in.failed == nil {
+		r.n, r.failed = syscall.Read(int(fd), r.buffer[:])
+		if r.failed == nil {
 			return true
 		}
-		in.n = 0
-		if errors.Is(in.failed, syscall.EAGAIN) {
-			buffers.Put(in.buffer)
+		r.n = 0
+		if errors.Is(r.failed, syscall.EAGAIN) {
+			buffers.Put(r.buffer)
 			return false
 		}
-		if !errors.Is(in.failed, syscall.EINTR) {
+		if !errors.Is(r.failed, syscall.EINTR) {
 			return true
 		}
 	}

@@ -49,19 +49,19 @@ func (*rawMember) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (*rawMember) LocalState(bool) []byte          { return nil }
 func (*rawMember) MergeRemoteState([]byte, bool)   {}
 
-func (s *rawMember) NodeMeta(int) []byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.meta
+func (r *rawMember) NodeMeta(int) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.meta
 }
 
 // NotifyMerge records the other side's members, and cancels the merge.
-func (s *rawMember) NotifyMerge(peers []*memberlist.Node) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.known = nil
+func (r *rawMember) NotifyMerge(peers []*memberlist.Node) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.known = nil
 	for _, p := range peers {
-		s.known = append(s.known, p.Name)
+		r.known = append(r.known, p.Name)
 	}
 	return errors.New("only looking")
 }
@@ -74,17 +74,17 @@ func spyOn(t *testing.T, m *Members) *rawMember {
 	return s
 }
 
-func (s *rawMember) remembered() []string {
-	s.list.Join([]string{s.to})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.known
+func (r *rawMember) remembered() []string {
+	r.list.Join([]string{r.to})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known
 }
 
-func (s *rawMember) awaitForgotten(t *testing.T, gone ...*Members) {
+func (r *rawMember) awaitForgotten(t *testing.T, gone ...*Members) {
 	t.Helper()
-	eventually(t, s.to+" to forget the dead", func() bool {
-		known := s.remembered()
+	eventually(t, r.to+" to forget the dead", func() bool {
+		known := r.remembered()
 		return len(known) > 0 && !slices.ContainsFunc(gone, func(m *Members) bool {
 			return slices.Contains(known, m.cfg.Self.member())
 		})
@@ -222,12 +222,12 @@ func TestMemberWithInvalidMetadataIsExcluded(t *testing.T) {
 }
 
 // setMeta announces new metadata.
-func (s *rawMember) setMeta(t *testing.T, meta []byte) {
+func (r *rawMember) setMeta(t *testing.T, meta []byte) {
 	t.Helper()
-	s.mu.Lock()
-	s.meta = meta
-	s.mu.Unlock()
-	if err := s.list.UpdateNode(testTimeout); err != nil {
+	r.mu.Lock()
+	r.meta = meta
+	r.mu.Unlock()
+	if err := r.list.UpdateNode(testTimeout); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -35,14 +35,14 @@ type peers struct {
 }
 
 // remember records a node's address, and reports whether it is new.
-func (b *peers) remember(n Node, addr netip.AddrPort) bool {
+func (ps *peers) remember(n Node, addr netip.AddrPort) bool {
 	p := peer{Region: n.Region, Name: n.Name, Addr: addr.String()}
-	if slices.Contains(b.All, p) {
+	if slices.Contains(ps.All, p) {
 		return false
 	}
-	b.All = slices.DeleteFunc(b.All, func(old peer) bool { return old.Region == p.Region && old.Name == p.Name })
-	b.All = slices.Insert(b.All, 0, p)
-	b.All = b.All[:min(len(b.All), maxPeers)]
+	ps.All = slices.DeleteFunc(ps.All, func(old peer) bool { return old.Region == p.Region && old.Name == p.Name })
+	ps.All = slices.Insert(ps.All, 0, p)
+	ps.All = ps.All[:min(len(ps.All), maxPeers)]
 	return true
 }
 
@@ -91,8 +91,8 @@ func readPeers(path string) (peers, error) {
 }
 
 // write replaces the peers file atomically and durably.
-func (b peers) write(path string) error {
-	text, err := json.MarshalIndent(b, "", "  ")
+func (ps peers) write(path string) error {
+	text, err := json.MarshalIndent(ps, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -24,17 +24,17 @@ type region struct {
 	open           map[geo.Offset]bool
 }
 
-func (p *region) String() string { return string(p.name) }
+func (r *region) String() string { return string(r.name) }
 
-func (p *region) here() Here {
+func (r *region) here() Here {
 	var open []geo.Offset
-	for o := range p.open {
+	for o := range r.open {
 		open = append(open, o)
 	}
 	slices.Sort(open)
-	h := Here{Exists: p.exists, Paused: p.paused, Life: p.life, Turn: p.turn, Open: len(open)}
-	if p.exists {
-		h.Done = Except(p.next-1, open)
+	h := Here{Exists: r.exists, Paused: r.paused, Life: r.life, Turn: r.turn, Open: len(open)}
+	if r.exists {
+		h.Done = Except(r.next-1, open)
 	}
 	return h
 }

@@ -25,47 +25,47 @@ func newOrderedQueue() *orderedQueue {
 	return m
 }
 
-func (m *orderedQueue) at(r geo.Region) int {
-	return slices.IndexFunc(m.lines, func(l Line) bool { return l.Origin == r })
+func (q *orderedQueue) at(r geo.Region) int {
+	return slices.IndexFunc(q.lines, func(l Line) bool { return l.Origin == r })
 }
 
 // publish publishes the next message in the producer's current region.
-func (m *orderedQueue) publish(to geo.Region) {
-	i := m.at(to)
-	m.number++
-	m.entries[i] = append(m.entries[i], m.number)
-	m.lines[i].Last++
-	m.lines[i].End++
+func (q *orderedQueue) publish(to geo.Region) {
+	i := q.at(to)
+	q.number++
+	q.entries[i] = append(q.entries[i], q.number)
+	q.lines[i].Last++
+	q.lines[i].End++
 }
 
 // work processes the next message of a line if allowed, and reports whether it did.
-func (m *orderedQueue) work(i int) bool {
-	l := &m.lines[i]
-	next, first := l.Progress.Done.Floor()+1, m.lines.First(l.Origin)
-	if first != "" && m.lines.AtHome() {
+func (q *orderedQueue) work(i int) bool {
+	l := &q.lines[i]
+	next, first := l.Progress.Done.Floor()+1, q.lines.First(l.Origin)
+	if first != "" && q.lines.AtHome() {
 		panic("a line is blocked although AtHome is true")
 	}
 	if next > l.Last || first != "" {
 		return false
 	}
-	m.worked = append(m.worked, m.entries[i][next-1])
+	q.worked = append(q.worked, q.entries[i][next-1])
 	l.Progress.Done = UpTo(next)
 	return true
 }
 
 // failOver moves a region's work to a serving region.
-func (m *orderedQueue) failOver(i, successor int) {
-	for j := range m.lines {
-		if j == i || m.lines[j].StandIn == m.lines[i].Origin {
-			m.lines[j].StandIn = m.lines[successor].Origin
+func (q *orderedQueue) failOver(i, successor int) {
+	for j := range q.lines {
+		if j == i || q.lines[j].StandIn == q.lines[i].Origin {
+			q.lines[j].StandIn = q.lines[successor].Origin
 		}
 	}
 }
 
 // failBack reverses failOver.
-func (m *orderedQueue) failBack(i int) {
-	l := &m.lines[i]
-	successor := m.lines[m.at(l.StandIn)]
+func (q *orderedQueue) failBack(i int) {
+	l := &q.lines[i]
+	successor := q.lines[q.at(l.StandIn)]
 	ahead := &Ahead{Origin: successor.Origin, Through: successor.Last, From: l.Last}
 	l.StandIn = l.Origin
 	l.Progress = l.Progress.HandOver(l.Origin, nil)
@@ -73,15 +73,15 @@ func (m *orderedQueue) failBack(i int) {
 }
 
 // finish runs until no line can proceed, and requires that all messages were processed.
-func (m *orderedQueue) finish(t *rapid.T) {
+func (q *orderedQueue) finish(t *rapid.T) {
 	for moved := true; moved; {
 		moved = false
-		for i := range m.lines {
-			moved = m.work(i) || moved
+		for i := range q.lines {
+			moved = q.work(i) || moved
 		}
 	}
-	if len(m.worked) != m.number {
-		t.Fatalf("%d of %d were processed, and all lines are blocked: %+v", len(m.worked), m.number, m.lines)
+	if len(q.worked) != q.number {
+		t.Fatalf("%d of %d were processed, and all lines are blocked: %+v", len(q.worked), q.number, q.lines)
 	}
 }
 

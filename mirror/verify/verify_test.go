@@ -237,8 +237,8 @@ func (silent) Digests(context.Context, geo.CommitLog, geo.Range, uint64, func(St
 // talkative returns more than was requested.
 type talkative struct{ *memory }
 
-func (h talkative) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(Stretch) error) error {
-	if err := h.memory.Digests(ctx, log, r, step, yield); err != nil {
+func (t talkative) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(Stretch) error) error {
+	if err := t.memory.Digests(ctx, log, r, step, yield); err != nil {
 		return err
 	}
 	return yield(Stretch{Range: geo.Range{First: r.Last + 1, Last: r.Last + 1}})

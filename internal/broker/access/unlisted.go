@@ -49,26 +49,26 @@ func (a attempt) unlistedClient(refused string) UnlistedClient {
 func clip(text string) string { return text[:min(len(text), maxNameLen)] }
 
 // record records a visit and reports whether the client is new.
-func (vs unlistedClients) record(v attempt, refused string) bool {
+func (u unlistedClients) record(v attempt, refused string) bool {
 	unlisted := v.unlistedClient(refused)
-	_, known := vs[unlisted]
-	if !known && len(vs) >= maxUnlisted {
-		vs.evict()
+	_, known := u[unlisted]
+	if !known && len(u) >= maxUnlisted {
+		u.evict()
 	}
-	vs[unlisted] = time.Now()
+	u[unlisted] = time.Now()
 	return !known
 }
 
 // evict drops the older half.
-func (vs unlistedClients) evict() {
+func (u unlistedClients) evict() {
 	var times []time.Time
-	for _, at := range vs {
+	for _, at := range u {
 		times = append(times, at)
 	}
 	slices.SortFunc(times, time.Time.Compare)
-	for unlisted, at := range vs {
+	for unlisted, at := range u {
 		if !at.After(times[len(times)/2]) {
-			delete(vs, unlisted)
+			delete(u, unlisted)
 		}
 	}
 }

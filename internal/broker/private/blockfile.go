@@ -252,15 +252,15 @@ func DecodeMessages(data []byte) (messages []entry.Entry, err error) {
 // Files is the directory of a stream. Its methods must not be called while a server has the stream open.
 type Files string
 
-func (d Files) stream() string { return filepath.Base(string(d)) }
-func (d Files) msgs() string   { return filepath.Join(string(d), "msgs") }
+func (f Files) stream() string { return filepath.Base(string(f)) }
+func (f Files) msgs() string   { return filepath.Join(string(f), "msgs") }
 
 func blockPath(dir string, number uint32) string {
 	return filepath.Join(dir, strconv.FormatUint(uint64(number), 10)+".blk")
 }
 
 // Blocks returns the numbers of the block files in ascending order.
-func (d Files) Blocks() ([]uint32, error) { return blocksIn(d.msgs()) }
+func (f Files) Blocks() ([]uint32, error) { return blocksIn(f.msgs()) }
 
 func blocksIn(dir string) ([]uint32, error) { return numberedFiles(dir, ".blk") }
 
@@ -277,14 +277,14 @@ func numberedFiles(dir, suffix string) (numbers []uint32, err error) {
 }
 
 // Stat describes a block file.
-func (d Files) Stat(number uint32) (fs.FileInfo, error) {
-	return os.Stat(blockPath(d.msgs(), number))
+func (f Files) Stat(number uint32) (fs.FileInfo, error) {
+	return os.Stat(blockPath(f.msgs(), number))
 }
 
 // read decodes the file of a block in dir.
-func (d Files) read(dir string, number uint32) (blockFile, error) {
+func (f Files) read(dir string, number uint32) (blockFile, error) {
 	data, err := readFile(blockPath(dir, number))
-	return codecOf(d.stream(), number).decode(data), err
+	return codecOf(f.stream(), number).decode(data), err
 }
 
 // readFile is like os.ReadFile, but returns zeros for the sectors that the disk cannot read.
@@ -329,8 +329,8 @@ func readSectors(file io.ReaderAt, size int) ([]byte, error) {
 }
 
 // Compressed reports whether a block file is compressed.
-func (d Files) Compressed(number uint32) bool {
-	start, _ := readStart(blockPath(d.msgs(), number), len(compressedStart))
+func (f Files) Compressed(number uint32) bool {
+	start, _ := readStart(blockPath(f.msgs(), number), len(compressedStart))
 	return string(start) == compressedStart
 }
 

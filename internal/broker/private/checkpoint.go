@@ -31,24 +31,24 @@ const (
 	maxRecoveries = 2
 )
 
-func (d Files) checkpoint() string      { return filepath.Join(string(d), "checkpoint") }
-func (d Files) checkpointState() string { return filepath.Join(d.checkpoint(), "state") }
-func (d Files) recoveries() string      { return filepath.Join(d.checkpoint(), "recoveries") }
+func (f Files) checkpoint() string      { return filepath.Join(string(f), "checkpoint") }
+func (f Files) checkpointState() string { return filepath.Join(f.checkpoint(), "state") }
+func (f Files) recoveries() string      { return filepath.Join(f.checkpoint(), "recoveries") }
 
 // countRecovery records a start from the checkpoint. It fails if there have been too many.
-func (d Files) countRecovery() error {
-	starts, err := os.ReadFile(d.recoveries())
+func (f Files) countRecovery() error {
+	starts, err := os.ReadFile(f.recoveries())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if len(starts) >= maxRecoveries {
 		return fmt.Errorf("the last %d runs did not shut down cleanly, possibly because of a corrupt file", len(starts)+1)
 	}
-	return os.WriteFile(d.recoveries(), append(starts, '.'), 0o600)
+	return os.WriteFile(f.recoveries(), append(starts, '.'), 0o600)
 }
 
 // ResetRecoveries records a clean shutdown.
-func (d Files) ResetRecoveries() error { return os.RemoveAll(d.recoveries()) }
+func (f Files) ResetRecoveries() error { return os.RemoveAll(f.recoveries()) }
 
 // fileVersion changes whenever the server modifies or replaces a file.
 type fileVersion struct{ size, modified uint64 }
@@ -108,8 +108,8 @@ func (s *Store) Checkpoint(boot string) error {
 }
 
 // link gives the current file of a block a second name in the checkpoint.
-func (d Files) link(number uint32, current fs.FileInfo) error {
-	path := blockPath(d.checkpoint(), number)
+func (f Files) link(number uint32, current fs.FileInfo) error {
+	path := blockPath(f.checkpoint(), number)
 	if old, err := os.Stat(path); err == nil {
 		if os.SameFile(old, current) {
 			return nil
@@ -118,17 +118,17 @@ func (d Files) link(number uint32, current fs.FileInfo) error {
 			return err
 		}
 	}
-	return os.Link(blockPath(d.msgs(), number), path)
+	return os.Link(blockPath(f.msgs(), number), path)
 }
 
 // DropCheckpoint removes the checkpoint, if there is one.
-func (d Files) DropCheckpoint() error { return os.RemoveAll(d.checkpoint()) }
+func (f Files) DropCheckpoint() error { return os.RemoveAll(f.checkpoint()) }
 
 // DropCheckpoint removes the checkpoint, if there is one.
 func (s *Store) DropCheckpoint() error { return s.files.DropCheckpoint() }
 
-func (d Files) readCheckpoint() (x *index, versions map[uint32]fileVersion, boot string, err error) {
-	data, err := os.ReadFile(d.checkpointState())
+func (f Files) readCheckpoint() (x *index, versions map[uint32]fileVersion, boot string, err error) {
+	data, err := os.ReadFile(f.checkpointState())
 	if err != nil {
 		return nil, nil, "", err
 	}
@@ -143,35 +143,35 @@ func (d Files) readCheckpoint() (x *index, versions map[uint32]fileVersion, boot
 		number := uint32(list.uint())
 		versions[number] = fileVersion{list.uint(), list.uint()}
 	}
-	x, err = decodeIndex(d.stream(), state.data)
+	x, err = decodeIndex(f.stream(), state.data)
 	return x, versions, string(line), err
 }
 
 // Reindex writes a current index from the stream's checkpoint and the blocks that have changed since. The error wraps
 // fs.ErrNotExist if there is no checkpoint. After any error the caller must drop the index.
-func (d Files) Reindex(boot string) error {
+func (f Files) Reindex(boot string) error {
 	if err := CheckVersion(server.VERSION); err != nil {
 		return err
 	}
-	old, versions, written, err := d.readCheckpoint()
+	old, versions, written, err := f.readCheckpoint()
 	if err == nil && (written != boot || boot == "") {
 		err = errors.New("the checkpoint is from another boot")
 	}
 	if err == nil {
-		err = d.countRecovery()
+		err = f.countRecovery()
 	}
 	if err != nil {
 		return err
 	}
 	for _, purging := range []string{"__msgs__", "__new_msgs__"} {
-		if _, err := os.Stat(filepath.Join(string(d), purging)); err == nil {
+		if _, err := os.Stat(filepath.Join(string(f), purging)); err == nil {
 			return errors.New("a purge was interrupted")
 		}
 	}
-	r := reindexer{files: d, old: old, versions: versions, touched: map[uint32]bool{}, changes: map[string]*subjectChange{}}
+	r := reindexer{files: f, old: old, versions: versions, touched: map[uint32]bool{}, changes: map[string]*subjectChange{}}
 	x, err := r.run()
 	if err != nil {
 		return fmt.Errorf("%v", err) // a missing block file must not look like a missing checkpoint
 	}
-	return sys.ReplaceFile(d.indexPath(), x.encode(d.stream()))
+	return sys.ReplaceFile(f.indexPath(), x.encode(f.stream()))
 }

@@ -166,11 +166,11 @@ func (x *index) encode(stream string) []byte {
 	return append(b, indexChecksum(stream, b)...)
 }
 
-func (d Files) indexPath() string { return filepath.Join(d.msgs(), "index.db") }
+func (f Files) indexPath() string { return filepath.Join(f.msgs(), "index.db") }
 
 // DropIndex removes the index, so that the server rebuilds it from all blocks.
-func (d Files) DropIndex() error {
-	if err := os.Remove(d.indexPath()); !errors.Is(err, fs.ErrNotExist) {
+func (f Files) DropIndex() error {
+	if err := os.Remove(f.indexPath()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -184,17 +184,17 @@ type IndexState struct {
 	Bounds Bounds
 }
 
-func (d Files) readIndex() (*index, error) {
-	data, err := os.ReadFile(d.indexPath())
+func (f Files) readIndex() (*index, error) {
+	data, err := os.ReadFile(f.indexPath())
 	if err != nil {
 		return nil, err
 	}
-	return decodeIndex(d.stream(), data)
+	return decodeIndex(f.stream(), data)
 }
 
 // Index verifies the index and compares it with the block files.
-func (d Files) Index() (IndexState, error) {
-	x, err := d.readIndex()
+func (f Files) Index() (IndexState, error) {
+	x, err := f.readIndex()
 	if err != nil {
 		return IndexState{}, err
 	}
@@ -202,7 +202,7 @@ func (d Files) Index() (IndexState, error) {
 	if at := slices.IndexFunc(x.blocks, func(b indexBlock) bool { return b.last >= x.first }); at >= 0 {
 		state.Bounds.FloorBlock = x.blocks[at].number
 	}
-	numbers, err := d.Blocks()
+	numbers, err := f.Blocks()
 	if err != nil || len(numbers) == 0 {
 		return state, err
 	}
@@ -212,14 +212,14 @@ func (d Files) Index() (IndexState, error) {
 	}
 	newest := numbers[len(numbers)-1]
 	state.Complete = !slices.ContainsFunc(x.blocks, missing)
-	state.Current = newest == x.newest().number && bytes.Equal(d.lastChecksum(newest), x.checksum)
+	state.Current = newest == x.newest().number && bytes.Equal(f.lastChecksum(newest), x.checksum)
 	return state, nil
 }
 
 // lastChecksum returns the last bytes of a block file, or zeros if it is empty or unreadable.
-func (d Files) lastChecksum(number uint32) []byte {
+func (f Files) lastChecksum(number uint32) []byte {
 	sum := make([]byte, checksumSize)
-	if file, err := os.Open(blockPath(d.msgs(), number)); err == nil {
+	if file, err := os.Open(blockPath(f.msgs(), number)); err == nil {
 		defer file.Close()
 		if info, err := file.Stat(); err == nil {
 			_, _ = file.ReadAt(sum, info.Size()-checksumSize)

@@ -56,32 +56,32 @@ func ParseWarning(format string, args []any) (w Warning, ok bool) {
 // so that the end of the stream does not move backwards.
 //
 // Unlike the other methods of Files, it may also be called while the block's lock is held.
-func (d Files) Salvage(number uint32, end geo.Offset) (corrupt bool, err error) {
-	path := blockPath(d.msgs(), number)
+func (f Files) Salvage(number uint32, end geo.Offset) (corrupt bool, err error) {
+	path := blockPath(f.msgs(), number)
 	data, err := readFile(path)
 	if err != nil {
 		return false, err
 	}
-	c := codecOf(d.stream(), number)
-	f := c.decode(data)
+	c := codecOf(f.stream(), number)
+	file := c.decode(data)
 	var marker []record
-	if uint64(end) > f.last() {
+	if uint64(end) > file.last() {
 		marker = []record{{seq: uint64(end) | skipped, time: time.Now().UnixNano()}}
 	}
-	if d.Compressed(number) {
-		if f.intact() {
+	if f.Compressed(number) {
+		if file.intact() {
 			return false, nil
 		}
-		if err := d.keep(number, data); err != nil {
+		if err := f.keep(number, data); err != nil {
 			return true, err
 		}
-		return true, sys.ReplaceFileDurably(path, c.encode(slices.Concat(f.records, marker)))
+		return true, sys.ReplaceFileDurably(path, c.encode(slices.Concat(file.records, marker)))
 	}
-	if !f.corrupt() && marker == nil {
+	if !file.corrupt() && marker == nil {
 		return false, nil
 	}
 	// Padding overwrites only unreadable bytes. It is therefore safe without a copy, which a full disk has no room for.
-	return true, errors.Join(d.keep(number, data), pad(path, c, &f, marker))
+	return true, errors.Join(f.keep(number, data), pad(path, c, &file, marker))
 }
 
 // pad overwrites each gap of an uncompressed file with a record that the server ignores, and replaces everything after the last
@@ -111,14 +111,14 @@ func pad(path string, c codec, f *blockFile, marker []record) error {
 	return file.Sync()
 }
 
-func (d Files) salvaged() string { return filepath.Join(string(d), "damaged") }
+func (f Files) salvaged() string { return filepath.Join(string(f), "damaged") }
 
 // keep durably stores the content of a corrupt block file.
-func (d Files) keep(number uint32, data []byte) error {
-	if err := os.MkdirAll(d.salvaged(), 0o700); err != nil {
+func (f Files) keep(number uint32, data []byte) error {
+	if err := os.MkdirAll(f.salvaged(), 0o700); err != nil {
 		return err
 	}
-	return sys.ReplaceFileDurably(blockPath(d.salvaged(), number), data)
+	return sys.ReplaceFileDurably(blockPath(f.salvaged(), number), data)
 }
 
 // Salvaged reports whether a corrupt file is kept.
@@ -140,20 +140,20 @@ type Head struct {
 }
 
 // Head finds the first readable message.
-func (d Files) Head() (Head, error) {
-	numbers, err := d.Blocks()
+func (f Files) Head() (Head, error) {
+	numbers, err := f.Blocks()
 	for _, number := range numbers {
-		start, _ := readStart(blockPath(d.msgs(), number), 4<<10) // the whole file is read after an error
-		f := codecOf(d.stream(), number).decode(start)
-		if !slices.ContainsFunc(f.records, func(r record) bool { return r.isMessage() }) {
-			if f, err = d.read(d.msgs(), number); err != nil {
+		start, _ := readStart(blockPath(f.msgs(), number), 4<<10) // the whole file is read after an error
+		file := codecOf(f.stream(), number).decode(start)
+		if !slices.ContainsFunc(file.records, func(r record) bool { return r.isMessage() }) {
+			if file, err = f.read(f.msgs(), number); err != nil {
 				return Head{}, err
 			}
 		}
 		position := 0
-		for _, r := range f.records {
+		for _, r := range file.records {
 			if r.isMessage() {
-				return Head{First: geo.Offset(r.seq), Block: number, Corrupt: len(f.gaps) > 0 && f.gaps[0].start <= position}, nil
+				return Head{First: geo.Offset(r.seq), Block: number, Corrupt: len(file.gaps) > 0 && file.gaps[0].start <= position}, nil
 			}
 			position += int(r.size())
 		}
@@ -172,18 +172,18 @@ type Tail struct {
 }
 
 // Tail reads the files from the newest one, until it has found a message or a skipped offset.
-func (d Files) Tail() (Tail, error) {
+func (f Files) Tail() (Tail, error) {
 	tail := Tail{Intact: true}
-	numbers, err := d.Blocks()
+	numbers, err := f.Blocks()
 	for _, number := range slices.Backward(numbers) {
-		f, err := d.read(d.msgs(), number)
+		file, err := f.read(f.msgs(), number)
 		if err != nil {
 			return tail, err
 		}
-		tail.Last = max(tail.Last, geo.Offset(f.last()))
-		tail.Corrupt = tail.Corrupt || f.corruptTail || (f.torn && !d.endsAtSector(number))
-		tail.Intact = tail.Intact && !f.corrupt()
-		if slices.ContainsFunc(f.records, func(r record) bool { return r.seq&tombstone == 0 && r.sequence() > 0 }) {
+		tail.Last = max(tail.Last, geo.Offset(file.last()))
+		tail.Corrupt = tail.Corrupt || file.corruptTail || (file.torn && !f.endsAtSector(number))
+		tail.Intact = tail.Intact && !file.corrupt()
+		if slices.ContainsFunc(file.records, func(r record) bool { return r.seq&tombstone == 0 && r.sequence() > 0 }) {
 			break
 		}
 	}
@@ -191,22 +191,22 @@ func (d Files) Tail() (Tail, error) {
 }
 
 // endsAtSector reports whether a file's size is a multiple of the smallest sector. A kill or a full disk interrupts a write only there.
-func (d Files) endsAtSector(number uint32) bool {
-	info, err := d.Stat(number)
+func (f Files) endsAtSector(number uint32) bool {
+	info, err := f.Stat(number)
 	return err == nil && info.Size()%512 == 0
 }
 
 // Restart makes a stream without any readable message continue after the offset end. Its new file has a number above after, which
 // leaves the lower numbers to Store.Fill.
-func (d Files) Restart(end geo.Offset, after uint32) error {
-	if err := os.MkdirAll(d.msgs(), 0o700); err != nil {
+func (f Files) Restart(end geo.Offset, after uint32) error {
+	if err := os.MkdirAll(f.msgs(), 0o700); err != nil {
 		return err
 	}
-	numbers, err := d.Blocks()
+	numbers, err := f.Blocks()
 	if err != nil {
 		return err
 	}
 	number := slices.Max(append(numbers, after)) + 1
 	marker := record{seq: uint64(end) | skipped, time: time.Now().UnixNano()}
-	return sys.ReplaceFileDurably(blockPath(d.msgs(), number), codecOf(d.stream(), number).encode([]record{marker}))
+	return sys.ReplaceFileDurably(blockPath(f.msgs(), number), codecOf(f.stream(), number).encode([]record{marker}))
 }

@@ -28,9 +28,9 @@ type Damage struct {
 //
 // It may be called while a server has the stream open. A concurrent write can then look like damage, but not twice at
 // the same position.
-func (d Files) Verify(indexed bool) (*Damage, error) {
-	numbers, err := d.Blocks()
-	if errors.Is(err, fs.ErrNotExist) || d.purging() {
+func (f Files) Verify(indexed bool) (*Damage, error) {
+	numbers, err := f.Blocks()
+	if errors.Is(err, fs.ErrNotExist) || f.purging() {
 		return nil, nil // the server is creating, purging or removing the stream
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (d Files) Verify(indexed bool) (*Damage, error) {
 	}
 	var x *index
 	if indexed {
-		x, _ = d.readIndex() // the server rebuilds a corrupt index
+		x, _ = f.readIndex() // the server rebuilds a corrupt index
 	}
 	if x != nil {
 		for _, b := range x.blocks {
@@ -52,7 +52,7 @@ func (d Files) Verify(indexed bool) (*Damage, error) {
 	}
 	newest := numbers[len(numbers)-1]
 	for _, number := range numbers {
-		data, err := readFile(blockPath(d.msgs(), number))
+		data, err := readFile(blockPath(f.msgs(), number))
 		if errors.Is(err, fs.ErrNotExist) {
 			if x == nil {
 				continue // a running server has removed it
@@ -62,19 +62,19 @@ func (d Files) Verify(indexed bool) (*Damage, error) {
 		if err != nil {
 			return nil, err
 		}
-		f := codecOf(d.stream(), number).decode(data)
-		count, length := validPrefix(data, f.records)
-		truncated := x != nil && x.listsMore(number, f.records)
-		if truncated || !f.intact() {
-			return &Damage{Block: number, Position: length, Tail: number == newest && count == len(f.records)}, nil
+		file := codecOf(f.stream(), number).decode(data)
+		count, length := validPrefix(data, file.records)
+		truncated := x != nil && x.listsMore(number, file.records)
+		if truncated || !file.intact() {
+			return &Damage{Block: number, Position: length, Tail: number == newest && count == len(file.records)}, nil
 		}
 	}
 	return nil, nil
 }
 
 // purging reports whether the server has begun to replace the directory of the block files.
-func (d Files) purging() bool {
-	_, err := os.Stat(filepath.Join(string(d), "__new_msgs__"))
+func (f Files) purging() bool {
+	_, err := os.Stat(filepath.Join(string(f), "__new_msgs__"))
 	return err == nil
 }
 
@@ -102,13 +102,13 @@ func validPrefix(data []byte, records []record) (count, length int) {
 }
 
 // Truncate removes everything from the damage onwards. If it is interrupted, Verify still reports the damage.
-func (d Files) Truncate(damage Damage) error {
-	numbers, err := d.Blocks()
+func (f Files) Truncate(damage Damage) error {
+	numbers, err := f.Blocks()
 	if err != nil {
 		return err
 	}
 	for _, number := range slices.Backward(numbers) {
-		path := blockPath(d.msgs(), number)
+		path := blockPath(f.msgs(), number)
 		switch {
 		case number > damage.Block:
 			err = os.Remove(path)
@@ -119,7 +119,7 @@ func (d Files) Truncate(damage Damage) error {
 			return err
 		}
 	}
-	return errors.Join(d.DropIndex(), sys.Fsync(d.msgs()))
+	return errors.Join(f.DropIndex(), sys.Fsync(f.msgs()))
 }
 
 // replaceWithPrefix truncates a file without changing other links to it.
@@ -133,18 +133,18 @@ func replaceWithPrefix(path string, length int) error {
 
 // DropInvalid replaces each damaged block file with its valid records. The server would drop the records after an
 // invalid one too.
-func (d Files) DropInvalid() error {
-	numbers, err := d.Blocks()
+func (f Files) DropInvalid() error {
+	numbers, err := f.Blocks()
 	if err != nil {
 		return err
 	}
-	if err := d.DropIndex(); err != nil {
+	if err := f.DropIndex(); err != nil {
 		return err
 	}
 	for _, number := range numbers {
-		f, err := d.read(d.msgs(), number)
-		if err == nil && !f.intact() {
-			err = sys.ReplaceFileDurably(blockPath(d.msgs(), number), codecOf(d.stream(), number).encode(f.records))
+		file, err := f.read(f.msgs(), number)
+		if err == nil && !file.intact() {
+			err = sys.ReplaceFileDurably(blockPath(f.msgs(), number), codecOf(f.stream(), number).encode(file.records))
 		}
 		if err != nil {
 			return err

@@ -14,7 +14,7 @@ type fixedGroups struct {
 	all []*group.Definition
 }
 
-func (c fixedGroups) Groups() []*group.Definition  { return c.all }
+func (g fixedGroups) Groups() []*group.Definition  { return g.all }
 func (fixedGroups) Group(string) *group.Definition { return nil }
 
 func TestEphemeralGroupsHaveTheirOwnLimits(t *testing.T) {

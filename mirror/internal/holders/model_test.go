@@ -86,54 +86,54 @@ type oracle struct {
 	with      geo.Region
 }
 
-func (tr *oracle) check() {
-	w := tr.w
-	if problem := tr.flow(); problem != "" {
+func (orc *oracle) check() {
+	w := orc.w
+	if problem := orc.flow(); problem != "" {
 		w.fail("%s", problem)
 	}
-	if problem := tr.lead(); problem != "" {
+	if problem := orc.lead(); problem != "" {
 		w.fail("%s", problem)
 	}
 }
 
 // able reports whether p could serve the replica now.
-func (tr *oracle) able(p *simRegion) bool {
-	w := tr.w
+func (orc *oracle) able(p *simRegion) bool {
+	w := orc.w
 	return p.up && p.ready && !p.stalled && p.refuses == Left && p.last > w.applied && p.epochs.Extends(w.epochs) && p.first <= w.applied+1
 }
 
 // flow checks that entries are replicated while some holder can serve, unless the origin halts the link.
-func (tr *oracle) flow() string {
-	w := tr.w
+func (orc *oracle) flow() string {
+	w := orc.w
 	able := false
 	for _, p := range w.regions {
-		able = able || tr.able(p)
+		able = able || orc.able(p)
 	}
 	// An origin that refuses sessions or has less than the replica is authoritative, and each change of its state
 	// restarts the clock.
 	if o := w.regions[0]; o.refuses != Left || o.last < w.applied {
 		able = false
 	}
-	if !able || w.applied > tr.applied || w.c.Halted() {
-		tr.applied, tr.stalledAt = w.applied, w.now
+	if !able || w.applied > orc.applied || w.c.Halted() {
+		orc.applied, orc.stalledAt = w.applied, w.now
 	}
-	if w.now-tr.stalledAt > toFlow {
-		return fmt.Sprintf("replication has stalled for %s although a holder could serve", w.now-tr.stalledAt)
+	if w.now-orc.stalledAt > toFlow {
+		return fmt.Sprintf("replication has stalled for %s although a holder could serve", w.now-orc.stalledAt)
 	}
 	return ""
 }
 
 // lead checks that the link does not stay with a relay while another is known to be far ahead.
-func (tr *oracle) lead() string {
-	w := tr.w
-	moved := w.from() != tr.with
-	tr.with = w.from()
+func (orc *oracle) lead() string {
+	w := orc.w
+	moved := w.from() != orc.with
+	orc.with = w.from()
 	for _, p := range w.regions[1:] {
-		if moved || tr.with == "" || tr.with == "us" || !tr.able(p) || w.c.find(p.name).isAvoided(w.now) || p.last < w.at(tr.with).last+MaxLagEntries {
-			tr.behind[p.name] = w.now
+		if moved || orc.with == "" || orc.with == "us" || !orc.able(p) || w.c.find(p.name).isAvoided(w.now) || p.last < w.at(orc.with).last+MaxLagEntries {
+			orc.behind[p.name] = w.now
 		}
-		if since := w.now - tr.behind[p.name]; since > toLeave {
-			return fmt.Sprintf("for %s the link is with %s although %s is far ahead", since, tr.with, p.name)
+		if since := w.now - orc.behind[p.name]; since > toLeave {
+			return fmt.Sprintf("for %s the link is with %s although %s is far ahead", since, orc.with, p.name)
 		}
 	}
 	return ""

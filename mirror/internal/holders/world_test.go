@@ -219,7 +219,7 @@ func (w *world) work() {
 	}
 }
 
-func (p *simRegion) opening() time.Duration { return max(p.handshake, 2*p.trip) }
+func (r *simRegion) opening() time.Duration { return max(r.handshake, 2*r.trip) }
 
 // open simulates the source's reply to a Hello.
 func (w *world) open() {
