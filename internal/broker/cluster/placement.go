@@ -34,7 +34,7 @@ type PlacementConfig struct {
 // Placement manages the placement of a CommitLog's copies.
 type Placement struct{ cfg PlacementConfig }
 
-// NewPlacement returns the Log for cfg.
+// NewPlacement returns the Placement for cfg.
 func NewPlacement(cfg PlacementConfig) Placement { return Placement{cfg} }
 
 func pause(ctx context.Context, d time.Duration) error {

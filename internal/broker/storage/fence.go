@@ -31,7 +31,7 @@ type FencerConfig struct {
 // Fencer fences and unfences a CommitLog.
 type Fencer struct{ cfg FencerConfig }
 
-// NewFencer returns the Log for cfg.
+// NewFencer returns the Fencer for cfg.
 func NewFencer(cfg FencerConfig) Fencer { return Fencer{cfg} }
 
 // Fence removes an origin's topics from its stream, so that only an Appender can write it. It returns the log's exact

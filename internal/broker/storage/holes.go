@@ -33,7 +33,7 @@ type HolesConfig struct {
 // Holes manages the holes of a CommitLog.
 type Holes struct{ cfg HolesConfig }
 
-// NewHoles returns the Log for cfg.
+// NewHoles returns the Holes for cfg.
 func NewHoles(cfg HolesConfig) Holes { return Holes{cfg} }
 
 // DeleteEntries deletes individual entries, whose offsets are not reused. It ignores offsets without an entry, so it is

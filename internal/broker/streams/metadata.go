@@ -57,7 +57,7 @@ type MetadataStream struct {
 	Change     func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
 }
 
-// MetadataOf returns the Log for id.
+// MetadataOf returns the Metadata for id.
 func MetadataOf(id geo.CommitLog, stream MetadataStream) Metadata { return Metadata{id, stream} }
 
 // WithMetadata returns a copy of cfg with one metadata value set, or removed if value is empty.
