@@ -3,8 +3,8 @@
 //
 // # Structure
 //
-// A Broker starts the server and opens logs. The packages under internal do the work, and document their own guarantees.
-// A CommitLog embeds the per-log components, which compose.go wires up.
+// A Broker starts the server and opens logs. The packages under internal/broker do the work, and document their own
+// guarantees. A CommitLog embeds the per-log components, which compose.go wires up.
 //
 // # Guarantees
 //

@@ -25,5 +25,27 @@
 //   - a clock's skew is unknown, because no entry has arrived in real time yet or the clock was reset;
 //   - the keys of that time do not fit in memory, which Finding.Unsure reports.
 //
-// Which copy is fresh depends on the read order, so two regions may choose differently. See docs/design/keys.md.
+// Which copy is fresh depends on the read order, so two regions may choose differently.
+// A reader cannot wait for an unreachable region, and an earlier copy can always arrive later.
+//
+// # Why the logs are the state
+//
+// A producer may retry in another region, and the first copy may arrive hours later, when its region returns. A Horizon
+// treats a key as seen if it occurs at an offset that the reader has passed, and rereads the keys of that period when
+// it needs them. A reader that saves its offsets atomically with its results thus processes each key once. These
+// alternatives were rejected:
+//
+//   - A window of recent keys, as in JetStream, misses a copy that arrives two hours late.
+//   - A store of all keys on disk can be inconsistent with the logs after a crash.
+//   - Keeping all keys in memory is too expensive: two hours at 6,000 messages per second are 43 million keys per
+//     reader.
+//   - Searching the logs by time needs a bound on clock skew, and rereads that much at every restart.
+//
+// # Clock skew
+//
+// For keys without a time, a Clock estimates the skew from when the origin stored an entry and when it arrived. A slow
+// clock looks like lag, so it is assumed only if the delay stays constant for a minute. That does not happen while a
+// link catches up or falls behind. Readers cannot ask the regions for their time, because they have no connection to
+// them and a failed region does not answer. The estimates are not saved with the position, which must be valid in every
+// region.
 package dedupe

@@ -251,7 +251,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// TestSizesOnTheWire checks the table in docs/design/links.md.
+// TestSizesOnTheWire checks the table in the package comment.
 func TestSizesOnTheWire(t *testing.T) {
 	for size, m := range map[int]Message{
 		38: &Frame{}, 45: &SealNote{}, 53: &SealNote{Seal: geo.Seal{Absent: make([]geo.Offset, 1)}}, 69: &Beat{}, 29: &Credit{}, 13: &Bye{},

@@ -4,7 +4,7 @@
 // A Link pulls one log into one replica. It runs in the replica's region and drives the protocol: it reads its position
 // from the replica, requests the next offset from a holder, and grants credit for the bytes in flight. Sources serves
 // links at the holder and keeps no state between sessions. A Sealer runs at the origin and writes the digest of each
-// complete block, against which links verify their replicas. See docs/design/links.md and seals.md for the rationale.
+// complete block, against which links verify their replicas. docs/design/replication.md is the introduction.
 //
 // # Guarantees
 //
@@ -24,6 +24,61 @@
 //
 // Entries that the origin's retention removed before they were replicated are not recovered, and a Head may be up to
 // one heartbeat old.
+//
+// # Messages
+//
+// The table gives the kind of each message, its sender, and its size in bytes. codec.go has the encoding.
+//
+//	 1  Hello      sink    the log, the next offset, the replica's state  about 400
+//	 2  Welcome    source  first offset, compression, epochs              about 300
+//	 3  Refusal    source  a Cause and its reason                         about 150
+//	 4  Frame      source  consecutive entries, compressed                38 + payload
+//	 5  SealNote   source  the digest of a block                          45 + 8 per hole
+//	 6  Beat       source  where the log ends, and how much was sent      69
+//	 7  Credit     sink    how much may be sent, where the replica ends   29
+//	 8  Bye        both    a Cause                                        13 + cause
+//	 9  Hole       source  a range without entries, and the reason        38
+//	10  Deletion   source  entries that an operator has deleted           49 + 24 per entry + reason
+//	11  StreamEnd  source  the live stream has ended                      13
+//
+// Credit is cumulative, so the next message replaces a lost one. Both sides use the highest protocol version that they
+// share, and ignore unknown JSON fields. Numbers and names must never be reused.
+//
+// # Frames and compression
+//
+// A source without a backlog waits 0.5 ms per collected entry after its previous frame, and at most 3 ms. Below 2,000
+// entries per second an entry therefore leaves at once, and above that rate entries share the fixed cost of a frame.
+// Such frames form a live stream (stream.go), which has a window of 128 KiB. With 1, 3, 14 and 350 entries per frame, a
+// real event takes 147, 108, 82 and 65 bytes, and NATS adds about 40 bytes per frame. This command measures that:
+//
+//	GEOMQ_EVENTS=events.json.gz go test -run SmallInLiveStream -v ./mirror
+//
+// After 8 consecutive full frames the link has a backlog, and changes to a stream with a large window, which takes
+// about 3 MiB at the sink. The source compresses strongly only while it waits for credit and producers are not busy, so
+// the first 16 MiB of a backlog always use the fast level. Package shapes compares the levels.
+//
+// # Credit and admission
+//
+// A link on a long path may borrow up to three times its credit from the node's pool of 128 MiB. A larger fixed credit
+// would let hundreds of links hold gigabytes when a disk is slow. A push consumer at the source would be faster in a
+// microbenchmark, but the server would control the rate and disconnect a slow reader.
+//
+// Admission starts with 8 handshakes at a time per holder, and the timeout of a handshake starts when it is admitted.
+// On a long path, 300 links therefore take up to seven times as long to open as one. Control logs and recovery never
+// wait.
+//
+// # Seals
+//
+// An entry's digest is the first 128 bits of a SHA-256. The hash is cryptographic because the digest also decides
+// whether a resent entry is the stored one. With blocks of 1,024 offsets, seals are small and one more request finds
+// the entry that differs. A running hash over the whole log would not locate a difference, and would have to be
+// recomputed after a crash or a trim. The newest entries, up to 1,023, have no seal yet.
+//
+// # Lag
+//
+// Once a second, a node asks each origin where its logs end. The lag is the time, on the node's own clock, since the
+// origin last ended where the replica ends now. It is never too small, and at most one second plus one round trip too
+// large.
 //
 // # Concurrency
 //

@@ -16,7 +16,7 @@ import (
 
 // A link that is catching up sends full frames back to back, and they repeat each other's content. They therefore form
 // one zstd stream, which is flushed at the end of each frame and between its numbers and its texts. Each part then gets
-// its own entropy codes, which saves more than a byte per event (see docs/design/links.md).
+// its own entropy codes, which saves more than a byte per event.
 //
 // A link that has caught up sends frames of a few entries, which hardly compress alone. They form a live stream: the same
 // format with a small window, and with encoders from a separate pool. A standalone frame or a StreamEnd ends any stream,

@@ -19,7 +19,7 @@ var infrastructure = strings.Fields(`
 	recovery recovery/machine replication rocketmq rocketmq/remoting sequences`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
-	matrix, err := os.ReadFile("../docs/design/lifecycle.md")
+	matrix, err := os.ReadFile("../internal/service/lifecycle/doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,8 +28,8 @@ func TestEveryFeatureIsRegistered(t *testing.T) {
 	known := slices.Clone(infrastructure)
 	for _, f := range n.features.Features {
 		known = append(known, strings.TrimPrefix(reflect.TypeOf(f).PkgPath(), "geomq/internal/feature/"))
-		if !strings.Contains(string(matrix), "`"+f.Name()+"`") {
-			t.Errorf("docs/design/lifecycle.md does not cover %s", f.Name())
+		if !strings.Contains(string(matrix), `"`+f.Name()+`"`) {
+			t.Errorf("internal/service/lifecycle/doc.go does not cover %s", f.Name())
 		}
 	}
 	err = fs.WalkDir(os.DirFS("../internal/feature"), ".", func(path string, _ os.DirEntry, err error) error {

@@ -37,6 +37,43 @@
 // them and moves the clients. With TLS passthrough, CONNECT cannot be rewritten, so clustered servers must set
 // no_advertise (the option broker.no_advertise of a node).
 //
+// # Moving clients
+//
+// move.go lists the steps. The gateway remembers up to 4 MiB of subscriptions per client, and waits at most 2 s for the
+// replies to its requests. Core NATS messages that are published between the end of the old connection and the new
+// subscriptions do not reach the client. With TLS passthrough the gateway cannot see requests, so it waits for a moment
+// without traffic and then disconnects the client. These alternatives were rejected:
+//
+//   - The gateway cannot resend lost publishes after a reconnect. The client may reconnect to another gateway, and
+//     nats.go fails its asynchronous publishes at any disconnect.
+//   - If pull requests were ended with "409 Leadership Change", nats.js would wait for missed heartbeats.
+//   - A client with an ordered consumer is disconnected instead of moved. Libraries recreate such a consumer after a
+//     reconnect, but otherwise only after missed heartbeats.
+//
+// With each request for /readyz, a gateway reports how many clients it could move away from that node and from its
+// region. A stopping node waits until the first number is zero, and a region that is being drained closes its logs when
+// the second is. Both wait for at most 30 s.
+//
+// # Choosing a backend
+//
+// A node fails /readyz until its own logs are open, which can take hours with an empty disk. The gateway then prefers
+// any backend that accepts publishes, even a remote one that is on probation or catching up. A single closed log moves
+// all clients, because a gateway routes connections and not topics.
+//
+// Witnesses, and regions that have not been added yet, are not backends. A standalone gateway learns the failover order
+// when it polls a node, and reports its own address in that request, so that status and drills know it.
+//
+// A paused master may resume and acknowledge the messages in its socket buffers, so its clients must be disconnected
+// when its lease ends. The master reports the remaining time in /readyz, which the gateway requests two or three times
+// a second. The gateway counts from the start of its request, so it never overestimates the lease.
+//
+// # Throttling
+//
+// The gateway reads a delay from /readyz and applies it to the publishes to that topic, and TCP then slows the
+// producer. This is not a hard bound, because clients that connect directly or use TLS passthrough are not slowed. A
+// client that publishes and consumes on one connection is slowed in both. A gateway knows two nodes of each other
+// region, and does not slow clients there if neither leads the log.
+//
 // # Structure
 //
 // Machine is a pure state machine that turns events (event.go) into actions (action.go). Gateway drives it with one
@@ -52,4 +89,8 @@
 //
 // Test the Machine with events and a fake clock, as machine_test.go does. To test a Gateway, pass New a Static
 // directory of real servers and connect NATS clients to Addr.
+//
+// This command measures the cost of the additional hop:
+//
+//	go test -tags slow -run - -bench GatewayOverhead ./geo/gateway
 package gateway

@@ -30,4 +30,13 @@
 //
 // These functions are safe for concurrent use. Do not wait for a peer inside YieldToProducers, because that would block
 // all links. Writing to a replica's store is fine, since links share the disk anyway.
+//
+// The reason is that replicating an entry to two regions takes as much CPU as accepting it. On a saturated machine Go
+// runs each goroutine for up to 10 ms, so acknowledgements would queue behind all active links, and nats.go reports a
+// stall after 200 ms. Producers count as busy when a standalone broker accepts more than 3,000 messages in a second.
+// The entries of such a burst reach other regions up to 10 ms later, and their seals up to 4 s later. The links of a
+// cluster are not throttled.
+//
+// Running more threads than cores made the pauses longer. Pausing the links until timers fire on time did not shorten
+// them.
 package sys

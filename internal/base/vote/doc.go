@@ -99,7 +99,7 @@
 //
 // # Usage
 //
-// The caller passes events to Step with a reading of lease/clock, and executes the actions in order. Records go to the
+// The caller passes events to Step with a reading of lease.BootClock, and executes the actions in order. Records go to the
 // local control log, which is fsynced and compacted by Record.Key. Lease requests, grants and heartbeats are sent directly over
 // links, and may be lost. A master checks a lease.Guard before serving. The caller decides who claims and when; a claim
 // on a target with a healthy master just waits.

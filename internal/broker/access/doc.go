@@ -16,6 +16,23 @@
 //
 // The server's options are never reloaded, because that would drop the gate's mappings.
 //
+// The broker calls geomq for each connection instead, so the users file can change at run time. JWTs or an
+// authentication service would add a dependency to every connection.
+//
+// # Messages that JetStream publishes for a client
+//
+// JetStream publishes to reply and deliver subjects without checking permissions. Every request that changes a stream
+// is therefore routed to geomq first (permissions.go). That depends on the server's internals, and
+// TestAPIReplySubjectsHaveNoEffect detects a change. These alternatives were rejected:
+//
+//   - If all clients had a separate account, they would have to export the subjects of push consumers.
+//   - A filtering proxy would have to parse all client traffic.
+//   - Clients may not mirror a log, because a mirror answers direct gets in the log's place, and denies messages that
+//     it has not copied yet.
+//
+// The gossip key can be rotated, but the secret subjects of streams cannot change with it. Their secret is therefore
+// stored in the data directory.
+//
 // # Concurrency
 //
 // All methods are safe for concurrent use. A client that connects during [Authenticator.Set] is either checked against

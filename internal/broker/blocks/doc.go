@@ -12,6 +12,79 @@
 // Whether an offset is missing or was deleted is the caller's decision; see geo.Classify. Compacted logs are not handled. Package
 // private has the file formats.
 //
+// # Bounds
+//
+// The file "bounds" of each copy has three values. The floor is the lowest offset that retention has not removed.
+//
+//   - The floor and its block file are written before retention removes a file, before a trim, and once a second. They
+//     are not synced, and are used after a stop or a kill.
+//   - A reserved floor lies ten seconds of retention ahead. It is synced when retention approaches the end of a file,
+//     and is used after a power cut and in a copied directory.
+//   - The last offset is written once a second, and is not synced. After a power cut, the ceiling of package checkpoint
+//     bounds the end instead.
+//
+// If the file is unreadable, the server's index is used, provided that it is current. Offsets that are missing from the
+// floor on are noted in the file "lost-front". They count as part of the log until they are restored, retention removes
+// a later entry, or all other holders have trimmed them.
+//
+// The bounds have two limits. If retention accelerates more than fivefold just before a power cut, files that it has
+// removed may be reported as lost. If an origin is killed, and its newest file is then cut at the end of a record or
+// sector, the loss of the entries of its last second is noticed only if another region has them. Otherwise their
+// offsets are reused, even with flush sync.
+//
+// # Corrupt files
+//
+// The server truncates a file at its first invalid record, which would erase the intact entries behind it. The Manager
+// therefore checks a file before the server reads it: at a start, when the server warns of invalid record lengths, and
+// within a second if the newest file has shrunk or is gone. It copies a corrupt file to the directory "damaged", and
+// replaces the unreadable bytes with padding. The corrupt entries are then an ordinary hole, and the copy is removed
+// when no hole is left. A sector that the disk cannot read counts as zeros. A removed file that is still open is
+// written again.
+//
+// A running server gives no warning if a file ends at the start of a record, or if only the offset of a record is
+// corrupt. It then truncates the file without a copy, and the entries behind the damage must come from another holder.
+// If that moves the end of the log backwards, the end is restored within a second. If a producer is faster, its message
+// is removed instead of acknowledged, and the broker restarts.
+//
+// With the option compress, the server compresses each full file with S2. One changed byte makes the rest of such a
+// file unreadable, and the server then does not load the stream. Before a start, a corrupt compressed file that the
+// server will read is therefore replaced by one with its readable entries.
+//
+// # Holes in a cluster
+//
+// A leader with a hole can pass it on, because a follower that is far behind deletes what the leader's Raft snapshot
+// omits. A broker therefore does not lead a log from when it finds a hole until it has a snapshot without it, unless no
+// other broker is elected within 5 s. If a snapshot was sent just before the hole was found, the follower repairs
+// itself too.
+//
+// # Holding consumers
+//
+// The server's consumers skip missing and corrupt entries, and do not rewind. During a repair, a Copy therefore holds
+// those that have not passed the damage, or may have to redeliver from it. A consumer still skips an entry if it is the
+// first to read it and only the checksum is wrong, or if the damage is in the first few entries of a file that it
+// loads. If the oldest entries of a log are lost, the server also stops waiting for their acknowledgements.
+//
+// # Index checkpoints
+//
+// The server rejects its index after any later write, and then reads every file twice. Each log of 1 MB or more
+// therefore has a checkpoint, with a copy of the index and hard links to the 32 oldest files. It is renewed after four
+// files were added or removed, or after 30 s if any was. Space that retention has freed is released only then. After a
+// kill, the index is updated from the files that have changed. The server reads the whole log instead in these cases:
+//
+//   - The machine has rebooted, or the directory is a copy.
+//   - A purge has emptied the log, or files without a link were removed or compacted.
+//   - The newest file or a changed one is corrupt, or the counts of subjects and entries differ.
+//   - This is the third unclean shutdown in a row, which may be a crash loop that a corrupt file causes.
+//   - The log has more than a million distinct subjects. Producers would wait too long while its index is written.
+//
+// A start that reads the whole log may bring back entries of the oldest file that a limit on size or count had removed,
+// if deletions have made room for them since. Every start also reads the entries of the last dedupe_window.
+//
+// # Searching by subject
+//
+// In a log of 1 MB or more, each full file gets a summary of its subjects, by which [Copy.Search] skips files. A file
+// without a summary is read, and gets one then. Summaries are hints, and may be deleted.
+//
 // # Concurrency
 //
 // The server calls [Manager.Unloadable] while it holds the locks of a block, and possibly of its store and stream. Nothing may

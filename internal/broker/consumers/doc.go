@@ -13,6 +13,13 @@
 // paused consumer may be repositioned (ResetConsumer, PositionConsumer), because its first entries would otherwise go to a
 // member. Metadata identifies group consumers. Others are left unchanged until ConvertDurable.
 //
+// The JetStream API can only reset a consumer to its lowest unacknowledged offset. The broker that leads the consumer
+// then records the later unacknowledged messages as deliveries, and the rest as acknowledged. Fetching and returning
+// them instead would count as deliveries and compete with members. Recreating the consumer would terminate some
+// clients.
+//
+// The info of a paused consumer shows a stale position. The current one is in geomq group show.
+//
 // # Failure
 //
 // Every step can be interrupted and repeated. State that the JetStream API does not expose is read from the server's

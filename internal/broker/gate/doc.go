@@ -5,6 +5,17 @@
 // new one before the first client connects. It does not block messages that JetStream publishes on a client's behalf; a
 // log's fence does.
 //
+// Both mechanisms are needed, because clients reconnect within milliseconds of a start, before a fence can be set.
+// Revoking their permissions would require disconnecting them, and the client port cannot stay closed, because links
+// and tools use it.
+//
+// # Routing by subject
+//
+// The server maps each subject to a queue by a hash of its key, so every client library works (spread.go). The subject
+// changes before delivery, so core subscribers receive nothing unless the log has the option broadcast. Message IDs are
+// tracked per queue, so a retry without a key may be stored twice. A client that traces its own message learns the
+// secret token of the mapping, and can then make JetStream publish into the wrong queue.
+//
 // # Routing by header
 //
 // Mappings can select a queue only by subject. If a log's key is a header, each broker maps its clients' publishes to a
@@ -13,6 +24,10 @@
 //
 // Messages arrive on one connection and leave, in order, on another, because the server closes the inbound one if the
 // router is too slow. It is reopened after all its messages have been forwarded.
+//
+// The router checks that the queue is open, because "no responders" would otherwise go to the router. If the queue
+// closes between the check and the publish, the producer times out. One router for the whole region would add a hop and
+// a single point of failure, for an order across brokers that geomq does not promise.
 //
 // # Pull requests
 //

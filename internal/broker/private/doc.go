@@ -57,6 +57,44 @@
 // To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file
 // to update. The linked functions are in functions.go.
 //
+// # Group commit
+//
+// On a standalone broker, the messages that arrive during one write share the next write and its fsync
+// (groupcommit.go). Nothing waits for a batch to fill. A batch has at most 1,024 messages, whose timestamps are a
+// nanosecond apart. After a synced commit of 4 ms or more, the store stays unlocked for 10 µs per message, so that
+// readers keep up on a slow disk. If the write or the fsync fails, nothing of the batch is acknowledged, and the broker
+// restarts.
+//
+// The message IDs of batches are kept as 128-bit hashes (recentids.go). A duplicate is passed to the server together
+// with a temporary record, and is answered as usual. After a restart, the server rebuilds its own records from the log.
+//
+// The server stores these messages itself, in order, with one write each:
+//
+//   - messages with a Nats- header other than Nats-Msg-Id and Nats-Expected-Stream, and those of a batch publish;
+//   - puts to buckets, and messages to clients' own streams;
+//   - messages to single-copy logs in a cluster, as with mode multi-master.
+//
+// It would be simpler to let the server write without syncing, and to delay only its outgoing messages. But a consumer
+// could then store a position beyond the synced end, and would skip new messages after a power failure. Atomic batch
+// publishes would require changes to producers, which could still not share an fsync with each other.
+//
+// # Writing replicas
+//
+// On a standalone broker, only one entry in 128 goes through the stream, and the others are written to its store in one
+// call (blockwriter.go). The deferred writes that the store uses for replicated streams are not an option. They would
+// expose unwritten entries to readers, and each purge would add those entries to the index.
+//
+// With flush sync, a replica syncs several entries at once (flusher.go), and the link reports none before it is on
+// disk. Slaves sync too, because one may become master, and a power failure could then lose messages that consumers
+// have seen. In a cluster, one log with flush sync makes all logs wait, because their Raft logs follow the server's
+// setting.
+//
+// # Why not the files alone
+//
+// If links read the block files instead of the store, geomq would have to handle deletions, compaction and unflushed
+// data while the server writes. Building block files for a restore works only for a new stream, and consumers that are
+// created meanwhile have wrong counts.
+//
 // # Concurrency and failure
 //
 // Every access takes the same locks as the server. A Writer belongs to one goroutine at a time, and everything else is

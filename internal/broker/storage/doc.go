@@ -17,15 +17,33 @@
 // It writes at a subject derived from the deployment's secret. [Ingest.TakeOver] gives a replica a unique subject, so
 // that entries still in flight from an earlier Appender cannot be stored.
 //
+// On a standalone broker, an Appender calls the server's function for mirrored messages. In a cluster, it proposes
+// entries to the Raft group at the stream's leader. Both paths keep the origin's timestamp, so retention and start
+// times behave the same on replicas and origins. The fallbacks use the public API: publishes with an ack for every
+// hundredth entry on a standalone broker, and JetStream's fast-ingest batches in a cluster.
+//
+// There are other ways to exclude foreign writers, but none works as well. Only JetStream's own mirroring can write to
+// a stream without subjects. With an account per replica, a client could not read all origins over one connection.
+// Comparing the stream's size with the bytes sent misses an entry of equal length, and fails during retention.
+//
 // # Fencing
 //
 // A [Fencer] blocks an origin's producers by changing its stream's configuration, and returns the exact last offset.
 // Each step is durable when its call returns.
 //
+// The stream's info would miss messages in flight. The Fencer therefore sends a message that cannot be stored, and
+// takes the last offset from the refusal.
+//
 // # Holes
 //
 // [Holes] creates and finds offsets without an entry. A filler is a placeholder message that consumes an offset and is
 // then purged. A crash may leave some behind, so call RemoveFillers when opening a log.
+//
+// JetStream has no API to skip sequences. A standalone broker writes the server's own skip record, one for any number
+// of offsets. A cluster needs fillers, which take some seconds. Marker entries that stay in the log would be visible to
+// consumers. Atomic batches of fillers need a stream setting that clients could use too, and a purge up to a sequence
+// would remove the entries before the hole. The reason for a hole is recorded separately, because JetStream's deletion
+// events can be lost.
 //
 // # Seals
 //

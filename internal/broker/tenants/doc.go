@@ -27,6 +27,15 @@
 // team users.Readers, which reads every log, imports no topic and cannot create streams. A stopped server loses its
 // accounts but not their streams, and Install recreates the accounts. Clients retry lost requests.
 //
+// A team's fetches, direct gets and acknowledgements take one more hop in the broker, and its publishes cross accounts.
+// In a cluster, each of its messages is matched against two subjects per readable stream. Imports alone would not work,
+// because an imported fetch ends at the first empty message, and any reader of a log could acknowledge for all of its
+// consumers. A JetStream domain for logs would require two contexts in every application.
+//
+// For a JetStream API request, the server reports the account, which identifies the team. For a relayed request, the
+// agent puts the team into the reply subject. TestTeamCannotReachAnotherTeam lists the routes, subscriptions and
+// request codes of a running node, and tries them on another team's objects. It fails for one that it has no class for.
+//
 // # Replicated buckets
 //
 // [Buckets] creates the stream of each multi-region KV bucket as a mirror of the local copy of its log, so revisions

@@ -1,5 +1,5 @@
 // Package confirmations implements the log option confirm: a producer receives its acknowledgement only after other
-// regions have stored the message. docs/design/confirm.md has the rationale.
+// regions have stored the message. The log is stored and replicated like any other.
 //
 //	s := confirmations.New(confirmations.Deps{…})
 //	brokerConfig.Confirmer = s.Confirmer // the broker passes it every acknowledgement
@@ -19,6 +19,39 @@
 //     the leadership, so that the next leader must report it again.
 //   - RPO 0 is reported only after enough regions have reached the offset at which the log ended when this node began
 //     to hold its acknowledgements.
+//
+// # Holding acknowledgements
+//
+// The broker takes each acknowledgement from the stream's outbound queue, which covers every way to publish. To refuse
+// a message, it changes the message in the inbound queue so that the server rejects it. A proxy that republishes each
+// message would double the broker's work. A Raft group across regions is unnecessary, because each log has one origin
+// and there is nothing to elect.
+//
+// No acknowledgement may bypass the tracker. A standalone broker attaches it before it admits producers. In a cluster,
+// a broker can become a log's leader while its node is still starting, so it attaches the tracker during the server's
+// leader change, before the stream subscribes. geomq's own connection is exempt, because it restores a log before links
+// may read it. The delivery of a delayed message therefore calls Await.
+//
+// # Positions of replicas
+//
+// A sink's credit carries the last offset of its replica, and for a confirmed log the sink sends a credit whenever that
+// advances. Polling would be slower, because a message that just misses a reply would wait for another round trip. A
+// report expires because the region may have lost its disk since.
+//
+// A region that replicates through another one does not report to the origin, and does not count. Nor does a slave,
+// because its master could not fetch the message from it.
+//
+// # Timeouts
+//
+// After a timeout, the log refuses new messages until the replicas reach that offset. Otherwise a link that is too slow
+// would make the outcome of every publish unknown.
+//
+// A log that is being written is never replicated completely. Asynchronous operation therefore ends when the replicas
+// reach the offset at which the log ended half a timeout ago, which is close enough for new acknowledgements to arrive
+// in time.
+//
+// A node whose log has too few links stays ready, and sets the header Geomq-Isolated in /readyz. If it failed that
+// check, a partition between two regions would leave gateways and load balancers without any backend.
 //
 // # Concurrency and failure
 //

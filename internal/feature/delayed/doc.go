@@ -11,6 +11,34 @@
 //   - peers.go has the requests between regions, which do not depend on links.
 //   - retention.go trims the log.
 //
+// # Delivery
+//
+// A log SHOP with the option later has a second log, SHOP-LATER, for its pending messages, commits, drops and outcomes.
+// The region that delivers a message appends an intent there, publishes into its SHOP under the producer's ID, and
+// records the outcome. A message with an open intent may have been published, so it is retried and cannot be dropped.
+//
+// After a start, a stall or a takeover, a region first replicates the most complete reachable copy of every SHOP-LATER,
+// however long that takes. It then searches SHOP for messages that were published but not recorded. They closely follow
+// the last intent, so the search is short.
+//
+// A region that is partitioned, or is killed before it records a publish, may deliver the same message as its failover
+// region. A lease or a quorum for each delivery would prevent that, but a partitioned region would stop delivering, and
+// every commit would wait for another region. JetStream's schedules are not used because they do not fire in replicas,
+// and leave holes that no record explains.
+//
+// # Validation
+//
+// The node that leads SHOP-LATER checks the headers of a request, and refuses a bad one in the format of JetStream's
+// errors. That costs one more hop in the broker. If the stream took the messages directly, a mistake would show only at
+// the due time. Commits and drops use the subject of the message, so they need the permission to publish to its topic.
+//
+// # Retention
+//
+// The origin trims entries that are older than later plus the log's max_age, or plus a week if there is none, but never
+// past a pending message. The other regions keep their records until the origin has copied the outcomes and no claim is
+// open, so their logs grow during an outage. Delivered messages are not deleted one by one, because every deletion is
+// an operation that all regions execute.
+//
 // # Failure
 //
 // All state is derived from the logs. It is rebuilt after a restart, a change of leader, or the replacement of a log's

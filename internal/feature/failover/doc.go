@@ -26,6 +26,42 @@
 // receives the records read so far. When a claim wins, its decider records the decision, which ends the claim. Masters
 // hold leases, and are elected by package ha/master instead.
 //
+// Each region's state has its own list of voters. With a shared list, decisions would wait for each other when several
+// regions fail. Voters change one at a time, and a change waits until they have applied the previous one. Two
+// membership operations within a second in different regions may block decisions while a third voter is down, but there
+// are never two majorities.
+//
+// # Faults
+//
+// A node reports one of these faults to the other regions, which package states evaluates. Older nodes report none.
+//
+//   - It knows no leader of the region's control log that reaches a majority.
+//   - With mode async, it does not hold the master's lease.
+//   - It refuses producers because its storage is full.
+//   - A write has failed, and the restarted broker has not yet reopened the control log and run for 3 s.
+//   - Its disk is stalled; see package diskstall.
+//   - One of the region's logs has been closed for 30 s, and the region has not failed over yet.
+//
+// # Membership
+//
+// Adding or removing a region writes a numbered record, so it needs no vote. These records override the configuration
+// file, so a stale file reverts nothing. Supervisors follow the running configuration, and start and stop the tasks of
+// each region and log. Each region then records that it has applied the change. The operation waits for these records,
+// and so do nodes of earlier releases, which restart one region at a time.
+//
+// A region that fails together with half of the voters cannot be removed until it is back, if necessary on an empty
+// disk. A removed region that returns accepts no messages while it reaches no other region.
+//
+// # Rebuilding a region
+//
+// To replace untrusted disks, a region hands over its work, moves its files aside, and starts as after a disk loss. The
+// files are kept because they may hold the last copy of an entry. If they are put back, entries that only they have
+// move to the ledger.
+//
+// A running node could not rebuild its own logs, and would still read the bad disks. Copying into a second directory
+// would need twice the space and a second startup path. Regions of several nodes are not supported, because the nodes
+// would refill each other from the bad disks.
+//
 // # Guarantees
 //
 // The decision with the highest term wins everywhere. Producers are blocked before other regions can learn that this

@@ -24,4 +24,59 @@
 // again.
 //
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
+//
+// Acknowledgements are read from the server's consumer file. Storing them in a log, as Kafka does, would need support
+// in clients and a write per batch and region. Subscribing to $JS.ACK.> would cost a message per acknowledgement, and
+// would include some that JetStream ignores.
+//
+// A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
+// when the journal has become as large.
+//
+// # Starts
+//
+// If an origin could not report where a new group starts, only the time is known. The assigned region then keeps the
+// consumer paused, and adds older messages to the position as they arrive (see logs.Log.Locate). A slow clock at the
+// origin can cause skips only until that search ends. The result is replicated with the position, so that skipped
+// messages do not count as processed in the search for duplicates.
+//
+// # Handover
+//
+// The assigned region pauses its consumer, and passes up to 10,000 pending messages on with the assignment, so it need
+// not wait for messages in flight. The next region restores them and drops the list. Replicating the list all the time
+// would also cover unplanned failovers, but would add it to every update.
+//
+// The assigned region applies a forwarded acknowledgement only if the message is pending there. Adding it to the
+// position directly could skip a message after a reset. If a forwarded acknowledgement is lost, the message is
+// redelivered after its ack wait.
+//
+// If either region runs an earlier release, or the group is an orderly RocketMQ consumer, the handover waits up to 5 s
+// for messages in flight. The rest are redelivered, and their delivery counts restart.
+//
+// # Duplicates across origins
+//
+// The search starts with copies that were stored within 10 s of each other, because producers retry within seconds and
+// members wait at most 5 s for it. If a replica is missing messages that the group has processed, the search waits up
+// to 10 s for them. It waits 2 s if their region is down and no other holder is sending them. Some duplicates are
+// therefore still processed. These alternatives were rejected:
+//
+//   - To remember processed keys, every region would keep them for each group, for as long as a region may be down.
+//   - If duplicates were deleted, groups that have not processed the other copy would miss the message.
+//   - To check each message before its delivery, every member would have to fetch through geomq.
+//
+// # Adopting a durable consumer
+//
+// The node that leads a stream pauses the client's consumer, and writes its position to the control log. Only then does
+// it convert the consumer in place, or delete it if JetStream cannot update its settings. Converting is preferred,
+// because a deletion may terminate clients. Adoption is refused while a region is down, because the failover region
+// would process that region's log from the beginning.
+//
+// # Damaged files
+//
+// When a broker restores entries, a DamageReporter marks each group that has passed them and may have read this region's
+// copy. The mark is replicated with the position. The time of the damage is unknown, so a group is also marked if it
+// received the entries before the damage, from another broker, or just after the repair. It is not rewound
+// automatically, because an old damaged file would make it process most of the log again.
+//
+// Nothing is marked if retention removes the entries before the damage is found, or if the node is killed between the
+// repair and the next save of the positions.
 package groups

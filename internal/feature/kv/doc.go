@@ -10,4 +10,36 @@
 // everywhere. While the home is unreachable, puts are rejected with an explanation.
 //
 // The newest Definition wins. All methods are safe for concurrent use.
+//
+// # Storage
+//
+// In every region, the stream KV_conf mirrors the local copy of the bucket's log, such as KV1=conf@us-east. A mirror
+// keeps the sequences of its source, so a revision is an offset. Each region thus stores a bucket twice, and a put is
+// readable some milliseconds after its acknowledgement. One stream cannot serve as both: clients expect the name
+// KV_conf and the subjects $KV.conf.>, but a replica has its origin in its name and a secret subject. Stream infos hide
+// that KV_conf is a mirror, because clients would otherwise send puts under the log's name.
+//
+// The log keeps only the newest revisions of each key, so it has no seals. It has no other retention, because a rebuilt
+// region would miss keys that rarely change.
+//
+// In a cluster, the followers of an empty mirror cannot apply a gap in its source, because nats-server does not
+// replicate where the mirror begins. A node that sees this error removes KV_conf, and the region rebuilds it from the
+// log.
+//
+// # Why one home
+//
+// If the last writer won, revisions would differ between regions, and Create and Update could succeed for two clients.
+// With a vote on each put, even clients in the home region would wait for a round trip between regions.
+//
+// # Moving the home
+//
+// The new home starts a new log as a copy at the same offsets (move.go). Continuing the old log could give one offset
+// two entries after a partition. Writing each key again would change all revisions, and send every key to every
+// watcher. After the move, each region rebuilds KV_conf, which serves no reads until it is complete. Watchers notice
+// that their consumer is gone, and resume.
+//
+// If the old home is lost, an operator declares that, and the new home skips 50,000 revisions. An automatic move would
+// create two homes in a partition. A vote would prevent that, but would lose acknowledged puts without consent. When
+// the old home returns, its unreplicated puts go to its ledger, because it is unknown whether these older values are
+// still wanted. If two regions are made the home at once, all regions choose the same definition.
 package kv

@@ -26,6 +26,14 @@
 // collects these records, and a PurgeApplier applies them to each copy, with provisional deletions. An origin that
 // returns numbers them as its own.
 //
+// The other region may not number the deletion itself, because the origin may have unreplicated deletions, or may only
+// be cut off. Each holder acknowledges the purge in its control log, and the holders merge their provisional deletions
+// as sets, so that a lagging or new replica can pass the holes.
+//
+// An origin that returns fetches the provisional deletions before it restores lost entries. It adds the matches among
+// its unreplicated entries, numbers all of them, and acknowledges the purge. The provisional deletions are then
+// dropped. Until that happens, a node searches its copy again for each pending purge at every start.
+//
 // # Guarantees
 //
 //   - A deletion is recorded with the digests of its entries before any is removed, so that every holder learns why

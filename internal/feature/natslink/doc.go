@@ -21,4 +21,11 @@
 //
 // Messages are delivered in order. The session's credit bounds the bytes in flight, so NATS's own limits on pending
 // messages are disabled.
+//
+// # Why a client connection
+//
+// An operator has to open and secure only the client port. The cost is that entries pass through one more local server
+// at each end. Leaf nodes and NATS gateways would join the accounts of two clusters, so that both would store a message
+// as their own. Reading the remote streams, as JetStream mirrors do, would require rights on all streams, and entries
+// could not be packed before they are sent.
 package natslink

@@ -20,6 +20,29 @@
 //     that was used.
 //   - An origin that may have lost deletion records numbers no new deletion until all regions have reported theirs.
 //
+// Only time in which other regions could have answered counts towards broker.open_wait, so a slow origin does not
+// mistake a healthy region for unreachable. The regions do not vote on the end of a log, because that would require a
+// majority although the origin is the only writer.
+//
+// Fetched entries have escaped headers, so JetStream finds no Nats-Msg-Id in them. Before a log opens, the IDs of the
+// last dedupe_window are therefore loaded into the server, which takes about a second per million entries.
+//
+// # Gaps inside a log
+//
+// A power failure can also remove entries from the middle of a log, so an unclean log is scanned for gaps.
+//
+//   - If no region has the entries, they are counted as lost and recorded as deleted. Links, proofs and older versions
+//     all understand that record.
+//   - If another region has them, they are restored in place. Where that is not possible, the entries that only this
+//     region has move to the ledger, the stream is removed, and the whole log is fetched again.
+//   - If an unreachable region may have them, the log opens with the gap, and is repaired when that region returns.
+//
+// Truncating the log at the gap would lose hours for a gap of seconds, and copying it aside would need twice the disk.
+//
+// While a whole log is fetched, it is closed, has one copy fewer, and has lost its consumers. If the origin is killed
+// meanwhile, purged entries may reappear. If it is killed after the removal and no region answers at its next start,
+// links halt until they are repaired. A replica that had sealed a block and lost the same entries also needs a repair.
+//
 // # Duplicate nodes
 //
 // A DuplicateGuard prevents two processes of one node, such as a replacement and the old machine that has come back,
@@ -34,6 +57,16 @@
 // A process that has yielded reopens its logs in a new epoch, and entries that only it has move to its ledger. Two
 // processes that cannot reach each other both continue. The Await methods must be called from one goroutine; Watch and
 // Show are safe for concurrent use.
+//
+// The newest process cannot simply win, because an old machine that has just been switched on is also the newest. A
+// lease from other regions would stop the producers of a partitioned region. The losing process does not exit, because
+// a supervisor would restart it.
+//
+// If a replacement has reached no other region, it still has the newer epoch, and the old process waits until the
+// replacement is stopped. Two copies of one disk write in the same epoch, so links detect the divergence and halt.
+//
+// In a cluster, NATS refuses a second server with the same name, but its retries disturb JetStream. A broker therefore
+// asks its peers first, and exits if its name is still in use after 5 s.
 //
 // # Concurrency and failure
 //

@@ -24,6 +24,40 @@
 // entries, or from one that is being rebuilt itself. If the correct copy cannot be determined automatically, the link
 // stays halted and reports why.
 //
+// # Repair in place
+//
+// A broker asks the other brokers of its cluster first, and then slaves, the master and other regions. A holder must
+// have the same preceding entry and the same epochs up to the damage, although either side may have later epochs. It
+// verifies a sealed block before it sends it. If it has a hole in that block itself, it verifies only the checksums of
+// the entries. A lost file may have held the tombstones of older entries, so the deletion records are applied again
+// afterwards.
+//
+// If entries are still missing, the remedy depends on the cause:
+//
+//   - If a holder has them or has not responded, the status reports the offsets, and the broker retries at least every
+//     30 s.
+//   - If they fit into no neighbouring file and no file number is free, or broker.rebuild_whole_logs is set, the
+//     Scrubber patches sealed blocks, and the next recovery fetches the whole log.
+//   - If they were the oldest, and all other holders have trimmed them, the floor is raised.
+//   - If corrupt bytes destroyed them before they were replicated, at an origin that has replicas but only one copy in
+//     its region, the log is recovered again. That records the loss and begins a new epoch.
+//   - In all other cases they are reported until an operator records the loss.
+//
+// Links and geomq verify read only the leader's copy, and may get it from the server's cache. Damage in a cached file
+// is therefore found only by the Scrubber. Damage on a running follower is found by its scrubber, at a start, or when
+// another broker asks for those entries. Until then the follower is shown as in sync.
+//
+// The event log.repaired lists five ranges of restored offsets in its text, and up to 1,000 in data.offsets, the last
+// of which spans any further ranges. A slave cannot record events, and writes its repairs to its log output.
+//
+// # Rebuilding a replica
+//
+// After a power cut, the link of a replica with a hole waits up to a minute for the repair. If all regions are missing
+// the same entries, the link continues.
+//
+// A rebuild copies the whole log, because readers must not see another entry at an offset that they know. They see the
+// log grow from its beginning, and its consumers are lost.
+//
 // # Confirmed publishes
 //
 // ServeConfirms reports to clients which other regions have replicated their message. Package geo/confirm defines the
@@ -40,6 +74,11 @@
 //
 // An unreachable region is assumed to be at its last known offset. A log may exceed its limit by what it accepts in one
 // LagPollInterval plus one second, until it is fenced.
+//
+// If a link is only slightly too slow, refusing producers opens and closes the log every few seconds. With the action
+// slow, the node computes a delay of at most 1 s for gateways instead (laglimit_throttle.go). A delay that depends on
+// the lag alone would oscillate far beyond the limit. Delaying acknowledgements would not slow a producer that does not
+// wait for them, and a byte rate would have to be divided among independent gateways.
 //
 // # Concurrency and failure
 //

@@ -16,6 +16,18 @@
 // has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too new, the builder
 // rereads the logs' keys.
 //
+// # Costs and alternatives
+//
+// The vector takes 25 to 30 bytes per CommitLog in each entry, and the view is a second copy on disk. It also lets a
+// binary search find an entry that was deleted from a log. After a power failure, readers may receive the rewritten
+// entries twice. These alternatives were rejected:
+//
+//   - JetStream's sources keep duplicates, and do not record the positions in the other logs.
+//   - If the position were in a file or bucket, a crash between the two writes would skip or duplicate an entry.
+//   - If only every hundredth entry had the position, the entries in between would look new after a crash, because the
+//     merge order is recorded nowhere else.
+//   - One view for all regions would have a single writer, whose failure would block all readers.
+//
 // # Concurrency
 //
 // One goroutine merges, and one per CommitLog reads. Run has one caller.

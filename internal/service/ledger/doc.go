@@ -13,4 +13,10 @@
 //
 // A Ledger is stateless and is safe for concurrent use if its Store is. Store errors are wrapped once, and every call
 // can be retried. The tests have an in-memory Store.
+//
+// # Why an operator decides
+//
+// An orphaned entry cannot return to its offset, and republishing it automatically could duplicate a retry of its
+// producer. Each region has its own ledger, which is not replicated. An entry is flushed to the ledger before it leaves
+// its log, and is kept for the log's retention.
 package ledger

@@ -44,6 +44,29 @@
 // deletions. The marker is stored with the deletions. The set of regions that have reported is not, so all are queried
 // again after a crash.
 //
+// After such a loss, the origin could skip some numbers instead of waiting for all regions. Two holders could then each
+// have a deletion that the other is missing, and one number would no longer describe the state of a replica.
+//
+// A power failure can bring deleted entries back to a replica. Each link session therefore first compares the number of
+// entries with the records, and removes such entries again. One resurrected entry and one missing entry can mask each
+// other until the next session.
+//
+// Records expire from the front, at least 256 at a time, once retention has passed their blocks (deletions_expiry.go).
+// The origin expires them when it trims its seals. A replica does so when it follows the origin's first offset, unless
+// the origin runs a release without expiry. A record that names a late block holds back the records after it.
+//
+// # Starting now
+//
+// A consumer that starts "now" cannot start at the end of a replica, which may be missing any number of older messages.
+// Now therefore asks every origin for its end, and returns a geo.Moment. That has an exact offset for each CommitLog
+// whose origin answered, and a time for all others, including those that do not exist yet. These alternatives were
+// rejected:
+//
+//   - With timestamps alone, clock skew would matter even while all regions are up.
+//   - If the request waited for the replica or failed, no application could start while a region is down or a link is
+//     paused.
+//   - The end of the origin's log at its return is too late, because a partitioned origin accepts messages meanwhile.
+//
 // # Concurrency and failure
 //
 // The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains

@@ -8,6 +8,13 @@
 // TLS is not configured, or as a fallback with tls.optional. It reports problems with the certificate and the gossip
 // key.
 //
+// # Optional TLS
+//
+// Nodes with and without certificates cannot communicate, so regions that enabled TLS one by one would declare each
+// other down. With tls.optional a node accepts both, and two rounds of restarts suffice. A link whose TLS handshake
+// fails falls back to plaintext and reports why, so a wrong certificate shows up harmlessly in the first round. Nothing
+// is protected meanwhile, because an attacker on the path can keep a link in plaintext.
+//
 // # Probes
 //
 // A Prober tests connectivity between nodes on their advertised ports, in both directions.

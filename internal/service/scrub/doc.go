@@ -4,7 +4,7 @@
 // A Scrubber reads the blocks from oldest to newest and compares each with its seal. At startup it reads the newest
 // blocks first, because a power cut corrupts the most recent writes. A block that fails is fetched from another holder;
 // if that copy matches the seal, the entries that differ are stored as a Patch. An Overlay holds a log's patches and
-// presents the log to sources with the patches applied.
+// presents the log to sources with the patches applied. A pass is repeated after 10 minutes at the earliest.
 //
 // # Guarantees
 //
@@ -16,6 +16,9 @@
 //
 // Blocks without a seal, control logs, and entries that retention removes before they are read are not checked. On a
 // broker that takes seconds for a read, a block may be reported as incomplete until it is read again.
+//
+// A patch is the fallback for entries that cannot be replaced in place. Sources serve it, but local clients read the
+// stream without it. The replica is not rebuilt automatically, because it may hold the last copy of other entries.
 //
 // # Concurrency
 //

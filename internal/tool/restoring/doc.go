@@ -10,11 +10,26 @@
 // refused. The result becomes visible atomically, after it was compared with the backup, so an interrupted restore
 // looks empty to a node.
 //
-// A restored directory has no shutdown marker, so the node treats its logs as stale (see package internal/feature/recovery/machine): it
+// A restored directory has no shutdown marker, so the node treats its logs as stale (see package recovery). It
 // queries the other regions, fetches newer entries from them, and starts a new epoch that skips geo.GrowthBound
-// offsets.
+// offsets. Unless a running region has replicated the log, the epoch number is the time, so that a cursor can
+// distinguish two restores of one backup.
 //
 // Only the gossip key decides whether the node belongs to the original deployment. Passwords and geomq's internal
 // subjects are derived from the key again. A copy with its own key and the live deployment therefore reject each other,
 // even if they know each other's addresses. Standalone always generates a new key.
+//
+// A copy keeps the names of the regions, because logs, consumers and applications use them. The file "absent" in its
+// data directory lists the voters that were not restored, and the node takes over their work without their votes. A
+// copy does not continue a stream migration, which would take the subjects from the clients of the source server.
+//
+// # Limits of JetStream
+//
+// JetStream refuses messages and consumers beyond a limit that was lowered after they were stored, so limits are
+// applied after the contents. The gap before the new epoch cannot be so large that no log could exceed it, because
+// nats-server steps through a gap offset by offset (see geo.GrowthBound). For a stream with such a gap, deleted_details
+// is refused, because the server would allocate the list.
+//
+// The brokers of a cluster must agree on the placement of streams, so one directory cannot be restored alone. A restore
+// runs all brokers in its own process, and the operator copies the directories to the machines.
 package restoring

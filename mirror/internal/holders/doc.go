@@ -25,6 +25,15 @@
 //     the origin halts the link. Offsets that only the origin is missing are first requested from the relays. A link
 //     also halts if every holder contradicts it, and then rechecks every HaltInterval.
 //
+// # Alternatives
+//
+// A configured tree or ring of regions would have to be changed during a failure. Pulling from several holders at once
+// would double the traffic to save seconds. Gossip shows which nodes are alive, but not where their copies end, so the
+// link asks the holders itself.
+//
+// The cost of relaying is that during a partition entries may cross the same ocean twice, and the status may not know
+// where the origin's log ends.
+//
 // # Concurrency and failure
 //
 // A Chooser is a pure state machine without clock or I/O, used by one goroutine. The caller answers each Query with one

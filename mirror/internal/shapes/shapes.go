@@ -1,30 +1,3 @@
-// Package shapes removes the repetitive structure from JSON texts before they are compressed.
-//
-// Most message bodies are JSON, and most of their bytes are the same in each: field names, quotes, true, false and
-// null. These bytes are the shape of a text. A Splitter writes each shape once, and only the values of each text. The
-// compressor then has a third of the input and produces less output.
-//
-//	s.Begin(numbers)
-//	s.Add(text, len(subject)) // for each entry
-//	front, back := s.End()
-//	whole, err := shapes.Join(nil, append(front, back...), length)
-//
-// # Guarantees
-//
-// Nothing is parsed or validated: Join restores any input exactly. Texts that are not JSON are copied unchanged.
-//
-// # Format
-//
-// The output is the length of a plan, the plan, and the texts. The plan is a sequence of steps that consume the texts
-// in order. Numbers are uvarints, and the separator is the byte 0.
-//
-//	0, n           n bytes of the texts, unchanged
-//	1, n, n bytes  a new shape: its bytes, with each separator replaced by the texts up to their next separator
-//	2 + i          the same with shape i, counted from 0
-//
-// # Concurrency and failure
-//
-// A Splitter is not safe for concurrent use. Join rejects corrupt input and never writes more than the expected length.
 package shapes
 
 import (

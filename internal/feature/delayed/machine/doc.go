@@ -23,6 +23,22 @@
 //   - Before publishing for another origin, append a Claim, collect Quorum.Claimed witnesses, and read as far as they have.
 //   - To confirm a drop, collect the Report of each region after it has appended Cancelled, and pass them to Quorum.Confirm.
 //
+// # Confirming a drop
+//
+// During a partition two regions may publish a message. The order of Intent and Cancelled in a region's own log decides
+// whether that region may have done so. A drop therefore needs the reports of these regions:
+//
+//   - the origin, which may publish without asking;
+//   - every region with an open claim;
+//   - a majority of the log's regions. A claim is registered at half of them, so this majority knows of every valid
+//     claim. If only an operator can fail a region over, neither the majority nor the witnesses of a claim are
+//     required;
+//   - all regions, if the producer has marked the message as a retry, because any of them may have a copy.
+//
+// A region is not required after geomq failover --force, or while it is unreachable after geomq failover --stopped. If
+// a failover region is drained, it keeps its claim until it fails back, because its closed log cannot record the
+// release.
+//
 // # Concurrency
 //
 // A Machine is not safe for concurrent use. It has no clock and does no I/O.

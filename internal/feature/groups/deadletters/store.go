@@ -1,6 +1,3 @@
-// Package deadletters stores the messages that consumer groups could not process. Each log has a dead-letter log: that
-// of ORDERS is ORDERS-DLQ, with the topic dead-letters.ORDERS.>. As with any log, each region writes its own, and all
-// regions replicate it.
 package deadletters
 
 import (

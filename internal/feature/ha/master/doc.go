@@ -12,7 +12,7 @@
 //
 // # Election protocol
 //
-// An Election drives package internal/base/vote: it persists a voter's records, exchanges messages with the other voters, and
+// An Election drives package vote: it persists a voter's records, exchanges messages with the other voters, and
 // reports decisions to the Member.
 //
 // Every voter polls every other voter several times a second, and immediately after a change. Requests and replies have
@@ -34,6 +34,44 @@
 // lost its promises. It therefore abstains until every other voter has sent all its records, and never votes in a term
 // in which it might have voted before. This also applies to the first start: the first master is elected once all
 // voters have been in contact.
+//
+// # Reserved offsets
+//
+// A master may fail together with its slaves, so that no survivor knows how far it has written. The lease therefore
+// also reserves offsets: the master tells the voters how far it may write, and its successor starts after that. The
+// reservation is 50,000 offsets, or 4 s at the log's peak rate. Each change of master skips the old master's
+// reservation plus 10,000 offsets. Estimating the used offsets from the elapsed time would be wrong whenever the
+// configured peak rate is.
+//
+// A master that is cut off just as a log first exceeds about 15,000 messages per second can write beyond its
+// reservation before its lease ends. Its entries then overlap the next epoch, and its link halts until it is repaired.
+//
+// # Leases
+//
+// The lease lasts 2 s, and no master is elected before the last lease has ended. A renewal is retried after 500 ms, but
+// a late grant still counts, so slow replies do not end a term. Messages that a deposed master acknowledges move to its
+// ledger. The latest decisions about other regions may be lost with a master.
+//
+// # Slaves
+//
+// Every node replicates the logs of other regions itself, but only the master answers for the region.
+//
+// A slave refuses readers unless the log has slave_reads. An unaware client would get stale data, and would lose its
+// consumers when a gateway moves it to the master. The refusal is an API error, because changing permissions needs a
+// server reload and gives the client no reason. A second stream for readers would need twice the disk, and a gateway
+// port for readers would be right for only some logs.
+//
+// # Alternatives
+//
+//   - Raft between all voters would need a log and a leader across oceans for a rare decision.
+//   - Leases in the control log would make every voter write to disk each second.
+//   - If voters could vote before a granted lease ends, any candidate could depose a healthy master.
+//   - If the copies were frozen during the vote, a candidate that never wins would freeze them needlessly.
+//   - If a slave kept ordinary replicas, rewriting a large one into an origin would take hours.
+//   - With an election per log, a region would have several masters. Gateways could not choose between them, and each
+//     message would have to be routed as in a cluster.
+//   - If each master were a region, one key could reach several logs, and the machines would count as independent
+//     failure domains.
 //
 // # Concurrency and failure
 //
