@@ -21,23 +21,150 @@
 // GEOMQ_CAMPAIGN, and skips the runs that are already in it. GEOMQ_BINARY selects a prebuilt binary, for example one
 // with an injected bug that the tests must detect.
 //
-// The feature mix (features_*_test.go) adds delayed messages, transactions, a bucket, consumer groups and readers that
-// resume at a sequence, and draws operations as well as faults. Its clients record a history, which pure functions check
-// against I10 to I16.
+// docs/reliability.md has the command and the results of each mix. GEOMQ_CAMPAIGN_SEEDS is a range such as 1-20. To
+// repeat one seed, give it as both ends and name a new file. GEOMQ_CAMPAIGN_WORKERS runs several seeds at a time, but a
+// run with three brokers in a region needs a whole core, or their Raft groups lose their leaders. GEOMQ_LAB_LOGS names
+// a directory for the regions' logs. The type result describes the lines of the file. In the rpo mix, its field nowhere
+// counts the messages that were lost in asynchronous operation.
 //
-// The init mix (init_*_test.go) runs the files that `geomq init` generates, with applications that have default settings
-// and know only their gateways.
+// The checkers have tests of their own, such as TestCheckerDetectsEachViolation, and `.ci/full mutations` checks that
+// deliberate bugs are detected.
 //
-// The damage mix (damage_*_test.go) damages one file of any kind in a node's data directory, and checks that the
-// deployment recovers without an operator.
+// # The basic mixes
 //
-// The rpo mix (rpo_*_test.go) destroys a region whose log has the option confirm, and checks that the other regions have
-// and process every message that it acknowledged (I17).
+// These mixes (faults_test.go) run three regions, whose links and gossip pass through proxies. In each region, a
+// producer publishes up to 400 messages per second and retries unacknowledged ones with the same ID, and a reader
+// records every offset.
+//
+//   - "kill -9 and restart" kills up to three processes at once, some again during startup.
+//   - "cuts" resets or black-holes up to two paths between regions, or makes them one-way or half-open.
+//   - "stop and continue" freezes a process for up to 8 s.
+//   - "bad weather" combines those three on paths with high latency and low bandwidth.
+//   - "power cuts and disk images" cuts the power of one or all machines, wipes a disk, or reverts it to an older
+//     image.
+//   - "everything at once" combines the faults of "bad weather" and "power cuts and disk images".
+//   - "lost regions and orders" kills, freezes or partitions regions for up to 10 s, and runs region drain, rebuild,
+//     remove and add, failover and failback. A group consumes the virtual stream meanwhile. It must process every
+//     message, and repeat none that it acknowledged while all regions were healthy.
+//   - "regions of several brokers" kills or freezes brokers, with the modes sync and async.
+//   - "damaged block files" and "damaged compressed files" kill a region, and then remove or truncate a full block file
+//     of one of its logs, or flip a bit in it.
+//
+// # The feature mix
+//
+// In the mix "features" (features_*_test.go), clients in every region send and cancel delayed messages, commit and roll
+// back transactions, and write and watch a bucket. They consume through an ordered group, a group with dead letters,
+// and a durable consumer that nats.go creates on the virtual stream. Each region has an ordered consumer, and a job
+// resumes from its saved sequence in a random region. Clients record each call as succeeded, failed or unknown. Pure
+// functions check that history against I10 to I16, and Porcupine checks the bucket for linearizability.
+//
+// The seed modulo 4 selects the topology: one broker in each region (0), one region with three (1), one with a master
+// and a slave (2), or both (3). A round has up to three of the following, but one that damages a disk has no other:
+//
+//   - A region is killed, frozen, wiped or restored, or killed while a link is paused. Paths between single-broker
+//     regions are partitioned or slow.
+//   - In topology 0, a region is isolated, is killed during startup, loses power, or gets an old disk image. In the
+//     others, a broker is killed or frozen, or a quorum is lost.
+//   - An operation runs: region drain, remove, add or rebuild; failover or failback; log retire, repair, purge or
+//     queues; link pause; a reload; bucket move; or a bucket or group is deleted and created again. A refusal is not a
+//     violation.
+//
+// If a round affects only one region, the lab first leaves unfinished work there, and keeps the fault until that work
+// is done (I15).
+//
+// # The init mix
+//
+// The mix "init" (init_*_test.go) runs the files that `geomq init` generates, with only the gateways' admin addresses
+// and the data directories changed. It has a region of three brokers, a region of one, a witness, a standalone gateway
+// for each region, TLS, two teams and the RocketMQ listener. Each team has a nats.go producer and a durable consumer in
+// each region, which know only their gateway and have default settings. Three applications use RocketMQ's Go client,
+// each with a producer and a push, orderly or broadcast consumer. With fewer than four cores, their log has two queues
+// instead of eight.
+//
+// A round has one fault. A region or broker is killed or frozen, or its disks hang (fsfreeze, which needs root). Or the
+// witness is killed, a gateway restarts, or a region is drained or drilled. The fault lasts until every application has
+// processed a new message, and an outage lasts at least 15 s. The lab checks that:
+//
+//   - no NATS producer waits for more than 20 s, and processing resumes within 45 s, or 75 s for RocketMQ;
+//   - every acknowledged message is processed, and only by its own team;
+//   - no client leaves its gateway;
+//   - a drill passes, and reports the longest wait of the NATS producers to within 5 s.
+//
+// A campaign's run begins with membership changes. A third region is added, removed, added again with or without its
+// data, and removed again. Its messages must expire and be purged meanwhile, and no NATS application may reconnect or
+// see a publish fail.
+//
+// # The damage mix
+//
+// The mix "damage" (damage_*_test.go) fills two regions with messages, seals, a bucket, a group and durable consumers,
+// and waits until all copies are equal. It then damages one file of one node. It finds the files by walking the data
+// directory, so it includes new kinds of files without a change. The seed selects each of the following, unless its
+// variable is set:
+//
+//   - GEOMQ_DAMAGE_KIND and GEOMQ_DAMAGE_EXCEPT are regular expressions for the kinds of files to include and exclude,
+//     such as log@origin/msgs/newest.blk or ^raft/. If no kind matches, the run is skipped and lists the kinds.
+//   - GEOMQ_DAMAGE_HOW is flip (a bit), zero (a sector), truncate or remove.
+//   - GEOMQ_DAMAGE_STATE is running, stopped or killed.
+//   - GEOMQ_DAMAGE_REGION is us-east, the origin of the longer log, or eu-west.
+//   - GEOMQ_DAMAGE_BROKERS is 1 (13 of 16 seeds), 2 (master and slave) or 3.
+//   - GEOMQ_DAMAGE_SIZE is small, or large in a third of the seeds. The longer log then has three block files, and a
+//     file of a log is damaged.
+//   - GEOMQ_DAMAGE_WITH is a comma-separated list of retention, purge, compress, backup and sync (flush: sync).
+//
+// After the damage, and again after a restart of that node, the lab checks within 30 s each that:
+//
+//   - both logs accept messages, at offsets that were never acknowledged before;
+//   - the group and the durable consumers receive every message at least once, and no purged one;
+//   - `geomq verify` succeeds, every region holds every message and no purged one, and the bucket has every key;
+//   - `geomq status` succeeds on every node, and at the end a backup does too;
+//   - no other node reports the repair of a file.
+//
+// The lab runs no command that repairs anything. It only clears the report that a group may have skipped repaired
+// entries, after it has seen the group receive them.
+//
+// # The rpo mix
+//
+// The mix "rpo" (rpo_*_test.go) checks I17: a log with the option confirm loses no acknowledged message with its
+// region. One of three regions receives about 250 messages per second. nats.go publishes synchronously and
+// asynchronously, retries with the same ID before the original can be confirmed, delays messages and commits
+// transactions. RocketMQ's Go client sends with default settings. A run fails unless it has 20 acknowledgements of each
+// kind.
+//
+// The lab first cuts and heals up to two paths. It then gives both paths of that region a one-way latency of 100 to 400
+// ms, and cuts or throttles some paths. Between 0.5 and 3.5 s later, it discards the data in flight, kills the region's
+// nodes and deletes their disks. After the failover, both surviving regions must have every acknowledged message at its
+// offset. Every acknowledged delayed message and commit must be delivered, the other transactions must be committable
+// in a surviving region, and a group must have processed all of them.
+//
+// The seed selects:
+//
+//   - the topology, modulo 8: the destroyed region has three brokers (1) or a master and a slave (3), or its failover
+//     region has a master and a slave (5). Otherwise each region has one broker;
+//   - one to three queues, the flush mode, and whether the group also has members in the destroyed region;
+//   - confirm.regions, which is 2 in a quarter of the seeds. Unless the fallback is async, the lab then runs `geomq log
+//     admit` in the surviving regions, which could not deliver delayed messages otherwise;
+//   - confirm.fallback, which is async in a third of the seeds. A message may then be lost, but only in a period of
+//     asynchronous operation that the destroyed region has logged.
+//
+// To keep a run short, confirm.timeout is 1 s, link.heartbeat 500 ms and failover.down_after 2 s.
+// TestSlowDestroyedRegionLosesMessagesWithoutConfirm runs the scenario without the option, and passes only if the
+// checker reports a loss.
+//
+// # Failover times
+//
+// TestSlowRegionFailureAtFullRate measures the failover of a region at 2,000 messages per second.
+// TestSlowClientFailoverLatency and TestSlowClientsInJavaScript measure that of clients behind a gateway, and
+// TestSlowMasterFailoverLatency, as root, that of a master.
 //
 // # Limits
 //
 // Package internal/tool/lab describes how the simulated network differs from a real one. Killing a process does not discard
 // the page cache; PowerCut simulates that.
+//
+// PowerCut reverts each file to a state that the disk could have held, up to 5 s earlier. It keeps data that the kernel
+// reports as synced (cachestat, Linux 6.5 and later). The model does not cover disks that ignore fsync, reordered page
+// writes within a file, or directories that outlive their files. TestSlowNewBlockFilesSurviveAPowerCut also runs the
+// brokers under strace, and removes each new block file whose directory was not synced, as POSIX allows.
 //
 // Functions that take a testing.TB must be called from the test's goroutine. History is safe for concurrent use.
 package chaos

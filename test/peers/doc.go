@@ -1,5 +1,5 @@
 // Command peers measures geomq against RocketMQ, Kafka with MirrorMaker 2, and plain NATS. It prints a Markdown table for
-// each comparison. docs/performance.md describes the method and the settings.
+// each comparison. docs/performance.md has the results, and -help lists the flags.
 //
 //	go run -C test/peers . -input "$PWD/events.json.gz"
 //
@@ -9,4 +9,99 @@
 // A comparison starts its systems as child processes on loopback, and gives each one a turn in every round. A turn consists
 // of measurements. A comparison that loses a message or fails otherwise prints no table; the others still run, and the
 // exit code is 1.
+//
+// # Comparisons
+//
+// A full run downloads RocketMQ 5.5.1 and Kafka 4.3.2, and needs about 10 GB of disk space. The flag -compare selects
+// from these comparisons, whose numbers of messages scale with -events:
+//
+//   - rocketmq-async and rocketmq-sync run RocketMQ's Java client against geomq and against RocketMQ's broker, in that
+//     flush mode. The client sends 30,000 messages synchronously, 30,000 asynchronously and 140,000 in batches, and a
+//     new group reads them all. For rocketmq-sync, -dir must be on a real disk.
+//   - rocketmq-replicated does the same with three copies and asynchronous flush.
+//   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback.
+//   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
+//     nats-server.
+//   - steady publishes 4,000 events at 1,000 per second without message IDs. It measures the TCP payload towards the
+//     replica (the goal is 220 bytes per event), and the latency from PublishAsync to a consumer there.
+//   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
+//     million messages. With -alone, a send took 51.3 µs and then 58.6 µs, or 1.14 times as much. The goal is 1.2.
+//
+// The flag -geomq replaces only the server. client.ProduceAsync is always that of the checkout.
+//
+// # Method
+//
+//   - No system uses TLS. Except in rocketmq-sync, every system acknowledges a message once it is in the page cache.
+//   - RocketMQ gets three rounds of warm-up, Kafka two for each of its two topics, and the others one (three in
+//     volume). A different system begins each round.
+//   - A ratio is geomq's median divided by the peer's, before either is rounded. For Kafka, the better of one and four
+//     partitions counts in each row.
+//   - After each measurement, the file system is synced and the servers must become idle. geomq first gets 2 s, because
+//     it seals a burst afterwards. Server CPU time includes this deferred work, and is the total of a system's servers.
+//   - The WAN has a round trip of 80 ms, and 100 Mbit/s that all connections share. Replication on loopback passes the
+//     same proxy. It terminates TCP, so there is no slow start and no packet loss.
+//   - The clock of a catch-up starts when 16 KiB have entered the path, so the time to resume a link does not count. A
+//     consumer's clock starts with its first message.
+//   - A comparison fails unless both regions have exactly the published number of messages, consumers receive every
+//     body unchanged, and the server then reports no lag for them. volume has no consumer, and checks the number of
+//     stored messages.
+//   - Memory is the peak of the servers' resident anonymous memory, sampled every 100 ms. It excludes the page cache,
+//     including the files that RocketMQ maps. A JVM's memory mostly reflects its heap; with 128 MiB, RocketMQ loses up
+//     to 11 % of its rates. Disk space is the allocated size of all data directories at the end.
+//   - Kafka's producer compresses for its broker, and that time is not in the servers' total. Kafka's replica is not
+//     verified against its origin and has offsets of its own, whereas geomq's figures include its digests and seals.
+//
+// # Settings that differ from the defaults
+//
+//   - geomq gives RocketMQ clients a log with four queues. Its own producer is client.ProduceAsync, which gives each
+//     message an ID, or PublishAsync of nats.go without IDs. Each has 4,000 messages in flight. The backlog of a
+//     catch-up has no IDs.
+//   - RocketMQ has four queues, and its name server runs in the broker's JVM. It has no key index and no timer wheel,
+//     because geomq's log has neither. A busy broker delays requests instead of refusing them.
+//   - For three copies, geomq runs a cluster of three brokers. RocketMQ runs a SYNC_MASTER and two slaves with
+//     inSyncReplicas=2, so both wait for two copies. RocketMQ's consumer positions are not replicated synchronously,
+//     whereas geomq's acknowledgements go through Raft.
+//   - RocketMQ's client does not retry, and has timeouts of 30 s. One JVM serves both systems. The push consumer has
+//     its default batch sizes and threads.
+//   - Kafka's producer uses zstd at level 3 for the WAN and level 1 for loopback, batches of 512 KiB and linger.ms=20.
+//     It is idempotent, as by default.
+//   - MirrorMaker 2 runs in the replica's region, with a task for each partition. It fetches 16 MiB per partition, and
+//     writes idempotent lz4 batches of 512 KiB. It sends no heartbeats, and an offset sync only every million messages.
+//   - All JVMs use the parallel collector. Kafka's brokers, its producers and MirrorMaker's consumer let the kernel
+//     size their socket buffers.
+//
+// # Where geomq's time goes
+//
+// These are the largest shares of the nodes' CPU time with one broker, from -profiles:
+//
+//   - Synchronous sends: the listener's reading and converting 32 %, group commit 16 %, the server's parser and routing
+//     13 %, the listener's producer 12 %.
+//   - Batches: the listener 22 %, the server's parser and routing 19 %, group commit 15 %, the listener's producer 11
+//     %, acknowledgements 9 %, sealing 7 %.
+//   - Push consumer: the JetStream consumer 19 %, routing its deliveries 15 %, encoding responses 13 %, unpacking
+//     deliveries 9 %, the search for expiring messages 7 %.
+//   - Publishing until replicated: the replica 23 %, and at the origin the parser and routing 21 %, reading and
+//     compressing 20 %, acknowledgements 13 %, group commit 9 %.
+//   - Catching up: compressing 27 %, writing 18 %, reading 11 %, digests 11 %, decompressing 9 %. Over the WAN, 54
+//     bytes per event allow at most 231,000 per second.
+//   - Fetch(100): reading and routing the client's acknowledgements and requests 29 %, the JetStream consumer 25 %,
+//     routing its deliveries 19 %.
+//
+// # Optimizations that were tried
+//
+// Each change was a prototype that alternated with the unchanged code. The figures are its ratios to that code, from
+// medians of three rounds. Identical binaries differed by up to 13 %, so smaller gains are not proven.
+//
+//	                          sends               push      replicated  catching up  Consume  Fetch
+//	                          sync  async  batch  consumer  WAN   loop  WAN   loop
+//	GOGC=400                  0.91  0.91   0.96   1.08      1.20  1.05  1.04  1.19   1.02     1.05
+//	pipe from the listener    0.91  0.89   0.77   0.94
+//	six mappings fewer        0.90  1.00   0.91             1.15  1.11               0.96     0.96
+//	no search for expiry                          1.07                               1.10     0.85
+//	link.compression: s2                                    1.13  1.01  0.60  1.53
+//	link.compression: none                                  0.26  0.88  0.13  1.48
+//	fast-ingest batches                                     1.10  1.20
+//
+// GOGC=400 takes two to three times the memory. An event takes 97 bytes on the wire with s2, and 458 without
+// compression. JetStream's fast-ingest batches return no offsets.
 package main

@@ -61,7 +61,7 @@ var sites = []geo.Region{sourceRegion, sinkRegion, "ap-south"}
 
 // BenchmarkConfirmedLog compares a log with the option confirm, the same log without it, and a plain NATS stream whose
 // three replicas are stretched over the same sites. Each iteration is a round that starts every system anew. Run it with
-// -v. docs/performance.md describes the method.
+// -v. The package comment describes the method.
 func BenchmarkConfirmedLog(b *testing.B) {
 	b.Setenv("GOGC", "") // TestMain sets it, which would disable the brokers' heap pacer
 	cfg := &CompareConfig{Program: testkit.Binary(b), Brokers: *confirmBrokers}

@@ -30,7 +30,8 @@
 // receives the data in flight and then EOF.
 //
 // Unlike a real network, the proxy acknowledges bytes that it then drops, so a black-holed connection never recovers,
-// even after a short outage. It does not simulate single packet loss or TCP window effects.
+// even after a short outage. It terminates TCP, so it does not simulate single packet loss, slow start or other
+// window effects, and its byte counts exclude TCP and IP headers.
 //
 // Proxy, Path and Tape are safe for concurrent use.
 //
