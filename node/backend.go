@@ -57,17 +57,17 @@ func newBackend(n *Node) backend {
 		QueueOperator:       queues.Operations{Manager: n.queues},
 		ReplicaOperator:     replicaOperations{replication.Operations{Manager: n.replicas}, n},
 		Retirer:             logadmin.RetiredOperations{RetiredLogs: n.retired},
-		Promoter:            n.role,
+		Promoter:            n.shared.Role,
 		Drainer:             n.balancer,
-		Operations:          failover.Operations{Commands: n.failover.Commands(), Features: &n.features},
+		Operations:          failover.Operations{Commands: n.failover.Commands()},
 		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
 		MessageService:      logadmin.MessageService{Ledger: n.ledger},
 		LagLimits:           replication.LagLimits{Manager: n.replicas, Confirmations: n.confirmations},
 		Migrator:            migrate.Operations{Migrator: n.migration},
-		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role, Groups: n.positions.Snapshot},
+		BackupSource:        export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.positions.Snapshot},
 		ConnectivityChecker: connectivityChecker{n},
 		Tracer:              tracer{n},
-		ConnectionLister:    connectionLister{n.broker},
+		ConnectionLister:    connectionLister{n.shared.Broker},
 		MemberLister:        memberLister{n},
 	}
 }
@@ -131,7 +131,7 @@ type memberLister struct{ node *Node }
 
 // Members implements admin.MemberLister. The RocketMQ listener's clients replace its own connection.
 func (l memberLister) Members(group string) (all []admin.Member, err error) {
-	connections, err := l.node.broker.GroupMembers(group)
+	connections, err := l.node.shared.Broker.GroupMembers(group)
 	if err != nil {
 		return nil, err
 	}

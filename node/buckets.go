@@ -24,7 +24,7 @@ func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 		return // deleted, or started later by plan
 	}
 	if id.Origin == n.cfg.Region {
-		if err := n.broker.Block(log.Topics); err != nil { // until it is open
+		if err := n.shared.Broker.Block(log.Topics); err != nil { // until it is open
 			n.log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
 		}
 	}
@@ -34,13 +34,13 @@ func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
 	n := b.node
 	n.dropWorker(id)
-	held, err := n.store.Lookup(ctx, id)
+	held, err := n.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return err
 	}
 	last, err := held.Fence(ctx)
 	if err == nil && last > through {
-		_, _, err = n.records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
+		_, _, err = n.shared.Records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
 	}
 	if err != nil {
 		return err
@@ -61,12 +61,12 @@ func (b bucketNode) Create(ctx context.Context, log configs.Log, id geo.CommitLo
 	cfg.Fenced = true
 	cfg.First = like.First
 	cfg.Epochs = like.Epochs
-	created, err := b.node.broker.OpenOrigin(ctx, cfg)
-	return b.node.store.Of(created), err
+	created, err := b.node.shared.Broker.OpenOrigin(ctx, cfg)
+	return b.node.shared.Store.Of(created), err
 }
 
 func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
-	return b.node.dataDir.Settle(id, end)
+	return b.node.shared.DataDir.Settle(id, end)
 }
 
 func (b bucketNode) Blocked(id geo.CommitLog) string {

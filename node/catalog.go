@@ -67,13 +67,13 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 }
 
 func (c *catalog) Leader() string {
-	if !c.ready.Load() || c.node.role.CheckLeader() != nil {
+	if !c.ready.Load() || c.node.shared.Role.CheckLeader() != nil {
 		return ""
 	}
 	if !c.node.cfg.Broker.Clustered() {
-		return c.node.broker.Name()
+		return c.node.shared.Broker.Name()
 	}
-	if name, known := c.node.broker.KnownLeader(geo.ControlLog(c.node.cfg.Region)); known {
+	if name, known := c.node.shared.Broker.KnownLeader(geo.ControlLog(c.node.cfg.Region)); known {
 		return name
 	}
 	return ""

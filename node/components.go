@@ -11,15 +11,13 @@ import (
 	"geomq/internal/feature/groups"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/feature/ha/master"
-	"geomq/internal/feature/ha/placement"
 	"geomq/internal/feature/kv"
 	"geomq/internal/feature/logadmin"
-	"geomq/internal/feature/migrate"
 	"geomq/internal/feature/queues"
 	"geomq/internal/feature/recovery"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/status"
-	"geomq/internal/feature/view"
+	"geomq/internal/service"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 )
@@ -27,65 +25,38 @@ import (
 // This file constructs the components. Most dependencies are other components. Where a feature needs several of them
 // to act together, an adapter such as bucketNode combines them.
 
-func (n *Node) newMigration() *migrate.Migrator {
-	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.role, Disk: n.disk, Node: migrationNode{&n.workers, n}, MaxEntry: n.maxEntry()})
+// newShared returns the services that exist before the node opens.
+func (n *Node) newShared() service.Shared {
+	return service.Shared{
+		Config: n.cfg, Settings: n.settings, Configured: n.logs, Membership: n.membership,
+		Log: n.log, Boot: n.boot, Started: n.started, Tasks: &n.tasks,
+		Workers: &n.workers, Gate: n.gate, Events: n.events, ControlLog: n.control, Features: &n.features,
+		Disk: n.disk, Stall: n.stall, Gossip: &n.members, Peers: &n.peers,
+		Role: logs.StandaloneRole{},
+	}
 }
 
 func (n *Node) newStatus() *status.Collector {
 	return status.New(status.Deps{
-		Logs: n.logs, Settings: n.settings, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.role, Gate: n.gate,
-		Workers: &n.workers, Gossip: &n.members, Membership: n.membership, Decisions: &n.decisions,
-		History: n.recent, Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
-		Disk: n.disk, Stall: n.stall,
-	})
-}
-
-func (n *Node) newClientStreams() *status.ClientStreams {
-	return status.NewClientStreams(status.ClientStreamDeps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events,
-		Workers: &n.workers, Gate: n.gate, Lead: n.role,
+		Shared: &n.shared, Workers: &n.workers, Decisions: &n.decisions, History: n.recent,
+		Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
 	})
 }
 
 func (n *Node) newBuckets() *kv.Manager {
-	return kv.New(kv.Deps{
-		Config: n.cfg, Settings: n.settings, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
-		Definitions: n.bucketDefs, Lead: memberLeadership{n.role, n}, Capacity: n.role, Node: bucketNode{n},
-		Network: n.dialer, Regions: n.failover, ClientStreams: n.clientStreams,
-	})
-}
-
-func (n *Node) newLeafs() *status.LeafMonitor {
-	return status.NewLeafMonitor(status.LeafDeps{Config: n.cfg, Broker: n.broker, Configured: n.logs, Log: n.log})
-}
-
-func (n *Node) newBalancer() *placement.Balancer {
-	return placement.NewBalancer(placement.BalancerDeps{Config: n.cfg, Broker: n.broker, Log: n.log, Disk: n.disk, Peers: &n.peers})
-}
-
-func (n *Node) newDuplicateGuard() *recovery.DuplicateGuard {
-	return recovery.NewDuplicateGuard(recovery.DuplicateDeps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Events: n.events,
-		Workers: &n.workers, Gossip: &n.members, Gate: n.gate,
-	})
+	return kv.New(kv.Deps{Shared: &n.shared, Definitions: n.bucketDefs, Node: bucketNode{n}, Regions: n.failover, ClientStreams: n.clientStreams})
 }
 
 // newRecovery creates the component that recovers the region's own logs. Gossip is not running yet.
 func (n *Node) newRecovery() *recovery.Manager {
 	return recovery.New(recovery.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers, Gossip: &n.members,
-		Started: n.started, DataDir: n.dataDir, Lead: n.role, Gate: n.gate, Unloaded: n.unloaded,
-		Regions: n.failover, Membership: n.membership, Queues: n.queues, Purges: n.purgeApplier(), Tasks: &n.tasks, Link: n.linkConfig,
-		Confirmations: n.confirmations,
+		Shared: &n.shared, Workers: &n.workers, Unloaded: n.unloaded, Regions: n.failover, Queues: n.queues,
+		Purges: n.purgeApplier(), Link: n.linkConfig, Confirmations: n.confirmations,
 	})
 }
 
 func (n *Node) newQueues() *queues.Manager {
-	deps := queues.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Configured: n.logs, Started: n.started,
-		Journal: n.records.Generations, Lead: n.role, Gate: n.gate, Control: n.control,
-		Node: queueNode{&n.workers, n}, Features: &n.features, Tasks: &n.tasks,
-	}
+	deps := queues.Deps{Shared: &n.shared, Node: queueNode{&n.workers, n}}
 	if n.master != nil {
 		deps.Decisions = n.master
 	}
@@ -95,31 +66,22 @@ func (n *Node) newQueues() *queues.Manager {
 // newFailover creates the component for failover decisions. Gossip is not running yet.
 func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
-		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
-		Gossip: &n.members, Announcer: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
-		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Marker, Lead: n.role,
-		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart, Stall: n.stall, Clients: &n.clients,
-		Health: &failover.HealthCheck{Config: n.cfg, Broker: n.broker, Gate: n.gate, Role: n.role, Workers: &n.workers},
+		Shared: &n.shared, Settings: n.settings, Workers: &n.workers, Decisions: &n.decisions, Registry: n.membership,
+		Readiness: n.status, Restart: &n.restart, Clients: &n.clients,
 	})
 }
 
 func (n *Node) newReplicas() *replication.Manager {
-	tuning := replication.NewTuning(replication.TuningDeps{
-		Config: n.cfg, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
-		Gossip: &n.members, Peers: &n.peers, Lead: n.role, Decisions: &n.decisions,
-	})
+	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.decisions})
 	return replication.New(replication.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
-		Gossip: &n.members, Peers: &n.peers, Dialer: n.dialer, Control: n.control, Started: n.started,
-		Disk: n.disk, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger, Master: n.master, Groups: groups.DamageReporter{Coordinator: n.groups},
+		Shared: &n.shared, Workers: &n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger,
+		Master: n.master, Groups: groups.DamageReporter{Coordinator: n.groups},
 	})
 }
 
 func (n *Node) newLedger() logadmin.Ledger {
 	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Peers: &n.peers,
-		Store: n.store, Lead: n.role, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
-		Settings: n.settings, Regions: n.failover, Pending: &n.pendingPurges,
+		Shared: &n.shared, Workers: &n.workers, Queues: n.queues, Node: entryNode{n}, Regions: n.failover, Pending: &n.pendingPurges,
 	})}
 }
 
@@ -134,16 +96,8 @@ func (n *Node) retiredRule() logadmin.RetirementRule {
 
 func (n *Node) newRetired(blocked []geo.Topic) *logadmin.RetiredLogs {
 	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
-		Config: n.cfg, Settings: n.settings, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
-		RetirementRule: n.retiredRule(), Started: n.started, Lead: n.role, Node: retiredNode{n},
-		Features: &n.features, Blocked: blocked, Placement: n.placement, Service: n.ledger.Service,
-	})
-}
-
-func (n *Node) newViews() *view.Manager {
-	return view.New(view.Deps{
-		Logs: n.logs, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers,
-		Lead: n.role, Disk: n.disk, NewLog: n.newLog,
+		Shared: &n.shared, Workers: &n.workers, RetirementRule: n.retiredRule(), Node: retiredNode{n},
+		Blocked: blocked, Placement: n.placement, Service: n.ledger.Service,
 	})
 }
 
@@ -153,26 +107,21 @@ func (n *Node) newMaster() (*master.Member, error) {
 		return nil, nil
 	}
 	return master.New(master.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Network: n.dialer,
-		Disk: n.disk, Stall: n.stall, Balancer: n.balancer, Restored: n.dataDir.Marker.Previous().Restored,
+		Shared: &n.shared, Workers: &n.workers, Balancer: n.balancer,
 		ServeLinks: func(ctx context.Context) error { return n.listener().Run(ctx) },
 	})
 }
 
 func (n *Node) newGroups() *groups.Coordinator {
-	dead := &deadletters.Store{Config: n.cfg, Logs: n.deadLetterLogs, Writer: groupWriter{n}, Workers: &n.workers, Regions: n.failover, Capacity: n.role}
+	dead := &deadletters.Store{Shared: &n.shared, Logs: n.deadLetterLogs, Writer: groupWriter{n}, Regions: n.failover}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Settings: n.settings, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.failover,
-		Positions: n.positions, Dead: dead, Lead: memberLeadership{n.role, n}, Queues: n.queues, Node: groupNode{n},
-		Control: newControlLogs(n),
+		Shared: &n.shared, Workers: &n.workers, Regions: n.failover, Positions: n.positions, Dead: dead,
+		Queues: n.queues, Node: groupNode{n}, Control: newControlLogs(n),
 	})
 }
 
 func (n *Node) newDelayed() *delayed.Scheduler {
-	return delayed.New(delayed.Deps{
-		Region: n.cfg.Region, Broker: n.broker, Regions: n.failover, Configured: n.logs, Workers: &n.workers,
-		Peers: n.dialer, Settings: n.settings, Membership: n.membership, DeadLetters: n.groups.Dead, Confirmations: n.confirmations,
-	})
+	return delayed.New(delayed.Deps{Shared: &n.shared, Regions: n.failover, DeadLetters: n.groups.Dead, Confirmations: n.confirmations})
 }
 
 // newRole returns the node's role within its region.
@@ -191,7 +140,7 @@ func (n *Node) newAlerts() *alerts.Watcher {
 }
 
 func (n *Node) newStore() *logs.Store {
-	return &logs.Store{Broker: n.broker, Records: n.records, Configured: n.logs, Tails: &n.workers, Window: int(min(n.cfg.Link.Credit/4, 4<<20))}
+	return &logs.Store{Broker: n.shared.Broker, Records: n.shared.Records, Configured: n.logs, Tails: &n.workers, Window: int(min(n.cfg.Link.Credit/4, 4<<20))}
 }
 
 // measureDisk measures the free space of the data directory. Tests replace it.
@@ -201,7 +150,7 @@ var measureDisk = diskspace.Statfs
 func (n *Node) newDiskMonitor() *diskspace.Monitor {
 	return diskspace.New(diskspace.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Dir: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
-		MaxStore: n.cfg.Broker.MaxStore, Stored: func() (uint64, error) { return n.broker.Stored() }, Log: n.log,
+		MaxStore: n.cfg.Broker.MaxStore, Stored: func() (uint64, error) { return n.shared.Broker.Stored() }, Log: n.log,
 		Changed: n.recordDiskState,
 	})
 }

@@ -13,7 +13,7 @@ import (
 func newFollower(n *Node, region geo.Region) *controllog.Follower {
 	tombstones := groups.Tombstones{Coordinator: n.groups}
 	return &controllog.Follower{
-		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
+		Region: region, Store: n.shared.Store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
 		HasRead: func(at geo.Offset) {
 			n.failover.HasRead(region, at)
 			tombstones.HasRead(region, at)
@@ -100,8 +100,7 @@ type controlLogs struct {
 }
 
 func newControlLogs(n *Node) controlLogs {
-	copies := controllog.Copies{Store: n.store, Settings: n.settings, Removed: n.membership.Gone}
-	return controlLogs{Copies: copies, Writer: n.control, node: n}
+	return controlLogs{Copies: controllog.Copies{Shared: &n.shared}, Writer: n.control, node: n}
 }
 
 func (c controlLogs) Forget(expired func(control.Record) bool) {

@@ -33,7 +33,7 @@ func (s supervisor) runWorkers(ctx context.Context) {
 		workCtx, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
 		s.workers.start(workCtx)
-		group.Go(func() { s.role.Run(workCtx) })
+		group.Go(func() { s.shared.Role.Run(workCtx) })
 		group.Go(func() {
 			sys.Supervise(workCtx, s.controlLogs, func(ctx context.Context, region geo.Region) { newFollower(s.Node, region).Run(ctx) })
 		})
@@ -74,7 +74,7 @@ func (s supervisor) awaitFailure(ctx context.Context) error {
 		if err := s.duplicates.AwaitSuperseded(ctx, engineCheckInterval); err != nil || ctx.Err() != nil {
 			return err
 		}
-		if err := s.broker.Failing(); err != nil {
+		if err := s.shared.Broker.Failing(); err != nil {
 			return err
 		}
 		if err := s.placement.TakeRestartRequest(); err != nil {
@@ -95,12 +95,12 @@ func (s supervisor) restartBroker(ctx context.Context, why error) {
 		w.interrupt(why)
 	}
 	for {
-		err := s.broker.Block(s.logs.Topics())
+		err := s.shared.Broker.Block(s.logs.Topics())
 		if err == nil && !s.awaitFreeSpace(ctx) {
 			return
 		}
 		if err == nil {
-			err = s.broker.Restart(ctx)
+			err = s.shared.Broker.Restart(ctx)
 		}
 		if err == nil || ctx.Err() != nil {
 			return

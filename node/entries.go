@@ -21,8 +21,6 @@ func (e entryNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func()
 	return e.node.workerOf(log).origin.BeginDeletion(ctx)
 }
 
-func (e entryNode) CheckMember() error { return memberLeadership{node: e.node}.checkMember() }
-
 func (e entryNode) Removed(ctx context.Context, log *logs.Log) {
 	e.node.retired.DropView(ctx, log.ID)
 }

@@ -43,7 +43,7 @@ func SetFree(dataDir string, percent uint64) {
 }
 
 // Broker returns the node's broker, so that tests can simulate damage.
-func (n *Node) Broker() *broker.Broker { return n.broker }
+func (n *Node) Broker() *broker.Broker { return n.shared.Broker }
 
 // Routes returns the patterns of the admin API.
 func (n *Node) Routes() []string { return n.admin.Routes() }
@@ -61,7 +61,7 @@ func (n *Node) Decide(s states.Decision) { n.decisions.Apply(s) }
 func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {
 	now, _ := n.queues.Known(log, n.cfg.Region)
 	next := now.Next(s)
-	_, err := n.records.Generations.Put(ctx, next.Key(), next.Encode())
+	_, err := n.shared.Records.Generations.Put(ctx, next.Key(), next.Encode())
 	return err
 }
 
@@ -80,7 +80,7 @@ func (n *Node) Event(r control.Record) { n.events.Record(r) }
 
 // CountControlKeys reads a control log as its writer does, and returns the number of keys.
 func (n *Node) CountControlKeys(ctx context.Context, region geo.Region) (int, error) {
-	held, err := n.store.Lookup(ctx, geo.ControlLog(region))
+	held, err := n.shared.Store.Lookup(ctx, geo.ControlLog(region))
 	if err != nil {
 		return 0, err
 	}
@@ -104,17 +104,17 @@ func (n *Node) CountControlKeys(ctx context.Context, region geo.Region) (int, er
 
 // RecordDeletion records a deletion and removes nothing, as a crash would leave it.
 func (n *Node) RecordDeletion(ctx context.Context, id geo.CommitLog, d geo.Deletion) error {
-	return n.records.Deletions.Record(ctx, id, d)
+	return n.shared.Records.Deletions.Record(ctx, id, d)
 }
 
 // Keep puts an entry of a log into the node's ledger.
 func (n *Node) Keep(ctx context.Context, log geo.CommitLog, e entry.Entry) error {
-	return n.records.Ledger.Put(ctx, ledger.Record{Log: log, Entry: e, Found: n.cfg.Region, Reason: "a test keeps it", At: time.Now()})
+	return n.shared.Records.Ledger.Put(ctx, ledger.Record{Log: log, Entry: e, Found: n.cfg.Region, Reason: "a test keeps it", At: time.Now()})
 }
 
 // PublishAgain republishes a ledger entry without marking it as republished.
 func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, error) {
-	record, err := n.records.Ledger.Show(ctx, id)
+	record, err := n.shared.Records.Ledger.Show(ctx, id)
 	if err != nil {
 		return admin.Republished{}, err
 	}
@@ -127,7 +127,7 @@ func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, 
 
 // Held returns the entries of a log without their local storage times.
 func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, err error) {
-	held, err := n.store.Lookup(ctx, id)
+	held, err := n.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, e
 // NextEpochStart returns the first offset at which a new epoch of an own log could start if its tail were lost now, or
 // 0 without a checkpoint.
 func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
-	note, ok := n.dataDir.Checkpoints.Checkpoint(id.Stream())
+	note, ok := n.shared.DataDir.Checkpoints.Checkpoint(id.Stream())
 	if !ok {
 		return 0
 	}
@@ -158,21 +158,23 @@ func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
 
 // Replica returns the replica that a link writes to.
 func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
-	return n.store.Open(ctx, id)
+	return n.shared.Store.Open(ctx, id)
 }
 
 // TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
 func (n *Node) TailSafe(id geo.CommitLog) (bool, string) {
-	return n.dataDir.Marker.TailSafe(id.Stream())
+	return n.shared.DataDir.Marker.TailSafe(id.Stream())
 }
 
 // Forget drops a replica's metadata, which is the first step of a rebuild.
-func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error { return n.records.Forget(ctx, id) }
+func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error {
+	return n.shared.Records.Forget(ctx, id)
+}
 
 // HalfPause interrupts the pausing of a group's consumer, so that its members are blocked but the broker was not
 // notified.
 func (n *Node) HalfPause(id geo.CommitLog, group string) error {
-	log, err := n.broker.Lookup(context.Background(), id)
+	log, err := n.shared.Broker.Lookup(context.Background(), id)
 	if err != nil {
 		return err
 	}
@@ -213,7 +215,7 @@ func (n *Node) GroupIdle(name string) bool { return n.catalog.Idle(n.Definition(
 
 // Deletions returns the deletion records of a log that have not expired.
 func (n *Node) Deletions(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
-	return n.store.Records.Deletions.All(ctx, id)
+	return n.shared.Store.Records.Deletions.All(ctx, id)
 }
 
 // LinkStopped reports whether the link of a log has run and is not running now.

@@ -32,7 +32,7 @@ func newDirectory(n *Node) *peers.Directory {
 		host = n.credentials.Host()
 	}
 	return &peers.Directory{
-		Config: n.config(), Lead: n.role, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
+		Config: n.config(), Lead: n.shared.Role, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.shared.Broker, Host: host,
 	}
 }
 

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"geomq/admin"
@@ -18,7 +17,6 @@ import (
 	"geomq/internal/feature/status"
 	"geomq/internal/feature/view"
 	"geomq/internal/service/lifecycle"
-	"geomq/internal/service/logs"
 )
 
 // registerFeatures lists everything that operations must consult. TestEveryFeatureIsRegistered fails if a component is
@@ -37,27 +35,6 @@ func registerFeatures(n *Node) {
 		confirmations.Lifecycle{Service: n.confirmations},
 	}}
 	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
-}
-
-// memberLeadership is the logs.Leadership of features that write definitions. It refuses their operations in a removed region,
-// whose control log no other region reads.
-type memberLeadership struct {
-	logs.Leadership
-	node *Node
-}
-
-func (l memberLeadership) CheckLeader() error {
-	if err := l.checkMember(); err != nil {
-		return err
-	}
-	return l.Leadership.CheckLeader()
-}
-
-func (l memberLeadership) checkMember() error {
-	if region := l.node.cfg.Region; l.node.membership.Of(region).Gone {
-		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
-	}
-	return nil
 }
 
 // replicaOperations adds the consequences for features to the operations on replicas.

@@ -74,8 +74,8 @@ func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkCon
 	link := n.config().Link
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
 	cfg := mirror.LinkConfig{
-		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.store,
-		MaxEntry: n.maxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
+		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.shared.Store,
+		MaxEntry: n.shared.MaxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
 		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
 	if !id.Control() { // control logs are small, and the other logs depend on them
@@ -83,10 +83,6 @@ func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkCon
 	}
 	return cfg
 }
-
-// maxEntry returns the largest entry that producers may write and replicas accept. The rest of max_payload is reserved
-// for replication headers.
-func (n *Node) maxEntry() int64 { return int64(n.cfg.Broker.MaxPayload) - broker.Reserve }
 
 // listener serves the sinks of other regions and of slaves.
 func (n *Node) listener() *natslink.Listener { return n.listenerAs(n.cfg.Region) }
@@ -107,7 +103,7 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	sources := n.sources()
 	sources.Region = name
 	return &natslink.Listener{
-		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: n.broker.OwnLinkPassword(),
+		URL: n.shared.Broker.LocalURL(), TLS: n.shared.Broker.LocalTLS(), User: broker.LinkUser, Password: n.shared.Broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
 		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.failover.Handle(text, n.handleGroupUpdate(text)) },
 	}
@@ -126,7 +122,7 @@ func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
-		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.failover.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
+		Region: n.cfg.Region, Holder: n.shared.Store, MaxEntry: n.shared.MaxEntry(), Ready: n.serves, Denies: n.failover.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
 		Purged: n.purgeApplier().Purged, Progress: n.confirmations.Progress,
 		Reconfigured: func() <-chan struct{} {
 			_, changed := n.settings.Now()
@@ -141,7 +137,7 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if !ok || n.credentials.Identity == nil {
 		return ""
 	}
-	address, cert := n.broker.Shown(link.Peer())
+	address, cert := n.shared.Broker.Shown(link.Peer())
 	if cert == nil {
 		return ""
 	}
@@ -191,7 +187,7 @@ func (n *Node) newDialer() *natslink.Dialer {
 // serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.
 func (n *Node) serveConfirms(ctx context.Context) error {
 	return replication.ServeConfirms(ctx, replication.ConfirmConfig{
-		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Querier: n,
+		Region: n.cfg.Region, Conn: n.shared.Broker.Conn(), Subject: broker.ConfirmSubject, Querier: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			if w := n.workers.of(id); w != nil {
 				return w.Regions(), true
@@ -199,9 +195,9 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 			return nil, false
 		},
 		Lookup: func(ctx context.Context, id geo.CommitLog) (replication.EntryReader, error) {
-			return n.broker.Lookup(ctx, id)
+			return n.shared.Broker.Lookup(ctx, id)
 		},
-		Team: n.broker.TeamOf,
+		Team: n.shared.Broker.TeamOf,
 		Topics: func(name geo.LogName) []geo.Topic {
 			log, _ := n.logs.Named(name)
 			return log.Topics
@@ -212,13 +208,13 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 // serveFetches serves the filtered fetches of group members until ctx is cancelled.
 func (n *Node) serveFetches(ctx context.Context) error {
 	// Until this broker can deliver messages, the requests go to the others.
-	for !n.broker.CanDeliver() {
+	for !n.shared.Broker.CanDeliver() {
 		if !sys.Sleep(ctx, 100*time.Millisecond) {
 			return nil
 		}
 	}
 	const maxQueued = 4096
-	return logs.ReceiveRequests(ctx, n.broker.Conn(), broker.FetchSubject, maxQueued, n.broker.Fetch)
+	return logs.ReceiveRequests(ctx, n.shared.Broker.Conn(), broker.FetchSubject, maxQueued, n.shared.Broker.Fetch)
 }
 
 // Ask implements mirror.Querier. Requests for the local region are handled in process.

@@ -12,7 +12,6 @@ import (
 	"github.com/google/uuid"
 
 	"geomq/admin"
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -41,7 +40,7 @@ import (
 	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
 	"geomq/internal/feature/view"
-	"geomq/internal/service/checkpoint"
+	"geomq/internal/service"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/integrity"
@@ -64,7 +63,9 @@ type Node struct {
 	boot        string
 	started     time.Time
 
-	broker         *broker.Broker
+	// shared is passed to the features. It also holds the broker, and the other services that open creates.
+	shared service.Shared
+
 	members        peers.Gossip
 	admin          *admin.Server
 	monitor        *admin.Server // serves NATS monitoring; may be nil
@@ -77,9 +78,6 @@ type Node struct {
 	restart        restartSignal
 	dialer         *natslink.Dialer
 	admission      mirror.Admission
-	records        *logs.Records
-	store          *logs.Store
-	dataDir        *checkpoint.DataDir
 	control        *controllog.Writer
 	recent         *controllog.Recent
 	events         controllog.Recorder
@@ -95,8 +93,7 @@ type Node struct {
 	pendingPurges  logadmin.PendingPurges
 	declarations   logadmin.Declarations
 	scrubLimiter   *scrub.RateLimiter // nil if scrubbing is disabled
-	role           logs.Role
-	master         *master.Member // nil unless the region uses master/slave replication
+	master         *master.Member     // nil unless the region uses master/slave replication
 	witness        *master.Witness
 	workers        workerSet
 	starting       sync.Mutex // serialises startLog; locked before configuring
@@ -168,7 +165,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		cfg: &fixed, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
 		ready: make(chan struct{}), restart: restartSignal{done: make(chan struct{})}, recent: controllog.NewRecent(controllog.MaxRecent),
-		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), role: logs.StandaloneRole{},
+		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(),
 		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
 		membership: membership,
 	}
@@ -185,7 +182,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
 	n.bucketDefs = kv.NewDefinitions(n.config, n.log)
-	n.sequences = sequences.NewRegistry(sequenceNode{n}, n.control, n.log)
+	n.sequences = sequences.NewRegistry(&n.shared, sequenceNode{n})
 	n.workers.sequences = n.sequences
 	n.control.Transient = func(r control.Record) bool { return isTransient(n, r) }
 	n.logs = logs.Configured{Config: n.cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
@@ -199,7 +196,8 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	n.settings = settings.New(settings.Deps{Disk: n.disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}, membership.File())
 	n.initial = n.config()
-	n.confirmations = confirmations.New(confirmations.Deps{Configured: n.logs, Settings: n.settings, Events: n.events, Log: n.log})
+	n.shared = n.newShared()
+	n.confirmations = confirmations.New(&n.shared)
 	return n, nil
 }
 
@@ -210,7 +208,7 @@ func (n *Node) Name() string { return n.cfg.Node }
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // NATS returns the client URL. It is valid once Ready is closed.
-func (n *Node) NATS() string { return natsURL(n.cfg, n.broker) }
+func (n *Node) NATS() string { return natsURL(n.cfg, n.shared.Broker) }
 
 // Admin returns the URL of the admin API. It is valid once Ready is closed.
 func (n *Node) Admin() string { return adminURL(n.cfg, n.admin.Addr()) }
@@ -267,8 +265,8 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.Join(err, n.close())
 	}
 	n.catalog.ready.Store(true)
-	n.records.Added = n.events.LedgerAdded
-	n.events.Started(n.opts.Version, n.dataDir.Marker.Previous(), sequences.Supported)
+	n.shared.Records.Added = n.events.LedgerAdded
+	n.events.Started(n.opts.Version, n.shared.DataDir.Marker.Previous(), sequences.Supported)
 	n.queues.AnnounceAll()
 	workCtx, stopWork := context.WithCancel(context.WithoutCancel(ctx))
 	serveCtx, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -284,7 +282,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	serving.Go(func() { report(failed, n.ownListener().Run(serveCtx)) })
 	serving.Go(func() { n.stall.Run(serveCtx) })
-	serving.Go(func() { report(failed, n.confirmations.Run(serveCtx, n.broker.Conn())) })
+	serving.Go(func() { report(failed, n.confirmations.Run(serveCtx, n.shared.Broker.Conn())) })
 	serving.Go(func() { report(failed, n.admin.Run(serveCtx)) })
 	if n.monitor != nil {
 		serving.Go(func() { report(failed, n.monitor.Run(serveCtx)) })
@@ -359,7 +357,7 @@ func (n *Node) signalReady(ctx context.Context) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		if n.role.Settled() && n.status.Open() {
+		if n.shared.Role.Settled() && n.status.Open() {
 			close(n.ready)
 			return
 		}

@@ -20,10 +20,12 @@ import (
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/ha/master"
 	"geomq/internal/feature/ha/placement"
+	"geomq/internal/feature/migrate"
 	"geomq/internal/feature/profiles"
 	"geomq/internal/feature/recovery"
 	"geomq/internal/feature/rocketmq"
 	"geomq/internal/feature/status"
+	"geomq/internal/feature/view"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/integrity"
 	"geomq/internal/service/logs"
@@ -61,13 +63,13 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		id, err := geo.ParseCommitLog(stream)
 		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
 	}
-	if n.dataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+	if n.shared.DataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
 		return nil, err
 	}
 	if err = n.repairFiles(); err != nil {
 		return nil, err
 	}
-	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.dataDir.KilledIn(), n.cfg.Broker.Clustered(), n.log); err != nil {
+	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.shared.DataDir.UncleanReason(), n.shared.DataDir.KilledIn(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
 	assigned := loadGroups(n)
@@ -87,30 +89,30 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.logs.SomeFlushed()
 	cfg.Groups = assigned
-	cfg.Permit = func() error { return n.role.Permit() }
+	cfg.Permit = func() error { return n.shared.Role.Permit() }
 	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain = func(empty bool) bool { return n.replicas.Plain(empty) }
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
-	cfg.Boot, cfg.Compressed = n.dataDir.Marker.Boot(), n.logs.Compressed
+	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.Boot(), n.logs.Compressed
 	cfg.Stalled = func() bool { return n.stall.Reason() != "" }
-	cfg.TailLost = n.dataDir.MarkTailLost
+	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
 	n.latency = admin.NewPublishLatency()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = n.confirmations.Confirmer
-	if n.cfg.Broker.Clustered() && n.dataDir.Marker.NeedsRejoin() {
-		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
+	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
+		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
 	}
-	if n.broker, err = broker.Open(ctx, cfg); err != nil {
+	if n.shared.Broker, err = broker.Open(ctx, cfg); err != nil {
 		return nil, err
 	}
 	if n.cfg.Broker.Clustered() {
-		if err = n.dataDir.Marker.MarkRejoined(); err != nil {
+		if err = n.shared.DataDir.Marker.MarkRejoined(); err != nil {
 			return nil, err
 		}
 	}
-	if n.records, err = logs.OpenRecords(ctx, n.broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
+	if n.shared.Records, err = logs.OpenRecords(ctx, n.shared.Broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
 		return nil, err
 	}
 	return blocked, nil
@@ -119,10 +121,10 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 // repairFiles repairs the damaged files other than those of ordinary logs. Its event is written once the control log is open.
 func (n *Node) repairFiles() error {
 	n.integrity = integrity.New(integrity.Config{
-		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.dataDir.Marker, Log: n.log,
+		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.shared.DataDir.Marker, Log: n.log,
 		Clustered:  n.cfg.Broker.Clustered(),
 		Replicated: func() bool { return len(n.config().Regions) > 1 || n.cfg.Broker.Elects() },
-		Writable:   func() bool { return n.broker.Failing() == nil },
+		Writable:   func() bool { return n.shared.Broker.Failing() == nil },
 	})
 	findings, err := n.integrity.Repair()
 	if len(findings) > 0 {
@@ -134,16 +136,19 @@ func (n *Node) repairFiles() error {
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
 // after its dependencies, except for those that closeCycles sets.
 func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
-	n.store = n.newStore()
+	n.shared.Store = n.newStore()
 	n.dialer = n.newDialer()
-	n.balancer, n.duplicates = n.newBalancer(), n.newDuplicateGuard()
-	n.placement = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Events: n.events, Balancer: n.balancer})
+	n.shared.Network = n.dialer
+	n.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared})
+	n.duplicates = recovery.NewDuplicateGuard(&n.shared)
+	n.placement = placement.NewReconciler(placement.ReconcilerDeps{Shared: &n.shared, Balancer: n.balancer})
 	if n.master, err = n.newMaster(); err != nil {
 		return err
 	}
-	n.role = n.newRole()
+	n.shared.Role = n.newRole()
 	n.status = n.newStatus()
-	n.clientStreams, n.leafs = n.newClientStreams(), n.newLeafs()
+	n.clientStreams = status.NewClientStreams(&n.shared)
+	n.leafs = status.NewLeafMonitor(&n.shared)
 	n.alerts = n.newAlerts()
 	n.failover = n.newFailover()
 	n.queues = n.newQueues()
@@ -153,13 +158,13 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	n.buckets = n.newBuckets()
 	n.recovery = n.newRecovery()
 	n.witness = &master.Witness{
-		Self: vote.PeerID(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Marker.Previous().Restored, Log: n.log,
+		Self: vote.PeerID(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.shared.DataDir.Marker.Previous().Restored, Log: n.log,
 	}
 	n.replicas = n.newReplicas()
 	n.retired = n.newRetired(blocked)
-	n.views = n.newViews()
-	n.migration = n.newMigration()
-	n.broadcast = broadcast.New(n.broker, n.settings, n.log)
+	n.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.newLog})
+	n.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{&n.workers, n}})
+	n.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()
 	registerFeatures(n)
 	held, err := n.queues.Start(ctx)
@@ -176,9 +181,8 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
-	n.store.Placement, n.store.Recovery = n.queues, n.recovery
+	n.shared.Store.Placement, n.shared.Store.Recovery = n.queues, n.recovery
 	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
-	n.confirmations.Role = n.role
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status
 	}
@@ -212,7 +216,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	}
 	n.alerts.Deployment = n.admin
 	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
-		if n.monitor, err = admin.NewMonitor(adminConfig, n.broker.Monitoring()); err != nil {
+		if n.monitor, err = admin.NewMonitor(adminConfig, n.shared.Broker.Monitoring()); err != nil {
 			return fmt.Errorf("listen.monitor: %w", err)
 		}
 	}
@@ -259,11 +263,11 @@ func (n *Node) close() error {
 	if n.dialer != nil {
 		n.dialer.Close()
 	}
-	if n.broker != nil {
-		errs = append(errs, n.broker.Close())
+	if n.shared.Broker != nil {
+		errs = append(errs, n.shared.Broker.Close())
 		if len(n.workers.all()) > 0 {
 			n.integrity.Close()
-			errs = append(errs, n.dataDir.Close(n.cfg.Data))
+			errs = append(errs, n.shared.DataDir.Close(n.cfg.Data))
 		}
 	}
 	return errors.Join(errs...)

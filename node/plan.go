@@ -83,7 +83,7 @@ func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 
 // newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
-	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.dataDir, Querier: n.dialer}
+	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.shared.Store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.shared.DataDir, Querier: n.dialer}
 	if _, is := id.Log.CutOrder(); is {
 		l.Gate = n.gate.OrderLog()
 	}
@@ -185,7 +185,7 @@ func (n *Node) prepareLog(ctx context.Context, log configs.Log) error {
 	if !slices.Contains(log.Regions, n.cfg.Region) || n.writes(log.Name) {
 		return nil
 	}
-	if why := n.role.Full(1); why != "" {
+	if why := n.shared.Role.Full(1); why != "" {
 		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
 	}
 	if _, err := n.queues.Start(ctx); err != nil {
@@ -207,7 +207,7 @@ func (n *Node) startLog(log configs.Log) error {
 	n.starting.Lock() // otherwise a second caller could block the topics after the log has opened
 	defer n.starting.Unlock()
 	if !n.writes(log.Name) {
-		if err := n.broker.Block(log.Topics); err != nil { // its stream may exist and need recovery
+		if err := n.shared.Broker.Block(log.Topics); err != nil { // its stream may exist and need recovery
 			return fmt.Errorf("block publishes to log %s until it is open: %w", log.Name, err)
 		}
 	}

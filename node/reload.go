@@ -60,7 +60,7 @@ func (r reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	if err := r.members.UseKeys(keys); err != nil {
 		return err
 	}
-	r.broker.SetKeys(r.secrets())
+	r.shared.Broker.SetKeys(r.secrets())
 	r.members.Join(now.Gossip.Join)
 	r.replicas.Tuning.Retune()
 	if r.gateway != nil {
@@ -98,7 +98,7 @@ func (r reloader) reportAbandoned(ctx context.Context, prev, now *configs.Config
 
 // setUsers applies a changed users file.
 func (r reloader) setUsers(directory *users.Directory) error {
-	return errors.Join(r.broker.SetUsers(directory), r.broadcast.SyncTeams())
+	return errors.Join(r.shared.Broker.SetUsers(directory), r.broadcast.SyncTeams())
 }
 
 // changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.
@@ -107,14 +107,14 @@ func (r reloader) changeLog(ctx context.Context, log geo.LogName) error {
 		if w.ID.Log != log || !w.IsOwn() {
 			continue
 		}
-		_, err := r.broker.Lookup(ctx, w.ID)
+		_, err := r.shared.Broker.Lookup(ctx, w.ID)
 		if errors.Is(err, broker.ErrNoLog) {
 			continue // it will be created with the new limits
 		}
 		if err == nil {
 			cfg := w.originConfig()
 			cfg.Guarded, cfg.Fenced = cfg.Guarded || cfg.Fenced, false // a master's open log must stay open
-			_, err = r.broker.OpenOrigin(ctx, cfg)
+			_, err = r.shared.Broker.OpenOrigin(ctx, cfg)
 		}
 		if err != nil {
 			return fmt.Errorf("change the limits of %s: %w", w.ID, err)

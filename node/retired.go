@@ -48,7 +48,7 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 		return n.views.Remove(ctx, id)
 	}
 	remove := func(ctx context.Context, w *worker) error {
-		if err := n.records.Forget(ctx, id); err != nil {
+		if err := n.shared.Records.Forget(ctx, id); err != nil {
 			return err
 		}
 		return w.copy.Remove(ctx)
@@ -60,7 +60,7 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 	if err := remove(ctx, w); err != nil || !w.IsOwn() {
 		return err
 	}
-	return n.dataDir.Checkpoints.Removed(id.Stream())
+	return n.shared.DataDir.Checkpoints.Removed(id.Stream())
 }
 
 func (r retiredNode) PauseGroups(ctx context.Context, log *logs.Log) {

@@ -78,7 +78,7 @@ func (r rocketMQNode) Nodes() []gossip.Node             { return r.n.members.Nod
 func (r rocketMQNode) States() states.Table             { return r.n.States() }
 func (r rocketMQNode) Definitions() []*group.Definition { return r.n.catalog.Groups() }
 
-func (r rocketMQNode) Conn() *nats.Conn { return r.n.broker.Conn() }
+func (r rocketMQNode) Conn() *nats.Conn { return r.n.shared.Broker.Conn() }
 
 func (r rocketMQNode) Drained() bool { return r.n.failover.Gate.For(logs.GateDrained) != "" }
 
@@ -128,12 +128,14 @@ func (r rocketMQNode) Groups(ctx context.Context) ([]admin.Group, error) {
 	return r.n.groups.Groups(ctx)
 }
 
-func (r rocketMQNode) Login(user string) (string, []nats.Option) { return r.n.broker.Login(user) }
+func (r rocketMQNode) Login(user string) (string, []nats.Option) {
+	return r.n.shared.Broker.Login(user)
+}
 
 func (r rocketMQNode) Team(user string) *users.Team { return r.n.users.Now().TeamOf(user) }
 
 func (r rocketMQNode) Entry(ctx context.Context, id geo.CommitLog, offset geo.Offset) (entry.Entry, error) {
-	log, err := r.n.broker.Lookup(ctx, id)
+	log, err := r.n.shared.Broker.Lookup(ctx, id)
 	if err != nil {
 		return entry.Entry{}, err
 	}

@@ -8,15 +8,10 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
-	"geomq/internal/service/logs"
 )
 
 // sequenceNode implements sequences.Node.
 type sequenceNode struct{ node *Node }
-
-func (s sequenceNode) Config() *configs.Config         { return s.node.config() }
-func (s sequenceNode) Removed() []geo.Region           { return s.node.membership.Gone() }
-func (s sequenceNode) Find(id geo.CommitLog) *logs.Log { return s.node.workers.Find(id) }
 
 func (s sequenceNode) Sources() []configs.Log {
 	return slices.Concat(s.node.config().Logs, s.node.deadLetterLogs.All())
@@ -29,13 +24,6 @@ func (s sequenceNode) ReadControlLogs(ctx context.Context, each func(control.Rec
 func (s sequenceNode) InGossip(region geo.Region, name string) bool {
 	known := slices.Concat(s.node.members.Region(region), s.node.members.Gone(region))
 	return slices.ContainsFunc(known, func(m gossip.Node) bool { return m.Name == name })
-}
-
-func (s sequenceNode) CheckMaster() error {
-	if s.node.master == nil {
-		return nil
-	}
-	return s.node.role.CheckLeader()
 }
 
 func (s sequenceNode) StartLog(ctx context.Context, log configs.Log) error {

@@ -30,14 +30,14 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	}
 	to.Own = n.clientStreams.Show()
 	if n.users != nil {
-		to.Unlisted = status.Unlisted(n.cfg, n.broker, n.users.Now())
+		to.Unlisted = status.Unlisted(n.cfg, n.shared.Broker, n.users.Now())
 	}
 	to.Leafs, to.Durables = n.leafs.Show(), groupNode{n}.adopter().DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	to.Buckets = n.buckets.Show(ctx)
 	if disk := n.disk.Now(); disk.State != "" {
-		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
+		if failing := n.shared.Broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
 			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
 		}
 		to.Disks = []admin.Disk{disk}
@@ -55,7 +55,7 @@ func (s statusNode) findings() (all []admin.Problem) {
 	}
 	add(admin.ProblemLog, n.placement.Problems())
 	add(admin.ProblemLog, n.purgeApplier().Problems(n.formerOrigins))
-	add(admin.ProblemRegion, n.role.Problems())
+	add(admin.ProblemRegion, n.shared.Role.Problems())
 	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupNode{n}.groupNames()))
@@ -63,5 +63,5 @@ func (s statusNode) findings() (all []admin.Problem) {
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
-	return slices.Concat(all, n.role.Copies(), n.groups.Problems())
+	return slices.Concat(all, n.shared.Role.Copies(), n.groups.Problems())
 }

@@ -164,9 +164,11 @@ func (w *worker) work(ctx context.Context) {
 	wg.Go(func() { w.node.purgeApplier().Work(ctx, w.Log) })
 	wg.Go(func() {
 		w.copy.AwaitBlocks(ctx)
-		w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })
+		w.node.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })
 	})
-	wg.Go(func() { w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.broadcast.Work(ctx, w.Log) }) })
+	wg.Go(func() {
+		w.node.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.node.broadcast.Work(ctx, w.Log) })
+	})
 	if !w.IsOrigin() {
 		if w.IsOwn() {
 			wg.Go(func() { w.node.master.Settle(ctx, w.Log) })
@@ -190,7 +192,7 @@ func (w *worker) work(ctx context.Context) {
 }
 
 // writes reports whether this node may write the log now.
-func (w *worker) writes(ctx context.Context) bool { return w.node.role.Writes(ctx, w.Log) }
+func (w *worker) writes(ctx context.Context) bool { return w.node.shared.Role.Writes(ctx, w.Log) }
 
 // interrupt marks the log as closed while its broker restarts.
 func (w *worker) interrupt(why error) {

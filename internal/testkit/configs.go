@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/tool/lab"
 )
 
@@ -41,3 +43,12 @@ func (s FixedSettings) Current() *configs.Config { return s.Config }
 
 // Now returns the configuration, and a channel that is never closed.
 func (s FixedSettings) Now() (*configs.Config, <-chan struct{}) { return s.Config, nil }
+
+// FixedMembership is the membership of a deployment in which no region was added or removed.
+type FixedMembership struct{}
+
+// Of returns the zero value.
+func (FixedMembership) Of(geo.Region) states.Membership { return states.Membership{} }
+
+// Gone returns nil.
+func (FixedMembership) Gone() []geo.Region { return nil }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -19,7 +18,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 	"geomq/mirror"
 )
 
@@ -34,25 +33,9 @@ const (
 	flushPollInterval = 10 * time.Millisecond
 )
 
-// Deps are the dependencies of a Service.
-type Deps struct {
-	Configured logs.Configured
-	Settings   logs.SettingsWatcher
-	Events     logs.Recorder
-	Log        *slog.Logger
-	// Role must be set before Admit is called.
-	Role Leadership
-}
-
-// Leadership is the node's role in its region.
-type Leadership interface {
-	// CheckLeader returns an error if another node must execute operations on the region.
-	CheckLeader() error
-}
-
 // Service holds back the acknowledgements of a node's logs.
 type Service struct {
-	Deps
+	*service.Shared
 	region geo.Region
 	conn   atomic.Pointer[nats.Conn] // nil until Run has subscribed, and without a cluster
 
@@ -67,9 +50,9 @@ type Service struct {
 }
 
 // New returns a Service that is ready to hold acknowledgements.
-func New(deps Deps) *Service {
+func New(shared *service.Shared) *Service {
 	return &Service{
-		Deps: deps, region: deps.Configured.Region,
+		Shared: shared, region: shared.Config.Region,
 		queues: map[geo.CommitLog]*queue{}, admitted: map[geo.LogName]time.Time{}, reported: map[geo.CommitLog]stateEvent{},
 	}
 }
@@ -196,7 +179,7 @@ func (s *Service) receivePosition(m *nats.Msg) {
 
 // Run follows the configuration and the other brokers of a cluster until ctx is cancelled.
 func (s *Service) Run(ctx context.Context, conn *nats.Conn) error {
-	if s.Configured.Broker.Clustered() {
+	if s.Config.Broker.Clustered() {
 		sub, err := conn.Subscribe(positionsSubject, s.receivePosition)
 		if err != nil {
 			return fmt.Errorf("subscribe to the positions of replicas: %w", err)

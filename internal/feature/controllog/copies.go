@@ -8,17 +8,13 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
 // Copies provides a node's copies of all control logs, its own region's included.
-type Copies struct {
-	Store    *logs.Store
-	Settings logs.Settings
-	// Removed returns the former regions, whose copies no longer change.
-	Removed func() []geo.Region
-}
+type Copies struct{ *service.Shared }
 
 // Ends returns the last offset of the copy of each current region's log.
 func (c Copies) Ends(ctx context.Context) (map[geo.Region]geo.Offset, error) {
@@ -44,7 +40,7 @@ func (c Copies) lookup(ctx context.Context, region geo.Region) (logs.Stored, geo
 
 // Read calls each for the stored records of all current and former regions, with First set.
 func (c Copies) Read(ctx context.Context, each func(control.Record)) error {
-	for _, region := range slices.Concat(c.Settings.Current().Sites(), c.Removed()) {
+	for _, region := range slices.Concat(c.Settings.Current().Sites(), c.Membership.Gone()) {
 		err := c.read(ctx, region, each)
 		if err != nil && !errors.Is(err, mirror.ErrNoLog) {
 			return fmt.Errorf("read the control log of %s: %w", region, err)
@@ -72,7 +68,7 @@ func (c Copies) read(ctx context.Context, region geo.Region, each func(control.R
 // Prune deletes the records of these kinds that are expired, or that a later record with the same key has replaced. Links
 // do not replicate the compaction of a control log, so each node prunes its own copies.
 func (c Copies) Prune(ctx context.Context, kinds []control.Kind, expired func(control.Record) bool) error {
-	for _, region := range slices.Concat(c.Settings.Current().Sites(), c.Removed()) {
+	for _, region := range slices.Concat(c.Settings.Current().Sites(), c.Membership.Gone()) {
 		err := c.prune(ctx, region, kinds, expired)
 		if err != nil && !errors.Is(err, mirror.ErrNoLog) {
 			return fmt.Errorf("prune the control log of %s: %w", region, err)

@@ -13,6 +13,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
+	"geomq/internal/service"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -32,7 +33,7 @@ func assessTransactions(t *testing.T, leader http.HandlerFunc) ([]lifecycle.Cons
 		ID:     geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"},
 		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{schedule.Topic("ORDERS")}},
 	}
-	l := Lifecycle{Scheduler: New(Deps{Workers: oneLog{log: log}}), Peers: adminAt(server.URL), Transactions: true}
+	l := Lifecycle{Scheduler: New(Deps{Shared: &service.Shared{Workers: oneLog{log: log}}}), Peers: adminAt(server.URL), Transactions: true}
 	return l.Assess(t.Context(), lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: "us-east"})
 }
 

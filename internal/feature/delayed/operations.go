@@ -192,10 +192,10 @@ func (s *Scheduler) notFound(name string) error {
 		}
 	}
 	named, _, _ := strings.Cut(name, "@")
-	if log, known := s.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, s.Region) {
-		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", api.ErrNotFound, s.Region, named, log.Regions[0])
+	if log, known := s.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, s.Config.Region) {
+		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", api.ErrNotFound, s.Config.Region, named, log.Regions[0])
 	}
-	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", api.ErrNotFound, cmp.Or(name, "any log"), s.Region)
+	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", api.ErrNotFound, cmp.Or(name, "any log"), s.Config.Region)
 }
 
 // deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they

@@ -94,7 +94,7 @@ func (w *logWorker) quorum() machine.Quorum {
 func (w *logWorker) call(ctx context.Context, to geo.Region, request peerRequest) (reply peerReply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, request.timeout()+transitTime)
 	defer cancel()
-	data, err := w.scheduler.Peers.Put(ctx, to, &nats.Msg{Subject: PeerSubject + string(w.name), Data: encode(request)})
+	data, err := w.scheduler.Network.Put(ctx, to, &nats.Msg{Subject: PeerSubject + string(w.name), Data: encode(request)})
 	if err == nil {
 		err = json.Unmarshal(data, &reply)
 	}

@@ -8,6 +8,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -34,8 +35,11 @@ func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 	} {
 		table := states.Table{"us-east": {Region: "us-east", State: states.Down, StandIn: "eu-west", Forced: c.forced, Stopped: c.stopped}}
 		w := &logWorker{
-			Log:       &logs.Log{Config: configs.Log{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
-			scheduler: New(Deps{Regions: fixedRegions{table, c.silent}, Settings: testkit.FixedSettings{Config: &configs.Config{}}}),
+			Log: &logs.Log{Config: configs.Log{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
+			scheduler: New(Deps{
+				Shared:  &service.Shared{Settings: testkit.FixedSettings{Config: &configs.Config{}}},
+				Regions: fixedRegions{table, c.silent},
+			}),
 		}
 		if got := w.quorum().Abandoned; !slices.Equal(got, c.want) {
 			t.Errorf("%s: abandoned are %v, want %v", name, got, c.want)

@@ -5,13 +5,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/nats-io/nats.go"
-
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/service/lifecycle"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 )
@@ -21,14 +18,8 @@ var MaxPending = 4_000_000
 
 // Deps are the dependencies of a Scheduler.
 type Deps struct {
-	Region        geo.Region
-	Broker        *broker.Broker
+	*service.Shared
 	Regions       Regions
-	Peers         Peers
-	Settings      logs.Settings
-	Membership    lifecycle.Membership
-	Configured    logs.Configured
-	Workers       logs.Set
 	DeadLetters   DeadLetters
 	Confirmations Confirmations
 }
@@ -43,11 +34,6 @@ type Confirmations interface {
 type DeadLetters interface {
 	// StoreExpired stores e. from locates the pending message.
 	StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
-}
-
-// Peers sends a request to any node of another region, which passes it to Scheduler.Relay.
-type Peers interface {
-	Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error)
 }
 
 // Regions provides the state of regions.

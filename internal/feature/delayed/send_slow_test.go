@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/delayed/machine"
+	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
 )
@@ -56,7 +57,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 		time.Sleep(sendTimeout)
 		return nil
 	})}
-	w := &logWorker{Log: &logs.Log{ID: delayed.ID(), Store: store}, scheduler: New(Deps{Broker: b, Confirmations: noConfirmations{}}), name: "ORDERS"}
+	w := &logWorker{Log: &logs.Log{ID: delayed.ID(), Store: store}, scheduler: New(Deps{Shared: &service.Shared{Broker: b}, Confirmations: noConfirmations{}}), name: "ORDERS"}
 
 	results := (&sender{logWorker: w}).send(t.Context(), batch, true)
 	if !stalled || results[stored] == nil {

@@ -11,13 +11,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
 	"geomq/internal/admin/api"
 	"geomq/internal/broker/snapshot"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 )
 
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
@@ -27,11 +26,9 @@ const groupsFile = "groups.json"
 
 // Saver implements api.BackupSource.
 type Saver struct {
-	Settings logs.Settings
-	Version  string
-	Secret   func() []byte // current deployment secret
-	Broker   *broker.Broker
-	Lead     logs.Leadership
+	*service.Shared
+	Version string
+	Secret  func() []byte // current deployment secret
 	// Groups returns the current contents of groupsFile, or nil. The file itself is missing the changes in its journal.
 	Groups func() []byte
 }
@@ -48,7 +45,7 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
 	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
-		if err := s.Lead.CheckLeader(); err != nil {
+		if err := s.Role.CheckLeader(); err != nil {
 			region.Slave = err.Error()
 			return region, nil
 		}

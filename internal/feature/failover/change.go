@@ -135,7 +135,7 @@ func (c *change) write(ctx context.Context) error {
 		r.Node = ctrl.Config.Node
 		r.At = membership.Since
 		select {
-		case <-ctrl.Records.PutReliable(*r, nil):
+		case <-ctrl.ControlLog.PutReliable(*r, nil):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

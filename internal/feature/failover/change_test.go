@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -33,7 +34,10 @@ func TestRemovalWaitsForTheVoter(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctrl := &Controller{
-		Deps:     Deps{Config: file, Settings: fixedSettings{file}, Registry: registry, Lead: logs.StandaloneRole{}, Workers: fakeWorkers{}},
+		Deps: Deps{
+			Shared:   &service.Shared{Config: file, Role: logs.StandaloneRole{}},
+			Settings: fixedSettings{file}, Registry: registry, Workers: fakeWorkers{},
+		},
 		deciders: map[geo.Region]*decider{},
 	}
 	if ctrl.mayRemove(t.Context()) {
@@ -53,7 +57,10 @@ func TestRemovalWaitsForTheVoter(t *testing.T) {
 
 // The region may be down or excluded, so that no other node has checked its name.
 func TestUnknownRegionErrorListsRegions(t *testing.T) {
-	o := (&Controller{Deps: Deps{Settings: fixedSettings{&configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}}).Commands()
+	o := (&Controller{Deps: Deps{
+		Shared:   &service.Shared{},
+		Settings: fixedSettings{&configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}},
+	}}).Commands()
 	err := o.check("us-east", "us-eest")
 	if !errors.Is(err, api.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
 		t.Errorf("%v", err)

@@ -107,7 +107,7 @@ func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
 // for the tails of its own logs.
 func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region) error {
 	ctrl, region := cmds.ctrl, cmds.ctrl.Config.Region
-	for id, sum := range ctrl.Ledger.Counted() {
+	for id, sum := range ctrl.Records.Counts.Counted() {
 		if open := sum.Entries - sum.Republished; open > 0 {
 			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, id, id, region)
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -23,7 +24,10 @@ func TestAcceptsWrites(t *testing.T) {
 		log("OPENING", true, logs.State{}),
 		log("AWAY", false, logs.State{Open: true, DownBroker: "us-east-2"}),
 	}
-	o := (&Controller{Deps: Deps{Workers: fakeWorkers{logs: all, former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }}}}).Commands()
+	o := (&Controller{Deps: Deps{
+		Shared:  &service.Shared{},
+		Workers: fakeWorkers{logs: all, former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }},
+	}}).Commands()
 	written := o.written()
 	if len(written) != 4 {
 		t.Errorf("producers write %d logs", len(written))

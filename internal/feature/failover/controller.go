@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -11,19 +10,14 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/lease"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
-	"geomq/internal/service/checkpoint"
-	"geomq/internal/service/diskspace"
-	"geomq/internal/service/diskstall"
-	"geomq/internal/service/ledger"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
-	"geomq/internal/service/peers"
 	"geomq/mirror"
 )
 
@@ -40,48 +34,25 @@ const (
 
 // Deps are the dependencies of a Controller.
 type Deps struct {
-	Config     *configs.Config
-	Settings   Settings
-	Configured logs.Configured
-	Workers    Workers
-	Events     logs.Recorder
-	Gossip     peers.Membership
-	Announcer  Announcer
-	Peers      *peers.Peers
-	Readiness  logs.Readiness
-	Ledger     Ledger
-	Restart    Restarter
-	Started    time.Time // start time of the node
-	Decisions  *Decisions
-	Registry   *Registry
-	Gate       *logs.Gate
-	Disk       *diskspace.Monitor
-	Stall      *diskstall.Detector
-	Clients    *gateway.Clients
-	Marker     *checkpoint.Marker
-	Lead       logs.Leadership
-	Records    Records
-	Network    Network
-	Features   Features
-	Health     Health
-	Log        *slog.Logger
+	*service.Shared
+	Settings  Settings
+	Workers   Workers
+	Readiness logs.Readiness
+	Restart   Restarter
+	Decisions *Decisions
+	Registry  *Registry
+	Clients   *gateway.Clients
 }
 
 // Settings provides the node's running configuration.
 type Settings interface {
-	logs.SettingsWatcher
+	logs.Settings
 	// Running returns it without the membership changes.
 	Running() *configs.Config
 	// ApplyMembership updates it after other membership changes were put in force.
 	ApplyMembership()
 	// InEffect reports whether the node has started and stopped its logs accordingly.
 	InEffect() bool
-}
-
-// Announcer announces the number of membership changes over gossip. Nodes of older versions restart to apply a change,
-// and first wait for the other nodes of their region to announce it.
-type Announcer interface {
-	SetChanges(count uint64)
 }
 
 // Workers provides the node's running logs.
@@ -95,43 +66,10 @@ type Workers interface {
 	LinkPaused(*logs.Log) bool
 }
 
-// Ledger provides the totals of orphaned entries by log.
-type Ledger interface {
-	Counted() map[geo.CommitLog]ledger.Sum
-}
-
 // Restarter restarts the node.
 type Restarter interface {
 	Request()
 	Requested() bool
-}
-
-// Health checks whether the region can work.
-type Health interface {
-	// Fault returns why this node cannot confirm that its region is able to work, or "". It is called from one goroutine.
-	Fault() string
-}
-
-// Records is the region's control log, for records that must not be lost.
-type Records interface {
-	// PutReliable appends a record after all earlier ones, unless permit rejects it, given the current record of its
-	// key.
-	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (written <-chan struct{})
-	Last(key string) (r control.Record, known bool)
-	All(control.Kind) []control.Record
-	End() geo.Offset
-}
-
-// Network reaches nodes of other regions.
-type Network interface {
-	mirror.Querier
-	// Notify sends a message to a region and returns the reply.
-	Notify(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
-}
-
-// Features is what a drained region hands over to other regions.
-type Features interface {
-	HandOver(context.Context) error
 }
 
 // Controller takes part in decisions about regions on behalf of a node.
@@ -141,6 +79,7 @@ type Controller struct {
 	records   *records
 	voter     *voter
 	stalls    stallRecorder
+	health    healthCheck
 	closed    closedLogs // owned by observe
 
 	draining sync.Mutex // held during a drain of the local region
@@ -154,6 +93,7 @@ type Controller struct {
 func New(deps Deps) *Controller {
 	ctrl := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
 	ctrl.stalls.ctrl = ctrl
+	ctrl.health.Shared = deps.Shared
 	boot := lease.BootClock()
 	ctrl.evaluator = newEvaluator(ctrl, boot)
 	ctrl.evaluator.publish() // otherwise all regions count as up until the first tick
@@ -189,7 +129,7 @@ func (c *Controller) Commands() *Commands { return &Commands{c} }
 
 // Run evaluates regions, votes, and applies membership changes until ctx is cancelled.
 func (c *Controller) Run(ctx context.Context) {
-	c.evaluator.setFault(c.Health.Fault())
+	c.evaluator.setFault(c.health.fault())
 	c.evaluator.tick() // the first message must not report a node with a fault as working
 	defer c.records.sending.Wait()
 	var group sync.WaitGroup
@@ -205,7 +145,7 @@ func (c *Controller) Run(ctx context.Context) {
 	})
 	group.Go(func() { // not part of observe, which waits for brokers that may be down
 		for sys.Tick(ctx, tickInterval) {
-			c.evaluator.setFault(c.Health.Fault())
+			c.evaluator.setFault(c.health.fault())
 		}
 	})
 	for sys.Tick(ctx, tickInterval) {
@@ -282,7 +222,7 @@ func (c *Controller) observe() {
 	}
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
 	if own.Serves && len(own.Behind) == 0 {
-		if err := c.Marker.MarkCaughtUp(); err != nil {
+		if err := c.DataDir.Marker.MarkCaughtUp(); err != nil {
 			c.Log.Warn("could not record that the region has caught up", "error", err)
 		}
 	}
@@ -299,7 +239,7 @@ func (c *Controller) leads(ctx context.Context) bool {
 	own := geo.ControlLog(c.Config.Region)
 	for _, log := range c.Workers.Logs() {
 		if log.ID == own {
-			return log.Opened() && c.Lead.Writes(ctx, log)
+			return log.Opened() && c.Role.Writes(ctx, log)
 		}
 	}
 	return false
@@ -313,7 +253,7 @@ func (c *Controller) checkVoter(ctx context.Context) error {
 	case c.Config.Broker.Clustered():
 		return fmt.Errorf("%w: this node does not lead the control log of its region", api.ErrElsewhere)
 	}
-	if err := c.Lead.CheckLeader(); err != nil {
+	if err := c.Role.CheckLeader(); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: the control log of %s is not open yet", api.ErrRefused, c.Config.Region)

@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/base/lease"
+	"geomq/internal/service"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -32,7 +33,10 @@ func twoRegionRegistry(t *testing.T) *Registry {
 func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	registry := twoRegionRegistry(t)
 	ctrl := &Controller{
-		Deps:     Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
+		Deps: Deps{
+			Shared:   &service.Shared{Config: registry.File(), Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
+			Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
+		},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
 	ctrl.evaluator = newEvaluator(ctrl, lease.BootClock())
@@ -60,9 +64,9 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	}
 	all := []*logs.Log{copyOf("ORDERS", "us-east"), copyOf("AUDIT", "us-east"), copyOf("ORDERS", "eu-west"), copyOf("AUDIT", "eu-west")}
 	ctrl := &Controller{evaluator: new(evaluator), Deps: Deps{
-		Settings:  fixedSettings{&configs.Config{}},
-		Readiness: alwaysReady{},
-		Workers:   fakeWorkers{logs: all, paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" }},
+		Shared:   &service.Shared{},
+		Settings: fixedSettings{&configs.Config{}}, Readiness: alwaysReady{},
+		Workers: fakeWorkers{logs: all, paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" }},
 	}}
 	ctrl.observe()
 	if own := ctrl.evaluator.own; !slices.Equal(own.Behind, []geo.Region{"us-east", "eu-west"}) || !slices.Equal(own.Paused, []geo.Region{"us-east"}) {
@@ -73,7 +77,10 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 // This holds from a node's first moment. A region that has not joined would get no failover.
 func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
 	registry := twoRegionRegistry(t)
-	ctrl := New(Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry})
+	ctrl := New(Deps{
+		Shared:   &service.Shared{Config: registry.File()},
+		Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
+	})
 	for _, region := range ctrl.Config.Regions {
 		if s := ctrl.Decisions.Of(region); s.State != states.Joining {
 			t.Error(s)

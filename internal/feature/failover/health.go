@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -14,19 +14,14 @@ import (
 // repeatedly, and fail at its first write each time.
 const storageProbation = 3 * time.Second
 
-// HealthCheck implements Health.
-type HealthCheck struct {
-	Config  *configs.Config
-	Broker  *broker.Broker
-	Gate    *logs.Gate
-	Role    logs.Role
-	Workers logs.Set
-
+// healthCheck checks whether the region can work.
+type healthCheck struct {
+	*service.Shared
 	failedAt time.Time // when the storage was last seen failing; zero once it has recovered
 }
 
-// Fault implements Health.
-func (h *HealthCheck) Fault() string {
+// fault returns why this node cannot confirm that its region is able to work, or "". It is called from one goroutine.
+func (h *healthCheck) fault() string {
 	switch {
 	case h.Gate.For(logs.GateDisk) != "" && h.Config.Role != configs.RoleWitness: // the reserve is enough for a witness's votes
 		return fmt.Sprintf("the storage of %s is full", h.Config.Node)
@@ -45,7 +40,7 @@ func (h *HealthCheck) Fault() string {
 }
 
 // storageFailed reports whether the broker refuses writes, or has not yet reopened the control log since it did.
-func (h *HealthCheck) storageFailed() bool {
+func (h *healthCheck) storageFailed() bool {
 	if h.Broker.Failing() != nil {
 		h.failedAt = time.Now()
 	}

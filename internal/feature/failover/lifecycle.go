@@ -8,16 +8,13 @@ import (
 )
 
 // Operations extends Commands with their consequences for features.
-type Operations struct {
-	*Commands
-	Features *lifecycle.Registry
-}
+type Operations struct{ *Commands }
 
 // AddRegion implements api.Operator.
 func (o Operations) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.Commands.AddRegion(ctx, req, report)
 	if err == nil {
-		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
+		o.ctrl.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
 	}
 	return out, err
 }
@@ -26,7 +23,7 @@ func (o Operations) AddRegion(ctx context.Context, req api.AddRegionRequest, rep
 func (o Operations) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.Commands.DrainRegion(ctx, req, report)
 	if err == nil {
-		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
+		o.ctrl.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
 	}
 	return out, err
 }

@@ -50,7 +50,7 @@ func (c *Controller) followMembership(ctx context.Context) {
 	wasRemoved := false
 	for sys.Tick(ctx, membershipInterval) {
 		known := c.Registry.Changes()
-		c.Announcer.SetChanges(known.Count())
+		c.Gossip.SetChanges(known.Count())
 		if known[c.Config.Region].Gone {
 			wasRemoved = true
 			continue
@@ -108,7 +108,7 @@ func (c *Controller) applied() bool {
 func (c *Controller) reportApplied(ctx context.Context, known states.Memberships) {
 	for _, membership := range known {
 		record := MembershipRecord{Membership: membership, Applied: true}.Control()
-		last, read := c.Records.Last(record.Key)
+		last, read := c.ControlLog.Last(record.Key)
 		var recorded MembershipRecord
 		decoded := last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) == nil
 		reported := decoded && recorded.Applied && recorded.Number >= membership.Number
@@ -129,7 +129,7 @@ func (c *Controller) keepDecisions() {
 	c.evaluator.query(func(m *states.Machine) { decided = m.Decided() })
 	for _, s := range decided {
 		record := stateRecord(s)
-		last, _ := c.Records.Last(record.Key)
+		last, _ := c.ControlLog.Last(record.Key)
 		var recorded states.Decision
 		if last.Payload != "" {
 			if err := json.Unmarshal([]byte(last.Payload), &recorded); err != nil {

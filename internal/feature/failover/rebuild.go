@@ -26,7 +26,7 @@ func (r *rebuild) run(ctx context.Context) (api.Outcome, error) {
 	if ctrl := r.ctrl; ctrl.Restart.Requested() {
 		return api.Outcome{}, fmt.Errorf("%w: node %s is about to restart", api.ErrNotReady, ctrl.Config.Node)
 	}
-	isNew, _ := r.ctrl.Marker.New()
+	isNew, _ := r.ctrl.DataDir.Marker.New()
 	if !isNew {
 		return api.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, so it uses their data and fetches missing entries automatically. If the data cannot be trusted, --set-aside restarts it empty", api.ErrRefused, r.Region)
 	}
@@ -38,7 +38,7 @@ func (r *rebuild) run(ctx context.Context) (api.Outcome, error) {
 	if r.DryRun {
 		return api.Outcome{Entries: entries, Text: fmt.Sprintf("%s is already fetching its logs from other regions: without --dry-run this command waits until it has them", r.Region)}, nil
 	}
-	return api.Outcome{Entries: entries, Text: text}, r.ctrl.Marker.MarkCaughtUp()
+	return api.Outcome{Entries: entries, Text: text}, r.ctrl.DataDir.Marker.MarkCaughtUp()
 }
 
 // refill waits until this region has caught up on each log. The count is an upper bound, because it includes holes.

@@ -32,7 +32,7 @@ type records struct {
 
 // Own implements voteTransport.
 func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, error) {
-	log := r.ctrl.Records
+	log := r.ctrl.ControlLog
 	select {
 	case <-log.PutReliable(control.Record{}, nil):
 	case <-ctx.Done():
@@ -65,7 +65,7 @@ func (r *records) put(record control.Record, target vote.Target) (written <-chan
 	record.Region = r.ctrl.Config.Region
 	record.Node = r.ctrl.Config.Node
 	record.At = time.Now().UTC()
-	return r.ctrl.Records.PutReliable(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
+	return r.ctrl.ControlLog.PutReliable(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
 }
 
 // permit reports whether the last record of a key is this node's, or was known to it. Otherwise another node is voting,
@@ -213,7 +213,7 @@ func (c *Controller) join(s states.Decision) {
 	s.Since = time.Now().UTC()
 	record := stateRecord(s)
 	record.Kind, record.Key = control.RegionJoined, string(control.RegionJoined)
-	if last, known := c.Records.Last(record.Key); !known || last.Key == "" {
+	if last, known := c.ControlLog.Last(record.Key); !known || last.Key == "" {
 		c.Events.Record(record)
 	}
 }

@@ -84,7 +84,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req api.Remov
 	if err := c.prepareUnreachable(ctx, req); err != nil {
 		return 0, err
 	}
-	if err := o.Features.Approve(ctx, c.steps, op); err != nil {
+	if err := o.ctrl.Features.Approve(ctx, c.steps, op); err != nil {
 		return 0, err
 	}
 	if !slices.Contains(o.ctrl.Silent(), req.Region) {
@@ -97,7 +97,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req api.Remov
 // refusal changes nothing, and again after it, when producers can no longer add anything.
 func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
 	ctrl := o.ctrl
-	if err := o.Features.Check(ctx, op); err != nil {
+	if err := o.ctrl.Features.Check(ctx, op); err != nil {
 		return 0, err
 	}
 	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
@@ -108,7 +108,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 		entries = out.Entries
 	}
 	drained := ctrl.Decisions.Of(op.Region)
-	err = o.Features.Confirm(ctx, s, op)
+	err = o.ctrl.Features.Confirm(ctx, s, op)
 	if errors.Is(err, api.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
 		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
 	}

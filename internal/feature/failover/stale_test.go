@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/service"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/logs"
 )
@@ -21,7 +22,10 @@ func (c *manualClock) CountsSuspension() bool { return true }
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	registry, c := twoRegionRegistry(t), &manualClock{}
-	ctrl := New(Deps{Config: registry.File(), Settings: fixedSettings{registry.File()}, Stall: diskstall.New(diskstall.Config{}), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate()})
+	ctrl := New(Deps{
+		Shared:   &service.Shared{Config: registry.File(), Stall: diskstall.New(diskstall.Config{}), Gate: logs.NewGate()},
+		Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
+	})
 	ctrl.evaluator = newEvaluator(ctrl, c)
 	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
 	return ctrl, c
@@ -49,7 +53,7 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 	expect("when eu-west confirms the decision", 0, states.Down)
 }
 
-type unreachable struct{ Network }
+type unreachable struct{ service.Network }
 
 func (unreachable) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
 	return nil, context.DeadlineExceeded

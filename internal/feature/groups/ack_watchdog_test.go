@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 	"geomq/internal/testkit"
@@ -48,9 +49,11 @@ func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
 		Store: store, Logger: testkit.Log(t),
 	}
 	coord := New(Deps{
-		Config:    &configs.Config{Region: "us-east", Data: t.TempDir()},
-		Settings:  testkit.FixedSettings{Config: &configs.Config{Regions: regions}},
-		Positions: NewPositions("us-east"), Regions: node, Workers: node, Log: log.Logger,
+		Shared: &service.Shared{
+			Config: &configs.Config{Region: "us-east", Data: t.TempDir()}, Settings: testkit.FixedSettings{Config: &configs.Config{Regions: regions}},
+			Log: log.Logger,
+		},
+		Positions: NewPositions("us-east"), Regions: node, Workers: node,
 	})
 	// The worker calls LinkPaused only for a group with scope once.
 	for name, scope := range map[string]group.Scope{"audit": group.Once, "billing": group.Everywhere} {

@@ -33,7 +33,7 @@ var _ api.GroupAdopter = Adopter{}
 
 // Durables implements api.GroupAdopter.
 func (ad Adopter) Durables(ctx context.Context, q api.DurableQuery) (found []api.Durable, err error) {
-	if err := ad.Lead.CheckLeader(); err != nil {
+	if err := ad.CheckMayDefine(); err != nil {
 		return nil, err
 	}
 	for _, log := range ad.Workers.Logs() {
@@ -129,7 +129,7 @@ func (ad Adopter) findDurables(ctx context.Context, op api.AdoptGroupRequest) (f
 
 // AdoptGroup implements api.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
 func (ad Adopter) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := ad.Lead.CheckLeader(); err != nil {
+	if err := ad.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	found, log, err := ad.findDurables(ctx, op)

@@ -31,7 +31,7 @@ func (a Applications) Delete(ctx context.Context, name string) error {
 // It returns group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
 func (a Applications) Put(ctx context.Context, old, g *group.Definition, start geo.Moment) error {
 	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return err
 	}
 	if err := a.awaitKnown(ctx); err != nil { // another region may have a group of this name
@@ -117,7 +117,7 @@ func (a Applications) AwaitServing(ctx context.Context) error {
 // It returns group.ErrChanged if the group's definition is no longer old.
 func (a Applications) Pause(ctx context.Context, old *group.Definition, until time.Time) (*group.Definition, error) {
 	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return nil, err
 	}
 	if o.Positions.Definition(old.Name) != old {
@@ -136,7 +136,7 @@ func (a Applications) Pause(ctx context.Context, old *group.Definition, until ti
 // group's definition is no longer old.
 func (a Applications) Reset(ctx context.Context, old *group.Definition, to group.Rewind) (*group.Definition, error) {
 	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return nil, err
 	}
 	g := *old

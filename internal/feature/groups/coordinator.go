@@ -3,7 +3,6 @@ package groups
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
@@ -22,18 +22,13 @@ import (
 
 // Deps are the dependencies of a Coordinator.
 type Deps struct {
-	Config    *configs.Config
-	Settings  logs.SettingsWatcher
+	*service.Shared
 	Positions *Positions
 	Dead      *deadletters.Store
-	Lead      logs.Leadership
 	Regions   peers.Regions
-	Peers     Peers
 	Node      Node
-	Log       *slog.Logger
 	Workers   Workers
 	Queues    Queues
-	Events    logs.Recorder
 	Control   ControlLogs
 }
 
@@ -57,11 +52,6 @@ type Node interface {
 	SendUpdate(ctx context.Context, to geo.Region, update []byte) (reply []byte, err error)
 	// StartLog starts a dead-letter log.
 	StartLog(configs.Log)
-}
-
-// Peers reaches the admin APIs of other regions.
-type Peers interface {
-	Holder(ctx context.Context, region geo.Region) (*peers.Client, error)
 }
 
 // Coordinator runs the consumer groups of a node.

@@ -162,7 +162,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 
 // RepublishDead implements api.GroupService.
 func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	groups, _ := o.Positions.Definitions()
@@ -171,7 +171,7 @@ func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadReque
 
 // RetryDead implements api.GroupRecoverer.
 func (o Operations) RetryDead(ctx context.Context, op api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	g, err := o.lookupGroupFor(ctx, op.Name)

@@ -63,7 +63,7 @@ func (ad Adopter) DurableNames() []api.DurableName {
 
 func (ad Adopter) listDurables() (names []api.DurableName) {
 	replicas := slices.DeleteFunc(slices.Clone(ad.Workers.Logs()), func(log *logs.Log) bool { return log.IsOwn() || log.ID.Log.Internal() || log.ID.Compacted() })
-	if len(replicas) == 0 || ad.Lead.CheckLeader() != nil {
+	if len(replicas) == 0 || ad.CheckMayDefine() != nil {
 		return nil
 	}
 	replicated := map[geo.LogName]bool{}

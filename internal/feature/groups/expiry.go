@@ -164,7 +164,7 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 
 // AcceptGroupLoss implements api.GroupRecoverer.
 func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)

@@ -39,7 +39,7 @@ var _ api.GroupService = Operations{}
 
 // CreateGroup implements api.GroupService.
 func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	g, known := op.Definition(), o.Positions.Definition(op.Name)
@@ -94,7 +94,7 @@ func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, 
 
 // DeleteGroup implements api.GroupService.
 func (o Operations) DeleteGroup(ctx context.Context, op api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)

@@ -10,6 +10,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -47,9 +48,11 @@ func TestFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				orders := Operations{Coordinator: New(Deps{
-					Config:   &configs.Config{Region: "eu-west"},
-					Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}},
-					Regions:  silentFrom{at: time.Now().Add(c.silentAfter)},
+					Shared: &service.Shared{
+						Config:   &configs.Config{Region: "eu-west"},
+						Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}},
+					},
+					Regions: silentFrom{at: time.Now().Add(c.silentAfter)},
 				})}
 				log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Origin: c.origin}, Region: "eu-west", Querier: unreachable{}}
 				if err := orders.awaitReplica(t.Context(), log); !errors.Is(err, c.want) {

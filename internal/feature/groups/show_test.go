@@ -9,6 +9,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/feature/groups/deadletters"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -54,10 +55,11 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
 	} {
 		coord := New(Deps{
-			Dead:     &deadletters.Store{},
-			Config:   &configs.Config{Region: "us-east"},
-			Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}}, Positions: NewPositions("us-east"),
-			Regions: healthyRegions{}, Workers: noLogs{},
+			Shared: &service.Shared{
+				Config:   &configs.Config{Region: "us-east"},
+				Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}},
+			},
+			Dead: &deadletters.Store{}, Positions: NewPositions("us-east"), Regions: healthyRegions{}, Workers: noLogs{},
 		})
 		for _, part := range parts {
 			backlog := Backlog{}
@@ -76,10 +78,11 @@ func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table := NewPositions("tokyo") // makes the noted members those of a removed region
 	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
 	coord := New(Deps{
-		Dead:     &deadletters.Store{},
-		Config:   &configs.Config{Region: "us-east"},
-		Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}}, Positions: table,
-		Regions: healthyRegions{}, Workers: noLogs{},
+		Shared: &service.Shared{
+			Config:   &configs.Config{Region: "us-east"},
+			Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east"}}},
+		},
+		Dead: &deadletters.Store{}, Positions: table, Regions: healthyRegions{}, Workers: noLogs{},
 	})
 	if got := coord.describe(t.Context(), &group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
 		t.Errorf("got %+v, want one part without members", got)

@@ -159,7 +159,7 @@ func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered 
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	sending.Go(func() {
-		c.Lead.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
+		c.Role.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
 	})
 	c.fetchPositions(ctx, target)
 	signal(answered)

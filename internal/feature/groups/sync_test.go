@@ -11,6 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -25,9 +26,11 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	defer cancel()
 	asked := make(chan geo.Region, 1000)
 	coord := New(Deps{
-		Config:   cfg,
-		Settings: testkit.FixedSettings{Config: cfg}, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
-		Node: echoNode{recipients: asked},
+		Shared: &service.Shared{
+			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{},
+			Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
+		},
+		Positions: NewPositions("r0"), Node: echoNode{recipients: asked},
 	})
 	ended := make(chan struct{})
 	go func() { coord.Run(ctx); close(ended) }()
@@ -74,9 +77,12 @@ func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sender, relay, receiver := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
 		coord := New(Deps{
-			Config:    &configs.Config{Region: "eu-west", Data: t.TempDir()},
-			Settings:  testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
-			Positions: relay, Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Node: recordingNode{to: receiver},
+			Shared: &service.Shared{
+				Config:   &configs.Config{Region: "eu-west", Data: t.TempDir()},
+				Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
+				Role:     logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
+			},
+			Positions: relay, Node: recordingNode{to: receiver},
 		})
 		go coord.Run(t.Context())
 		synctest.Wait()

@@ -247,7 +247,7 @@ func (t Tombstones) step(ctx context.Context) error {
 // writesControlLog reports whether this node acts for its region.
 func (t Tombstones) writesControlLog(ctx context.Context) bool {
 	own := t.Workers.Find(geo.ControlLog(t.Config.Region))
-	return own != nil && t.Lead.CheckLeader() == nil && t.Lead.Writes(ctx, own)
+	return own != nil && t.CheckMayDefine() == nil && t.Role.Writes(ctx, own)
 }
 
 // awaitControlLogs blocks until this node has read the records that its copies of the control logs hold now.

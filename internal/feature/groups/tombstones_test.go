@@ -17,6 +17,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/feature/groups/deadletters"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
@@ -59,9 +60,11 @@ func startSimNode(t *testing.T, region geo.Region, disk simDisk) *simNode {
 	cfg := &configs.Config{Region: region, Regions: simRegions}
 	log := slog.New(slog.DiscardHandler)
 	n.Coordinator = New(Deps{
-		Config:   cfg,
-		Settings: testkit.FixedSettings{Config: cfg}, Positions: NewPositions(region), Lead: logs.StandaloneRole{}, Log: log, Workers: n, Control: n,
-		Dead: &deadletters.Store{Logs: deadletters.NewLogs(func() *configs.Config { return cfg }, log)},
+		Shared: &service.Shared{
+			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{},
+			Log: log, Membership: testkit.FixedMembership{},
+		},
+		Positions: NewPositions(region), Workers: n, Control: n, Dead: &deadletters.Store{Logs: deadletters.NewLogs(func() *configs.Config { return cfg }, log)},
 	})
 	if saved, err := decodeStored(disk.file); err == nil {
 		n.Positions.restore(saved)

@@ -5,17 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
@@ -25,25 +24,11 @@ const reconcileInterval = time.Second
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
+	*service.Shared
 	*Definitions
-	Config        *configs.Config
-	Settings      logs.Settings
-	Broker        *broker.Broker
-	Lead          logs.Leadership
 	Node          Node
-	Log           *slog.Logger
-	Workers       logs.Set
-	Network       Network
 	Regions       peers.Reachability
-	Peers         *peers.Peers
 	ClientStreams ClientStreams
-	Events        logs.Recorder
-	Capacity      logs.Capacity
-}
-
-// Network forwards a put to a region, where Manager.Store handles it.
-type Network interface {
-	Put(ctx context.Context, to geo.Region, m *nats.Msg) (reply []byte, err error)
 }
 
 // ClientStreams lists the streams that clients have created.
@@ -202,7 +187,7 @@ func caughtUp(log *logs.Log, extent geo.Extent) bool {
 
 // managesStream reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
 func (mgr *Manager) managesStream(ctx context.Context, log *logs.Log) bool {
-	return mgr.Config.Broker.Elects() || mgr.Lead.Writes(ctx, log)
+	return mgr.Config.Broker.Elects() || mgr.Role.Writes(ctx, log)
 }
 
 // release makes a deleted bucket's name available to clients.

@@ -38,7 +38,7 @@ type closed struct {
 
 // MoveBucket implements api.BucketService.
 func (o Operations) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)

@@ -22,7 +22,7 @@ var _ api.BucketService = Operations{}
 
 // CreateBucket implements api.BucketService.
 func (o Operations) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
@@ -88,7 +88,7 @@ func (o Operations) checkCreate(ctx context.Context, d Definition) error {
 	if o.Config.Broker.Elects() {
 		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", api.ErrRefused, d.Home)
 	}
-	if why := o.Capacity.Full(1); why != "" {
+	if why := o.Role.Full(1); why != "" {
 		return fmt.Errorf("%w: %s", api.ErrRefused, why)
 	}
 	all, err := o.clientStreams(ctx)
@@ -210,7 +210,7 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 
 // DeleteBucket implements api.BucketService.
 func (o Operations) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	d, err := o.lookup(op.Bucket)

@@ -9,21 +9,18 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
 )
 
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 	cfg := &configs.Config{Region: "us-east", Broker: configs.Broker{Nodes: []string{"us-east-1", "us-east-2"}}}
-	err := Operations{New(Deps{Config: cfg})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
+	err := Operations{New(Deps{Shared: &service.Shared{Config: cfg}})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
 	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
 		t.Errorf("got %v", err)
 	}
 }
-
-type soleLead struct{ logs.Leadership }
-
-func (soleLead) CheckLeader() error { return nil }
 
 type everyLog struct{ logs.Set }
 
@@ -36,9 +33,11 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	}
 	defer b.Close()
 	o := Operations{New(Deps{
-		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Workers: everyLog{},
-		Settings: testkit.FixedSettings{Config: &configs.Config{}},
-		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
+		Shared: &service.Shared{
+			Config: &configs.Config{Region: "us-east"}, Broker: b, Role: logs.StandaloneRole{},
+			Workers: everyLog{}, Settings: testkit.FixedSettings{Config: &configs.Config{}}, Membership: testkit.FixedMembership{},
+		},
+		Definitions: &Definitions{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
 	})}
 	_, err = o.CreateBucket(t.Context(), api.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(api.Step) {})
 	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "team shop") {

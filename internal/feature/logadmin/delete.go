@@ -24,7 +24,7 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 	if log == nil {
 		return svc.OriginLog(stream)
 	}
-	if err := svc.Lead.CheckLeader(); err != nil {
+	if err := svc.Role.CheckLeader(); err != nil {
 		return nil, err
 	}
 	held, err := svc.Broker.Lookup(ctx, id)
@@ -44,7 +44,7 @@ func (svc *Service) Delete(ctx context.Context, op api.DeleteRequest, report api
 	if err != nil {
 		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
-	if err := svc.Node.CheckMember(); err != nil {
+	if err := svc.CheckMember(); err != nil {
 		return api.Outcome{}, err
 	}
 	out, err := svc.delete(ctx, id, op, lifecycle.NewSteps(report, op.DryRun))

@@ -14,7 +14,7 @@ import (
 func (svc *Service) OriginLog(stream string) (*logs.Log, error) {
 	log, err := svc.LeaderLog(stream)
 	if err == nil && log.IsOwn() {
-		err = svc.Lead.CheckLeader()
+		err = svc.Role.CheckLeader()
 	}
 	if err != nil {
 		return nil, err

@@ -117,7 +117,7 @@ func (r *RetiredLogs) syncFormerOrigins(held []broker.Held) {
 	for _, id := range wanted {
 		r.Node.StartReplica(id)
 	}
-	if r.Lead.CheckLeader() != nil {
+	if r.Role.CheckLeader() != nil {
 		return
 	}
 	for i := range held {
@@ -126,7 +126,7 @@ func (r *RetiredLogs) syncFormerOrigins(held []broker.Held) {
 		if kept || held[i].Leader != r.Config.Node {
 			continue
 		}
-		_, named := r.Configured.Named(id.Log)
+		_, named := r.Shared.Configured.Named(id.Log)
 		leftHere := id.Origin == r.Region && named && r.Retired(id) // its last entries may not have been replicated
 		backInUse := found && !r.Former.Includes(id) && !r.Retired(id)
 		if leftHere || backInUse || slices.Contains(wanted, id) {

@@ -84,7 +84,7 @@ func (a PurgeApplier) Purged(ctx context.Context, id geo.CommitLog) bool {
 // Problems reports the reachable regions that have not applied a purge within purgeOverdue. The first region that has
 // applied it reports them.
 func (a PurgeApplier) Problems(former *FormerOrigins) (all []string) {
-	if a.Lead.CheckLeader() != nil {
+	if a.Role.CheckLeader() != nil {
 		return nil
 	}
 	for _, log := range a.Workers.Logs() {
@@ -137,7 +137,7 @@ func newPurgedCopy(svc *Service, log *logs.Log) *purgedCopy {
 
 // isOrigin reports whether this copy may number deletions.
 func (c *purgedCopy) isOrigin() bool {
-	return c.log.IsOwn() && c.log.IsOrigin() && c.svc.Lead.CheckLeader() == nil
+	return c.log.IsOwn() && c.log.IsOrigin() && c.svc.Role.CheckLeader() == nil
 }
 
 // apply makes one pass over the open purges, and reports whether more passes are needed.
@@ -327,7 +327,7 @@ func (c *purgedCopy) removeEntries(ctx context.Context, held logs.Stored, extent
 // acknowledge records that the region has applied the purges. A slave leaves that to its master.
 func (c *purgedCopy) acknowledge(ctx context.Context, open []*pendingPurge) error {
 	id := c.log.ID
-	if c.svc.Lead.CheckLeader() != nil || (c.log.IsOwn() && !c.isOrigin()) {
+	if c.svc.Role.CheckLeader() != nil || (c.log.IsOwn() && !c.isOrigin()) {
 		return nil
 	}
 	for _, purge := range open {

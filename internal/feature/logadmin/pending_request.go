@@ -46,7 +46,7 @@ func newPurgeRequest(ctx context.Context, svc *Service, s lifecycle.Steps, id ge
 	if err != nil {
 		return nil, err
 	}
-	if err := svc.Lead.CheckLeader(); err != nil {
+	if err := svc.Role.CheckLeader(); err != nil {
 		return nil, err
 	}
 	r := &purgeRequest{svc: svc, steps: s, acceptLoss: acceptLoss, log: log}

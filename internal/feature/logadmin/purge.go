@@ -20,7 +20,7 @@ func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.R
 	if err != nil {
 		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
-	if err := svc.Node.CheckMember(); err != nil {
+	if err := svc.CheckMember(); err != nil {
 		return api.Outcome{}, err
 	}
 	out, err := svc.purgeQueues(ctx, id, op, report)

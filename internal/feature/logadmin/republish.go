@@ -26,7 +26,7 @@ func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report a
 	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
 	switch {
 	case len(op.Elsewhere) == 0:
-		if err := l.Lead.CheckLeader(); err != nil {
+		if err := l.Role.CheckLeader(); err != nil {
 			return api.Outcome{}, err
 		}
 	case remote:
@@ -157,7 +157,7 @@ func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.
 		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", api.ErrRefused, log.ID, subject)
 	}
 	header := republishedHeader(record, true)
-	if int64(len(header)+len(record.Entry.Body)) > l.MaxEntry {
+	if int64(len(header)+len(record.Entry.Body)) > l.MaxEntry() {
 		header = republishedHeader(record, false)
 	}
 	ack, err := l.Publish(ctx, log, subject, header, record.Entry.Body)

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/lifecycle"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
-	"geomq/internal/service/peers"
 	"geomq/mirror"
 )
 
@@ -29,22 +26,13 @@ const (
 
 // RetiredDeps are the dependencies of a RetiredLogs.
 type RetiredDeps struct {
+	*service.Shared
 	RetirementRule
-	Config   *configs.Config
-	Settings logs.Settings
-	Started  time.Time
-	Broker   *broker.Broker
-	Lead     logs.Leadership
-	Node     RetiredNode
-	Log      *slog.Logger
-	// Features are consulted by operations.
-	Features *lifecycle.Registry
+	Node RetiredNode
 	// Blocked lists topics that are blocked until their streams are fenced.
 	Blocked []geo.Topic
 
 	Workers   Workers
-	Peers     *peers.Peers
-	Events    logs.Recorder
 	Service   *Service
 	Placement Placement
 }
@@ -167,7 +155,7 @@ func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker
 	switch {
 	case log.ID.Origin == logs.ViewRegion:
 		return nil
-	case !log.IsOwn() || r.Lead.CheckLeader() != nil:
+	case !log.IsOwn() || r.Role.CheckLeader() != nil:
 		if held.Leader != r.Config.Node {
 			return nil
 		}

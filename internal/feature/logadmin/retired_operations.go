@@ -196,7 +196,7 @@ func (o RetiredOperations) replicaRegions(ctx context.Context, log *logs.Log) (o
 // checkTarget rejects an operation for another node. Without a node name the master executes it and forwards it.
 func (o RetiredOperations) checkTarget(node string) error {
 	if node == "" {
-		return o.Lead.CheckLeader()
+		return o.Role.CheckLeader()
 	}
 	if node != o.Config.Node {
 		return fmt.Errorf("%w: this is node %s, not %s", api.ErrElsewhere, o.Config.Node, node)

@@ -63,7 +63,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req api.RemoveLogReque
 // remove deletes a stream. A replica without an origin is retired first, or it would be fetched again.
 func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
 	if o.Former.Includes(id) {
-		if o.Lead.CheckLeader() == nil {
+		if o.Role.CheckLeader() == nil {
 			o.Events.Record(keptRecord(id, false))
 		}
 		if err := lifecycle.Until(ctx, func() bool { return o.Retired(id) && o.Workers.Find(id) == nil }); err != nil {
@@ -73,7 +73,7 @@ func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
 	if err := o.Node.Remove(ctx, id); err != nil {
 		return err
 	}
-	if kept, _ := o.Former.announced(id); kept && o.Lead.CheckLeader() == nil {
+	if kept, _ := o.Former.announced(id); kept && o.Role.CheckLeader() == nil {
 		o.Events.Record(keptRecord(id, false))
 	}
 	return o.Service.Store.Records.Provisional.Drop(ctx, id)

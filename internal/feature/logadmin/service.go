@@ -2,35 +2,21 @@ package logadmin
 
 import (
 	"context"
-	"log/slog"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/service/lifecycle"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 )
 
 // Deps are the dependencies of a Service.
 type Deps struct {
-	Config     *configs.Config
-	Settings   logs.Settings
-	Broker     *broker.Broker
-	Store      *logs.Store
-	Lead       logs.Leadership
-	Node       Node
-	Workers    Workers
-	Queues     Queues
-	Configured logs.Configured
-	Peers      *peers.Peers
-	Regions    Regions
-	Pending    *PendingPurges
-	Log        *slog.Logger
-	// Features are consulted by operations.
-	Features *lifecycle.Registry
-	// MaxEntry is the largest entry that producers may write.
-	MaxEntry int64
+	*service.Shared
+	Node    Node
+	Workers Workers
+	Queues  Queues
+	Regions Regions
+	Pending *PendingPurges
 }
 
 // Node is the part of a node that a Service uses.
@@ -40,8 +26,6 @@ type Node interface {
 	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
 	// deletions that this one has lost.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
-	// CheckMember returns an error if the region was removed from the deployment.
-	CheckMember() error
 	// Removed notifies the node that entries were removed from a log.
 	Removed(context.Context, *logs.Log)
 }

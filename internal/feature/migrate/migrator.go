@@ -6,12 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -25,13 +23,8 @@ const (
 
 // Deps are the dependencies of a Migrator.
 type Deps struct {
-	Config *configs.Config
-	Broker *broker.Broker
-	Lead   logs.Leadership
-	Disk   *diskspace.Monitor
-	Node   Node
-	// MaxEntry is the maximum size of an entry.
-	MaxEntry int64
+	*service.Shared
+	Node Node
 }
 
 // Node is the part of a node that a Migrator uses.
@@ -247,10 +240,10 @@ func (mig *migration) end(ctx context.Context, c *copier, from *source, through 
 func (mig *migration) copier() *copier {
 	migrator, log := mig.migrator, mig.log
 	return &copier{
-		log: log, held: log.Stored(), maxSize: migrator.MaxEntry,
+		log: log, held: log.Stored(), maxSize: migrator.MaxEntry(),
 		recording: func(ctx context.Context) (func(), error) { return migrator.Node.BeginDeletion(ctx, log) },
 		cover: func(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
-			return migrator.Lead.Reserve(ctx, log.ID, epochs, last)
+			return migrator.Role.Reserve(ctx, log.ID, epochs, last)
 		},
 	}
 }

@@ -51,7 +51,7 @@ func (o Operations) TakeLog(ctx context.Context, op api.MigrateRequest, report a
 
 // find returns the migration of op's log and its stored state.
 func (o Operations) find(ctx context.Context, op api.MigrateRequest) (*migration, state, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.Role.CheckLeader(); err != nil {
 		return nil, state{}, err
 	}
 	written := o.Node.Writable(op.Log)
@@ -143,7 +143,7 @@ func (mig *migration) preflight(ctx context.Context, s state, info *jetstream.St
 	extent, err := held.Extent(ctx)
 	f := preflight{
 		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: migrator.Config.Broker.Elects(),
-		queues: len(migrator.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: migrator.MaxEntry, copied: extent.Bytes,
+		queues: len(migrator.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: migrator.MaxEntry(), copied: extent.Bytes,
 	}
 	if s.Phase == cutting { // its subjects have been removed
 		f.stream.Subjects = s.Subjects

@@ -16,7 +16,7 @@ import (
 type Addresses struct {
 	Config   *configs.Config
 	Settings logs.Settings
-	Gossip   peers.Membership
+	Gossip   *peers.Gossip
 
 	mu   sync.Mutex            // guards last
 	last map[geo.Region]string // last known addresses, for nodes that gossip has lost

@@ -65,7 +65,7 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 		Generation: now.Number, Queues: uint64(slices.Max(now.Former) + 1), Sole: slices.Contains(now.Former, geo.SoleQueue),
 	}
 	own.Epochs = append(slices.Clone(own.Epochs), next)
-	if err := q.manager.Lead.Reserve(ctx, q.ID, own.Epochs, next.First-1); err != nil {
+	if err := q.manager.Role.Reserve(ctx, q.ID, own.Epochs, next.First-1); err != nil {
 		return own, err
 	}
 	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
@@ -94,7 +94,7 @@ func (q *Queue) WaitReason(ctx context.Context) (why string, err error) {
 // incomplete describes a queue of an own log that has not reached the generation, or returns "".
 func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
 	if m.Config.Broker.Clustered() { // another node may have decided a moment ago
-		_, newer, err := m.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
+		_, newer, err := m.Records.Generations.RecordOf(ctx, now.Next(now.Spread).Key())
 		if err != nil {
 			return "", err
 		}
@@ -105,7 +105,7 @@ func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why stri
 	if m.known.isComplete(now.Log, now.Number) {
 		return "", nil
 	}
-	if _, whole, err := m.Journal.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
+	if _, whole, err := m.Records.Generations.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
 		if whole {
 			m.known.setComplete(now.Log, now.Number)
 		}
@@ -130,7 +130,7 @@ func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why stri
 			return fmt.Sprintf("%s is changing its queues, and %s is not closed yet", now.Log, id), nil
 		}
 	}
-	if _, err := m.Journal.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
+	if _, err := m.Records.Generations.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
 		return "", err
 	}
 	m.known.setComplete(now.Log, now.Number)
@@ -201,7 +201,7 @@ func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
 	}
 	// A leader change is noticed up to a second late, and two nodes that closed a queue at once would record two
 	// epochs.
-	if !q.manager.Lead.Writes(ctx, q.Log) {
+	if !q.manager.Role.Writes(ctx, q.Log) {
 		return nil
 	}
 	changed, err := q.Advance(ctx, q.Stored())

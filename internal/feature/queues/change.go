@@ -23,7 +23,7 @@ type Operations struct{ *Manager }
 // Queues implements api.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
 func (o Operations) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Lead.CheckLeader(); err != nil {
+	if err := o.Role.CheckLeader(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)

@@ -24,7 +24,7 @@ type journal struct{ manager *Manager }
 
 // Decide implements Decisions. This node applies the decision first, and the others follow.
 func (j journal) Decide(ctx context.Context, next logs.Generation) error {
-	if _, err := j.manager.Journal.Put(ctx, next.Key(), next.Encode()); err != nil {
+	if _, err := j.manager.Records.Generations.Put(ctx, next.Key(), next.Encode()); err != nil {
 		return err
 	}
 	j.manager.Adopt(next)
@@ -83,7 +83,7 @@ func (m *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
 		return nil
 	}
 	// If another broker was faster, its records win.
-	err := m.Journal.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
+	err := m.Records.Generations.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generat
 
 // read loads the region's decisions from the journal.
 func (m *Manager) read(ctx context.Context) error {
-	return m.Journal.Each(ctx, 1, func(r broker.Record) error {
+	return m.Records.Generations.Each(ctx, 1, func(r broker.Record) error {
 		var g logs.Generation
 		if err := json.Unmarshal(r.Data, &g); err != nil {
 			return fmt.Errorf("cannot decode the queue layout %s: %w", r.Key, err)
@@ -166,7 +166,7 @@ func (m *Manager) Apply(ctx context.Context, origin geo.Region, r control.Record
 	switch {
 	case origin != m.Config.Region:
 		m.adopt(origin, g)
-	case m.Lead.CheckLeader() == nil:
+	case m.Role.CheckLeader() == nil:
 		m.recall(ctx, g)
 	default: // a slave follows its master
 		if _, known := m.Known(g.Log, origin); !known || !m.knows(g) {
@@ -210,7 +210,7 @@ func (m *Manager) recallNow(ctx context.Context, seen logs.Generation) error {
 		return err
 	}
 	// A control log restored from other regions may contain replaced records, so use the last one.
-	r, read := m.Control.Last(controlKey(seen.Log, m.Config.Region))
+	r, read := m.ControlLog.Last(controlKey(seen.Log, m.Config.Region))
 	if !read {
 		return errUnread
 	}
@@ -245,7 +245,7 @@ func (m *Manager) announce(g logs.Generation) {
 		Kind: control.LogQueues, Key: controlKey(g.Log, m.Config.Region), Region: m.Config.Region, Node: m.Config.Node, At: time.Now().UTC(),
 		Text: fmt.Sprintf("%s now has the queue layout %q", id, g.Spread), Payload: control.Payload(g.Encode()),
 	}
-	m.Control.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
+	m.ControlLog.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
 		var recorded logs.Generation
 		return json.Unmarshal([]byte(last.Payload), &recorded) != nil || recorded.Number < g.Number
 	})

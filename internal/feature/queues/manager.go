@@ -2,37 +2,21 @@ package queues
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/lifecycle"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config     *configs.Config
-	Settings   logs.Settings
-	Configured logs.Configured
-	Tasks      *sync.WaitGroup // the node waits for it at shutdown
-	Started    time.Time
-	Broker     *broker.Broker
-	Journal    *broker.Journal // stores queue layouts
-	Lead       logs.Leadership
-	Gate       *logs.Gate // the region's gate
-	Control    ControlLog
-	Node       Node
-	Log        *slog.Logger
-	// Features are consulted by operations.
-	Features *lifecycle.Registry
+	*service.Shared
+	Node Node
 	// Decisions stores layouts at the voters if the region elects a master. If nil, the journal is used.
 	Decisions Decisions
 }
@@ -47,14 +31,6 @@ type Node interface {
 	Start(log configs.Log, all []geo.CommitLog)
 	// Problem returns why a queue is not open.
 	Problem(geo.CommitLog) string
-}
-
-// ControlLog is the region's control log.
-type ControlLog interface {
-	// PutReliable writes a record if permit allows it, given the record that it replaces.
-	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (written <-chan struct{})
-	// Last returns the current record of a key. known is false until the control log has been read.
-	Last(key string) (r control.Record, known bool)
 }
 
 // Decisions durably stores a region's queue layouts.

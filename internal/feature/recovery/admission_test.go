@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/feature/recovery/machine"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -46,7 +47,7 @@ func TestRecoveryLinkBypassesAdmission(t *testing.T) {
 		}
 
 		log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}
-		o := &recovery{origin: New(Deps{Link: linkConfig}).Origin(log, nil)}
+		o := &recovery{origin: New(Deps{Shared: &service.Shared{}, Link: linkConfig}).Origin(log, nil)}
 		running.Go(func() { o.pull(ctx, machine.PullBack{From: holders, Through: 100}) })
 		synctest.Wait()
 		if dialer.dials.Load() == admitted {

@@ -104,7 +104,7 @@ const (
 func (origin *Origin) WatchFence(ctx context.Context) {
 	kept := false
 	for sys.Sleep(ctx, controlFenceInterval) {
-		if !origin.manager.Lead.Writes(ctx, origin.Log) {
+		if !origin.manager.Role.Writes(ctx, origin.Log) {
 			kept = false
 			continue
 		}

@@ -4,46 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
-// DuplicateDeps are the dependencies of a Guard.
-type DuplicateDeps struct {
-	Config     *configs.Config
-	Gate       *logs.Gate // the region's gate
-	Log        *slog.Logger
-	Broker     *broker.Broker
-	Configured logs.Configured
-	Gossip     Gossip
-	Workers    logs.Set
-	Events     logs.Recorder
-}
-
-// Gossip finds duplicate processes of this node, and announces to them whether its logs are open.
-type Gossip interface {
-	Duplicates() (duplicates []gossip.Duplicate, certain bool, changed <-chan struct{})
-	Opened(epoch uint64)
-	Closed()
-}
-
 // DuplicateGuard keeps a node's logs closed while a duplicate process of the node has precedence.
 type DuplicateGuard struct {
-	DuplicateDeps
+	*service.Shared
 	yieldedTo string // boot ID of the process that this one yields to; used only by the Await methods
 }
 
 // NewDuplicateGuard returns a Guard for a node whose logs are still closed.
-func NewDuplicateGuard(deps DuplicateDeps) *DuplicateGuard {
-	return &DuplicateGuard{DuplicateDeps: deps}
+func NewDuplicateGuard(shared *service.Shared) *DuplicateGuard {
+	return &DuplicateGuard{Shared: shared}
 }
 
 // uncleanReason is why the logs of a node that yielded need recovery: the other process has written them since, and the

@@ -25,7 +25,7 @@ func (m *Manager) SyncFences(ctx context.Context) {
 		case <-m.Gate.Changed():
 		}
 		done := true // if the node is not active, the next recovery consults the gate
-		m.Lead.WithinRole(ctx, func(ctx context.Context) {
+		m.Role.WithinRole(ctx, func(ctx context.Context) {
 			m.Queues.Advance(ctx)
 			done = m.syncAll(ctx)
 		})

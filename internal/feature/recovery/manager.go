@@ -2,38 +2,24 @@ package recovery
 
 import (
 	"context"
-	"log/slog"
-	"sync"
-	"time"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/service/checkpoint"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config        *configs.Config
-	Settings      logs.Settings
+	*service.Shared
 	Workers       Workers
-	Gossip        Gossip
 	Regions       Regions
-	Membership    Membership
 	Queues        Queues
 	Blocks        Blocks
 	Purges        Purges
 	Confirmations Confirmations
-	Tasks         *sync.WaitGroup // the node waits for it at shutdown
-	Started       time.Time
-	Broker        *broker.Broker
-	DataDir       *checkpoint.DataDir
-	Lead          logs.Role
-	Gate          *logs.Gate
 	Unloaded      Unloaded
-	Log           *slog.Logger
 
 	// Link builds the configuration of a link that pulls a log from holders.
 	Link func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
@@ -56,9 +42,6 @@ type Blocks interface {
 type Purges interface {
 	CatchUp(context.Context, *logs.Log) error
 }
-
-// Membership knows which other regions were removed.
-type Membership interface{ Gone() []geo.Region }
 
 // Regions gives other regions time to report that this region was declared down.
 type Regions interface {

@@ -127,7 +127,7 @@ func (origin *Origin) openWait() time.Duration {
 // awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
 func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
-		if origin.manager.Lead.Writes(ctx, origin.Log) {
+		if origin.manager.Role.Writes(ctx, origin.Log) {
 			if origin.openLeading(ctx, fresh) == nil {
 				return true
 			}
@@ -168,7 +168,7 @@ func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		for origin.manager.Lead.Writes(leading, origin.Log) && sys.Sleep(leading, handoverDelay/5) {
+		for origin.manager.Role.Writes(leading, origin.Log) && sys.Sleep(leading, handoverDelay/5) {
 		}
 	})
 	return origin.openLog(leading, fresh)

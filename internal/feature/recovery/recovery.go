@@ -87,7 +87,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	rebuilding := facts.UncleanReason == rebuildingReason
 	neverOpened := own.Last == 0 && !facts.Checkpoint.Known
 	facts.Fresh = fresh || neverOpened
-	l.manager.Lead.FillFacts(&facts)
+	l.manager.Role.FillFacts(&facts)
 	return &recovery{
 		origin: l, held: held, machine: machine.New(facts), start: time.Now(), regions: regions,
 		answers: make(chan answer, len(regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding, confirmers: confirmers,

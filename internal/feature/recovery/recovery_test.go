@@ -13,8 +13,10 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/feature/recovery/machine"
+	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
+	"geomq/internal/testkit"
 	"geomq/mirror"
 )
 
@@ -51,7 +53,7 @@ func TestOtherRegionsGetTimeAfterSlowBrokers(t *testing.T) {
 		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
 		facts := checkpoint.Facts{Others: []geo.Region{"eu-west"}, UncleanReason: "its machine lost power", RecoveryTimeout: cfg.Broker.OpenWait, QueryTimeout: logs.StartupWait}
 		o := &recovery{
-			origin: &Origin{manager: New(Deps{Settings: fixedSettings{cfg}})}, machine: machine.New(facts), start: time.Now(),
+			origin: &Origin{manager: New(Deps{Shared: &service.Shared{Settings: testkit.FixedSettings{Config: cfg}}})}, machine: machine.New(facts), start: time.Now(),
 		}
 		time.Sleep(cfg.Broker.OpenWait)
 		o.reserveQueryTime()
@@ -123,7 +125,7 @@ func uncleanRecovery(group *sync.WaitGroup) *recovery {
 	return &recovery{
 		origin: &Origin{
 			Log:     &logs.Log{ID: id, Region: id.Origin, Querier: slowSurveyor{}},
-			manager: New(Deps{Settings: fixedSettings{cfg}, Tasks: group}),
+			manager: New(Deps{Shared: &service.Shared{Settings: testkit.FixedSettings{Config: cfg}, Tasks: group}}),
 		},
 		machine: machine.New(checkpoint.Facts{
 			Log: id, Own: geo.Extent{First: 1, Last: 100, Entries: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"},
@@ -159,7 +161,3 @@ func TestRegionWithSlowHoleScanIsNotUnreachable(t *testing.T) {
 		}
 	})
 }
-
-type fixedSettings struct{ cfg *configs.Config }
-
-func (s fixedSettings) Current() *configs.Config { return s.cfg }

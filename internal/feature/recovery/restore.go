@@ -151,7 +151,7 @@ func (rec *recovery) newEpoch(ctx context.Context, step machine.NewEpoch) (machi
 	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	if err := rec.origin.manager.Lead.Reserve(ctx, rec.origin.ID, step.Table, step.Epoch.First-1); err != nil {
+	if err := rec.origin.manager.Role.Reserve(ctx, rec.origin.ID, step.Table, step.Epoch.First-1); err != nil {
 		return nil, err
 	}
 	last, err := rec.held.Fence(ctx)
@@ -210,7 +210,7 @@ func (rec *recovery) admit(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := rec.origin.manager.Lead.Reserve(ctx, rec.origin.ID, own.Epochs, own.Last); err != nil {
+	if err := rec.origin.manager.Role.Reserve(ctx, rec.origin.ID, own.Epochs, own.Last); err != nil {
 		return err
 	}
 	rec.settled = true // from here on it may be recorded as open

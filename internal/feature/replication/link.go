@@ -164,7 +164,7 @@ func (c *Copy) report(reported reportedState, s mirror.LinkStatus) reportedState
 // unknown whether there is one.
 func (c *Copy) reportResumed(halted bool) (reported bool) {
 	key := c.Key(control.LinkHalted)
-	last, known := c.manager.Control.Last(key)
+	last, known := c.manager.ControlLog.Last(key)
 	recordedAsHalted := known && last.Kind == control.LinkHalted
 	if halted || recordedAsHalted {
 		c.Events.Record(control.Record{

@@ -3,41 +3,24 @@ package replication
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"time"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
-	"geomq/internal/service/peers"
 	"geomq/internal/service/scrub"
-	"geomq/mirror"
 	"geomq/mirror/verify"
 )
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config       *configs.Config
-	Settings     logs.Settings
-	Gossip       peers.Membership
-	Peers        *peers.Peers
-	Events       logs.Recorder
-	Control      ControlLog
+	*service.Shared
 	Local        LocalLogs
-	Master       Master // used only on a slave
-	Started      time.Time
-	Broker       *broker.Broker
-	Disk         *diskspace.Monitor
+	Master       Master             // used only on a slave
 	ScrubLimiter *scrub.RateLimiter // nil disables scrubbing
-	Dialer       Dialer
 	Workers      Workers
 	Groups       Groups
 	Tuning       *Tuning
-	Log          *slog.Logger
 }
 
 // Groups are the node's consumer groups.
@@ -57,12 +40,6 @@ type Workers interface {
 	LagLimiterOf(geo.CommitLog) *LagLimiter
 }
 
-// ControlLog reads the region's control log.
-type ControlLog interface {
-	// Last returns the current record of a key. known is false until the log has been read.
-	Last(key string) (r control.Record, known bool)
-}
-
 // LocalLogs looks up and reads the logs that an operator names.
 type LocalLogs interface {
 	// LeaderLog fails unless this node leads the log, and OriginLog unless producers write it here.
@@ -74,12 +51,6 @@ type LocalLogs interface {
 // Master advances a slave's copy past the entries that retention has removed from its master's log.
 type Master interface {
 	SkipTrimmed(context.Context, *logs.Log) error
-}
-
-// Dialer opens links to other regions and queries them.
-type Dialer interface {
-	mirror.Dialer
-	mirror.Querier
 }
 
 // Manager replicates, scrubs and repairs a node's copies of logs.

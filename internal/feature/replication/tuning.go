@@ -1,25 +1,15 @@
 package replication
 
 import (
-	"log/slog"
-
-	"geomq/configs"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
 )
 
 // TuningDeps are the dependencies of a Tuning.
 type TuningDeps struct {
-	Config    *configs.Config
-	Settings  logs.Settings
-	Workers   logs.Set
+	*service.Shared
 	Decisions peers.Decisions
-	Gossip    peers.Membership
-	Peers     *peers.Peers
-	Events    logs.Recorder
-	Lead      logs.Leadership
-	Log       *slog.Logger
 }
 
 // creditPoolSize is how many bytes the links of a node may have in flight together beyond their own credit.

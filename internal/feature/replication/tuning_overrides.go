@@ -127,7 +127,7 @@ func (s *overrideSet) about(log *logs.Log, kind control.Kind) (overrides []overr
 
 // affectedLogs returns the logs that an operation applies to.
 func (tn *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
-	if err := tn.Lead.CheckLeader(); err != nil {
+	if err := tn.Role.CheckLeader(); err != nil {
 		return nil, err
 	}
 	for _, l := range tn.Settings.Current().Logs {

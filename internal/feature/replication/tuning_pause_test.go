@@ -8,14 +8,16 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
+	"geomq/internal/testkit"
 )
 
 func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
 	for failoverRegion, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
 		tuning := NewTuning(TuningDeps{
-			Config: cfg, Settings: fixedSettings{cfg}, Lead: logs.StandaloneRole{},
+			Shared:    &service.Shared{Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{}},
 			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: failoverRegion}},
 		})
 		out, err := tuning.PauseLinks(t.Context(), api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(api.Step) {})
@@ -24,10 +26,6 @@ func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 		}
 	}
 }
-
-type fixedSettings struct{ cfg *configs.Config }
-
-func (s fixedSettings) Current() *configs.Config { return s.cfg }
 
 type fixedDecisions states.Table
 

@@ -120,9 +120,9 @@ func (mgr *Manager) queryEnds(ctx context.Context, origin geo.Region, p *pulled)
 	var relays sync.WaitGroup
 	defer relays.Wait()
 	for _, region := range p.relays {
-		relays.Go(func() { _ = mirror.QueryEnds(ctx, mgr.Dialer, region, p.links) }) // retried at the next tick
+		relays.Go(func() { _ = mirror.QueryEnds(ctx, mgr.Network, region, p.links) }) // retried at the next tick
 	}
-	return mirror.QueryEnds(ctx, mgr.Dialer, origin, p.links)
+	return mirror.QueryEnds(ctx, mgr.Network, origin, p.links)
 }
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.

@@ -3,7 +3,6 @@ package sequences
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -14,33 +13,19 @@ import (
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/sequence"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 )
 
 // Node is what a Registry needs from its node.
 type Node interface {
-	// Config returns the running configuration.
-	Config() *configs.Config
 	// Sources returns the logs that clients can read as one stream.
 	Sources() []configs.Log
-	// Removed returns the former regions.
-	Removed() []geo.Region
 	// ReadControlLogs calls each for the stored records of all current and former regions.
 	ReadControlLogs(ctx context.Context, each func(control.Record)) error
 	// InGossip reports whether gossip knows a node.
 	InGossip(region geo.Region, node string) bool
-	// CheckMaster returns an error if this node is a slave.
-	CheckMaster() error
 	// StartLog starts the missing workers of a log.
 	StartLog(context.Context, configs.Log) error
-	// Find returns a log of this node, or nil.
-	Find(geo.CommitLog) *logs.Log
-}
-
-// ControlLog is this region's control log; see controllog.Writer.
-type ControlLog interface {
-	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (done <-chan struct{})
-	Last(key string) (r control.Record, known bool)
 }
 
 const (
@@ -51,9 +36,8 @@ const (
 
 // Registry implements broker.Sequences.
 type Registry struct {
-	node    Node
-	control ControlLog
-	log     *slog.Logger
+	shared *service.Shared
+	node   Node
 
 	loaded  chan struct{} // closed once the stored control logs have been read
 	needLog chan struct{} // see Wake
@@ -72,9 +56,9 @@ type orderID struct {
 }
 
 // NewRegistry returns an empty Registry.
-func NewRegistry(node Node, controlLog ControlLog, log *slog.Logger) *Registry {
+func NewRegistry(shared *service.Shared, node Node) *Registry {
 	return &Registry{
-		node: node, control: controlLog, log: log, loaded: make(chan struct{}), needLog: make(chan struct{}, 1),
+		shared: shared, node: node, loaded: make(chan struct{}), needLog: make(chan struct{}, 1),
 		ordered: map[geo.LogName]bool{}, segments: map[orderID][]sequence.Segment{}, starts: map[nodeID]start{}, writes: map[geo.LogName]<-chan struct{}{},
 	}
 }
@@ -100,7 +84,7 @@ func (reg *Registry) OrderLogs() (all []configs.Log) {
 	if none {
 		return nil
 	}
-	cfg := reg.node.Config()
+	cfg := reg.shared.Settings.Current()
 	sources := reg.node.Sources()
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -124,7 +108,7 @@ func (reg *Registry) Run(ctx context.Context) {
 		var retry <-chan time.Time
 		for _, log := range reg.OrderLogs() {
 			if err := reg.node.StartLog(ctx, log); err != nil && ctx.Err() == nil {
-				reg.log.Error("could not start an order log, retrying", "log", log.Name, "error", err)
+				reg.shared.Log.Error("could not start an order log, retrying", "log", log.Name, "error", err)
 				retry = time.After(time.Minute)
 			}
 		}
@@ -152,7 +136,7 @@ func (reg *Registry) Read(r control.Record) {
 		reg.readStart(r)
 	case control.SequenceSegment:
 		if err := reg.readSegment(r); err != nil {
-			reg.log.Error("skipping an invalid segment of sequence numbers", "from", r.Region, "error", err)
+			reg.shared.Log.Error("skipping an invalid segment of sequence numbers", "from", r.Region, "error", err)
 		}
 	}
 }
@@ -168,11 +152,11 @@ func (reg *Registry) Load(ctx context.Context) error {
 }
 
 // Region implements broker.Sequences.
-func (reg *Registry) Region() geo.Region { return reg.node.Config().Region }
+func (reg *Registry) Region() geo.Region { return reg.shared.Settings.Current().Region }
 
 // Regions implements broker.Sequences.
 func (reg *Registry) Regions() []geo.Region {
-	return slices.Concat(reg.node.Config().Sites(), reg.node.Removed())
+	return slices.Concat(reg.shared.Settings.Current().Sites(), reg.shared.Membership.Gone())
 }
 
 func (reg *Registry) ownOrderLog(log geo.LogName) geo.CommitLog {
@@ -182,10 +166,10 @@ func (reg *Registry) ownOrderLog(log geo.LogName) geo.CommitLog {
 // CheckWritable implements broker.Sequences.
 func (reg *Registry) CheckWritable(log geo.LogName) error {
 	id := reg.ownOrderLog(log)
-	if err := reg.node.CheckMaster(); err != nil {
+	if err := reg.shared.Role.CheckLeader(); err != nil {
 		return fmt.Errorf("only the master can write %s: %w", id, err)
 	}
-	if own := reg.node.Find(id); own != nil && own.Gate.Why() != "" {
+	if own := reg.shared.Workers.Find(id); own != nil && own.Gate.Why() != "" {
 		return fmt.Errorf("%s cannot be written: %s", id, own.Gate.Why())
 	}
 	return nil
@@ -198,7 +182,7 @@ func (reg *Registry) AwaitOpen(ctx context.Context, log geo.LogName) error {
 		if err := reg.CheckWritable(log); err != nil {
 			return err
 		}
-		if own := reg.node.Find(id); own != nil && own.Opened() {
+		if own := reg.shared.Workers.Find(id); own != nil && own.Opened() {
 			return nil
 		}
 		if !sys.Sleep(ctx, openPollInterval) {

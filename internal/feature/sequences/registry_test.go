@@ -10,23 +10,27 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/broker/sequence"
+	"geomq/internal/service"
+	"geomq/internal/testkit"
 )
 
-// gossipNode is a Node of us-east and eu-west whose gossip knows some nodes.
+// gossipNode is a Node whose gossip knows some nodes.
 type gossipNode struct {
 	Node
 	known []string
 }
 
-func (gossipNode) Config() *configs.Config {
-	return &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east", "eu-west"}}
+// newRegistry returns a Registry in us-east, whose other region is eu-west.
+func newRegistry(node Node) *Registry {
+	cfg := &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east", "eu-west"}}
+	return NewRegistry(&service.Shared{Settings: testkit.FixedSettings{Config: cfg}, Log: slog.New(slog.DiscardHandler)}, node)
 }
 
 func (n *gossipNode) InGossip(_ geo.Region, name string) bool { return slices.Contains(n.known, name) }
 
 func TestNumbersWaitForEveryNodeToBeUpgraded(t *testing.T) {
 	node := &gossipNode{}
-	reg := NewRegistry(node, nil, slog.New(slog.DiscardHandler))
+	reg := newRegistry(node)
 	started := func(region geo.Region, name string, offset geo.Offset, features control.Payload) {
 		reg.Read(control.Record{Kind: control.NodeStarted, Region: region, Node: name, Payload: features}.StoredAt(region, offset))
 	}
@@ -54,7 +58,7 @@ func TestNumbersWaitForEveryNodeToBeUpgraded(t *testing.T) {
 }
 
 func TestRegistryKeepsTheNewestSegmentsInOrder(t *testing.T) {
-	reg := NewRegistry(&gossipNode{}, nil, slog.New(slog.DiscardHandler))
+	reg := newRegistry(&gossipNode{})
 	read := func(serial, firstIndex uint64) {
 		payload, err := json.Marshal(segmentRecord{Log: "ORDERS", Segment: sequence.Segment{Serial: serial, FirstIndex: firstIndex}})
 		if err != nil {

@@ -51,7 +51,7 @@ func (reg *Registry) Supported() bool {
 	}
 	reg.mu.Unlock()
 	return !slices.ContainsFunc(earlier, func(id nodeID) bool {
-		if !slices.Contains(reg.node.Config().Sites(), id.region) {
+		if !slices.Contains(reg.shared.Settings.Current().Sites(), id.region) {
 			return false
 		}
 		return !upgraded[id.region] || reg.node.InGossip(id.region, id.name)

@@ -69,7 +69,7 @@ func (reg *Registry) Segments(log geo.LogName, region geo.Region) []sequence.Seg
 
 // RefreshSegments implements broker.Sequences.
 func (reg *Registry) RefreshSegments(ctx context.Context, log geo.LogName) error {
-	if !reg.node.Config().Broker.Clustered() {
+	if !reg.shared.Settings.Current().Broker.Clustered() {
 		return nil
 	}
 	return reg.write(ctx, log, control.Record{}, nil)
@@ -84,7 +84,7 @@ func (reg *Registry) AddSegment(ctx context.Context, log geo.LogName, s sequence
 	if err != nil {
 		return err
 	}
-	cfg := reg.node.Config()
+	cfg := reg.shared.Settings.Current()
 	r := control.Record{
 		Kind: control.SequenceSegment, Key: segmentKey(log, s.Serial), Region: cfg.Region, Node: cfg.Node, At: time.Now().UTC(),
 		Text: fmt.Sprintf("%s has reserved sequence numbers for %s", cfg.Region, log), Payload: control.Payload(payload),
@@ -112,7 +112,7 @@ func (reg *Registry) write(ctx context.Context, log geo.LogName, r control.Recor
 		if known := reg.Segments(log, reg.Region()); len(known) > 0 {
 			newest = known[len(known)-1].Serial
 		}
-		next, _ := reg.control.Last(segmentKey(log, newest+1))
+		next, _ := reg.shared.ControlLog.Last(segmentKey(log, newest+1))
 		if s, err := decodeSegment(next); err != nil || s.Serial <= newest {
 			return nil
 		}
@@ -135,6 +135,6 @@ func (reg *Registry) enqueue(log geo.LogName, r control.Record, permit func(cont
 			return earlier, false
 		}
 	}
-	reg.writes[log] = reg.control.PutReliable(r, permit)
+	reg.writes[log] = reg.shared.ControlLog.PutReliable(r, permit)
 	return reg.writes[log], true
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -38,21 +38,9 @@ func ClientStreamRefusal(cfg *configs.Config) string {
 	return ""
 }
 
-// ClientStreamDeps are the dependencies of a ClientStreams.
-type ClientStreamDeps struct {
-	Config   *configs.Config
-	Settings logs.Settings
-	Workers  logs.Set
-	Lead     logs.Leadership
-	Events   logs.Recorder
-	Broker   *broker.Broker
-	Gate     *logs.Gate
-	Log      *slog.Logger
-}
-
 // ClientStreams tracks clients' streams and enforces their limits.
 type ClientStreams struct {
-	ClientStreamDeps
+	*service.Shared
 
 	// Owned by Run.
 	listed time.Time
@@ -66,8 +54,8 @@ type ClientStreams struct {
 }
 
 // NewClientStreams returns a ClientStreams.
-func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
-	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]api.ClientStreams{}}
+func NewClientStreams(shared *service.Shared) *ClientStreams {
+	return &ClientStreams{Shared: shared, reported: map[geo.Region]api.ClientStreams{}}
 }
 
 // Show returns this region's streams, and the last reported streams of other regions.
@@ -194,5 +182,5 @@ func (c *ClientStreams) why(full string, streams []broker.OwnStream) string {
 // isReporter reports whether this node writes the region's control log.
 func (c *ClientStreams) isReporter(ctx context.Context) bool {
 	log := c.Workers.Find(geo.ControlLog(c.Config.Region))
-	return log != nil && log.IsOrigin() && c.Lead.Writes(ctx, log)
+	return log != nil && log.IsOrigin() && c.Role.Writes(ctx, log)
 }

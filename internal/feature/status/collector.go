@@ -9,10 +9,8 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/states"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/diskspace"
-	"geomq/internal/service/diskstall"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 )
@@ -26,23 +24,12 @@ const (
 
 // Deps are the dependencies of a Collector.
 type Deps struct {
-	Logs     logs.Configured
-	Settings logs.Settings
-	Boot     string
-	Broker   *broker.Broker
-	Records  *logs.Records
-	Lead     logs.Role
-	Gate     *logs.Gate
-	Disk     *diskspace.Monitor
-	Stall    *diskstall.Detector
-
-	Workers    Workers
-	Gossip     *peers.Gossip
-	Membership Membership
-	Decisions  peers.Decisions
-	History    History
-	Placement  Placement
-	Balancer   Balancer
+	*service.Shared
+	Workers   Workers
+	Decisions peers.Decisions
+	History   History
+	Placement Placement
+	Balancer  Balancer
 	// Extend lets other features add to the status.
 	Extend func(status *api.Status, held []broker.Held)
 }
@@ -51,11 +38,6 @@ type Deps struct {
 type Workers interface {
 	logs.Set
 	StatusLogs() []*Log
-}
-
-// Membership reports whether a region was added or removed.
-type Membership interface {
-	Of(geo.Region) states.Membership
 }
 
 // History reports when a region's last node shut down cleanly.
@@ -121,7 +103,7 @@ func (c *Collector) collectLog(stream string) api.Status {
 // local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
 // are ready.
 func (c *Collector) local(shown []*Log, refreshed func()) (api.Status, []broker.Held) {
-	status := api.Status{At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node, Regions: c.withAbsent(c.Regions())}
+	status := api.Status{At: time.Now(), Region: c.Config.Region, Node: c.Config.Node, Regions: c.withAbsent(c.Regions())}
 	limit := listTimeout
 	if c.Broker.Failing() != nil {
 		limit = failingListTimeout
@@ -131,7 +113,7 @@ func (c *Collector) local(shown []*Log, refreshed func()) (api.Status, []broker.
 	held, err := c.Broker.CommitLogs(ctx)
 	refreshed()
 	if err != nil {
-		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", c.Logs.Region, c.Logs.Node, err))
+		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", c.Config.Region, c.Config.Node, err))
 	}
 	status.Logs = c.logs(shown, held, err != nil)
 	return status, held
@@ -170,13 +152,13 @@ func (c *Collector) unlessStalled(collect func() api.Status) api.Status {
 // stalledStatus returns the part of the status that needs neither the broker nor a feature that writes to the disk.
 func (c *Collector) stalledStatus() api.Status {
 	disk := c.Disk.Now()
-	disk.Region = c.Logs.Region
-	disk.Node = c.Logs.Node
-	disk.Directory = c.Logs.Data
+	disk.Region = c.Config.Region
+	disk.Node = c.Config.Node
+	disk.Directory = c.Config.Data
 	disk.State = api.DiskStalled
 	disk.Since = c.Stall.Since()
 	status := api.Status{
-		At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node,
+		At: time.Now(), Region: c.Config.Region, Node: c.Config.Node,
 		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []api.Disk{disk},
 		ToleranceSeconds: c.Settings.Current().Status.Tolerance.Seconds(),
 	}

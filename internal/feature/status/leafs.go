@@ -2,37 +2,27 @@ package status
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"time"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 )
 
 const pollInterval = 10 * time.Second
 
-// LeafDeps are the dependencies of a LeafMonitor.
-type LeafDeps struct {
-	Config     *configs.Config
-	Broker     *broker.Broker
-	Configured logs.Configured
-	Log        *slog.Logger
-}
-
 // LeafMonitor polls the broker for its leaf nodes.
 type LeafMonitor struct {
-	LeafDeps
+	*service.Shared
 
 	mu  sync.Mutex // guards all
 	all []api.Leaf
 }
 
 // NewLeafMonitor returns a LeafMonitor.
-func NewLeafMonitor(deps LeafDeps) *LeafMonitor { return &LeafMonitor{LeafDeps: deps} }
+func NewLeafMonitor(shared *service.Shared) *LeafMonitor { return &LeafMonitor{Shared: shared} }
 
 // Show returns the result of the last poll.
 func (m *LeafMonitor) Show() []api.Leaf {

@@ -7,7 +7,7 @@ import (
 
 // Links describes this node's links. A slave's replication from its master is shown with the log instead, because it
 // does not protect against the loss of the region.
-func (c *Collector) Links() []api.Link { return Links(c.Workers.StatusLogs(), c.Logs.Node) }
+func (c *Collector) Links() []api.Link { return Links(c.Workers.StatusLogs(), c.Config.Node) }
 
 // Links describes the links of the given logs, even while the node is starting.
 func Links(all []*Log, node string) []api.Link {

@@ -75,8 +75,8 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 		log := c.describe(l)
 		if sum, ok := lost[l.ID]; ok {
 			log.Ledger = &api.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
-			if c.Logs.Broker.Elects() {
-				log.Ledger.Nodes = []string{c.Logs.Node}
+			if c.Config.Broker.Elects() {
+				log.Ledger.Nodes = []string{c.Config.Node}
 			}
 		}
 		log.Unknown = unknown
@@ -85,7 +85,7 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 			log = c.measure(l, log, now)
 			log.Copies, log.Term = c.Placement.Describe(now), c.Broker.Term(now)
 		}
-		c.Lead.Show(l.Log, &log)
+		c.Role.Show(l.Log, &log)
 		all = append(all, log)
 	}
 	return all
@@ -98,9 +98,9 @@ func (c *Collector) configured(l *Log) api.Log {
 		role = api.RoleOrigin
 	}
 	return api.Log{
-		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
+		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Config.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Regions(), NoOrigin: l.NoOrigin(), First: 1,
-		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
+		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Configured.CopiesOf(l.Config),
 		State:     api.LogWaiting,
 		Retention: api.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
 	}

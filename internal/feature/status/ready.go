@@ -28,9 +28,9 @@ func (c *Collector) closed() iter.Seq[error] {
 			yield(errors.New(why))
 			return
 		}
-		elected := c.Logs.Broker.Elects() && c.Lead.CheckLeader() == nil
+		elected := c.Config.Broker.Elects() && c.Role.CheckLeader() == nil
 		for _, l := range c.Workers.StatusLogs() {
-			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, c.Logs.Node)) {
+			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, c.Config.Node)) {
 				return
 			}
 			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerDown() && !l.Worker.AddedAtRuntime() && !yield(fmt.Errorf("%s is not open: %s", l.ID, cmp.Or(l.Worker.Problem(), "its recovery is starting"))) {
@@ -67,11 +67,11 @@ func (c *Collector) Ready() error {
 	if err := c.Unready(); err != nil {
 		return err
 	}
-	return c.Lead.Unready()
+	return c.Role.Unready()
 }
 
 // Lease implements admin.Backend.
-func (c *Collector) Lease() (left time.Duration, elected bool) { return c.Lead.Lease() }
+func (c *Collector) Lease() (left time.Duration, elected bool) { return c.Role.Lease() }
 
 // ServeFailbackChecks reports to producers whether they may fail back, until ctx is cancelled.
 func (c *Collector) ServeFailbackChecks(ctx context.Context) error {
@@ -81,7 +81,7 @@ func (c *Collector) ServeFailbackChecks(ctx context.Context) error {
 		table, _ := c.Decisions.Now()
 		if s := table.Of(region); s.State != states.Up {
 			reply = "the region is " + string(s.State)
-		} else if region == c.Logs.Region && c.Ready() != nil {
+		} else if region == c.Config.Region && c.Ready() != nil {
 			reply = "the node is not ready" // the reason is only for admin API users
 		}
 		_ = m.Respond([]byte(reply)) // without a reply the producer does not fail back

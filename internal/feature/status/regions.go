@@ -46,7 +46,7 @@ func (c *Collector) Peers() []api.Node {
 	}
 	var peers []api.Node
 	for _, m := range members.Nodes() {
-		if m.Region != c.Logs.Region && c.Membership.Of(m.Region).Gone {
+		if m.Region != c.Config.Region && c.Membership.Of(m.Region).Gone {
 			continue // removed regions are not queried
 		}
 		peers = append(peers, api.Node{
@@ -60,12 +60,12 @@ func (c *Collector) Peers() []api.Node {
 // withAbsent adds the expected brokers of this region that gossip has declared dead.
 func (c *Collector) withAbsent(regions []api.Region) []api.Region {
 	members := c.Gossip.Members
-	at := slices.IndexFunc(regions, func(r api.Region) bool { return r.Name == c.Logs.Region })
+	at := slices.IndexFunc(regions, func(r api.Region) bool { return r.Name == c.Config.Region })
 	if at < 0 || members == nil {
 		return regions
 	}
-	own, all := &regions[at], max(c.Logs.Broker.Brokers, len(c.Logs.Broker.Nodes))
-	for _, gone := range members.Gone(c.Logs.Region) {
+	own, all := &regions[at], max(c.Config.Broker.Brokers, len(c.Config.Broker.Nodes))
+	for _, gone := range members.Gone(c.Config.Region) {
 		if len(own.Nodes) < all {
 			own.Nodes = append(own.Nodes, api.Node{Region: gone.Region, Name: gone.Name})
 		}

@@ -20,7 +20,7 @@ func (Lifecycle) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature.
 func (l Lifecycle) Recovery(log *logs.Log) string {
-	if now, _ := l.Logs.Named(log.ID.Log); !now.View {
+	if now, _ := l.Configured.Named(log.ID.Log); !now.View {
 		return ""
 	}
 	return fmt.Sprintf("%s keeps the entries that it has merged; to rebuild it, reload without view: true and then with it", viewOf(log.ID.Log))
@@ -28,7 +28,7 @@ func (l Lifecycle) Recovery(log *logs.Log) string {
 
 // Assess implements lifecycle.Feature.
 func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	for _, log := range l.Logs.All() {
+	for _, log := range l.Configured.All() {
 		switch {
 		case !log.View || !slices.Contains(log.Regions, op.Region):
 		case op.Kind == lifecycle.RegionRebuild:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"iter"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,20 +15,14 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Logs     logs.Configured
-	Settings logs.SettingsWatcher
-	Workers  logs.Set
-	Disk     *diskspace.Monitor
-	Broker   *broker.Broker
-	Lead     logs.Leadership
-	Log      *slog.Logger
+	*service.Shared
 	// NewLog creates the handle of a merged view.
 	NewLog func(id geo.CommitLog, log configs.Log) *logs.Log
 }
@@ -46,7 +39,7 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 // Run builds or removes each log's view until ctx is cancelled.
 func (m *Manager) Run(ctx context.Context) {
 	sys.Supervise(ctx, m.tasks, func(ctx context.Context, t task) {
-		log, configured := m.Logs.Named(t.log)
+		log, configured := m.Configured.Named(t.log)
 		switch {
 		case !t.view:
 			m.Drop(ctx, t.log)
@@ -66,7 +59,7 @@ type task struct {
 func (m *Manager) tasks() (all []task, changed <-chan struct{}) {
 	now, changed := m.Settings.Now()
 	for _, log := range now.Logs {
-		if slices.Contains(log.Regions, m.Logs.Region) {
+		if slices.Contains(log.Regions, m.Config.Region) {
 			all = append(all, task{log.Name, log.View})
 		}
 	}
@@ -110,7 +103,7 @@ func (m *Manager) Remove(ctx context.Context, id geo.CommitLog) error {
 }
 
 func (m *Manager) checkpointFile(id geo.CommitLog) string {
-	return filepath.Join(m.Logs.Data, id.Stream()+".notes")
+	return filepath.Join(m.Config.Data, id.Stream()+".notes")
 }
 
 // merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
@@ -119,7 +112,7 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	view := m.NewLog(id, log)
 	may := func() bool {
 		hasSpace, _ := m.Disk.CanReplicate()
-		return hasSpace && m.Lead.Writes(ctx, view)
+		return hasSpace && m.Role.Writes(ctx, view)
 	}
 	for ctx.Err() == nil {
 		if !may() {
@@ -202,18 +195,18 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return held.SetMerged(ctx, text)
 		},
 		TailSafe: func() bool {
-			if m.Logs.Broker.Clustered() {
+			if m.Config.Broker.Clustered() {
 				return of.DataDir.SharedSafe(id)
 			}
 			safe, _ := of.DataDir.Marker.TailSafe(id.Stream())
-			return safe || m.Logs.Flushes(id)
+			return safe || m.Configured.Flushes(id)
 		},
 		Ceiling:        func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
 		Settle:         func() error { return of.DataDir.Marker.Settle(id.Stream()) },
 		CheckpointFile: m.checkpointFile(id),
 		Report:         func(problem string) { m.problems.set(log.Name, problem) },
 		MaxAge: func() time.Duration {
-			now, _ := m.Logs.Named(log.Name)
+			now, _ := m.Configured.Named(log.Name)
 			return now.Retention.MaxAge
 		},
 	}}

@@ -17,11 +17,7 @@ type Recorder interface {
 // deployment's regions.
 type Settings interface {
 	Current() *configs.Config
-}
-
-// SettingsWatcher also provides a channel that is closed when the running configuration changes.
-type SettingsWatcher interface {
-	Settings
+	// Now also returns a channel that is closed when the configuration changes.
 	Now() (*configs.Config, <-chan struct{})
 }
 

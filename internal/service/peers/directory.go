@@ -20,7 +20,7 @@ type Directory struct {
 	Config    *configs.Config
 	Lead      logs.ClientPolicy
 	Log       *slog.Logger
-	Gossip    Membership
+	Gossip    *Gossip
 	Decisions Decisions
 	Broker    *broker.Broker
 	Host      string // the name in the broker's certificate, if any

@@ -6,16 +6,6 @@ import (
 	"geomq/geo/states"
 )
 
-// Membership lists the nodes known to gossip, including this one.
-type Membership interface {
-	Nodes() []gossip.Node
-	Region(geo.Region) []gossip.Node
-	// Changed returns a channel that is closed when the list changes.
-	Changed() <-chan struct{}
-	// Addr returns this node's gossip address.
-	Addr() string
-}
-
 // Gossip lets components refer to gossip before it has started. It starts last, because it advertises the node's
 // endpoints. Members is nil until then, and is set before any component runs.
 type Gossip struct{ *gossip.Members }

@@ -19,7 +19,7 @@ type Client = apiclient.Client
 type Peers struct {
 	Region      geo.Region // this node's region
 	Boot        string     // this node's boot ID
-	Gossip      Membership
+	Gossip      *Gossip
 	Credentials *Credentials
 	// Secret returns the current secret by which nodes authenticate each other.
 	Secret func() []byte

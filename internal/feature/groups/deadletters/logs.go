@@ -138,7 +138,7 @@ func (st *Store) Check(g *group.Definition, on []*logs.Log) error {
 			more++
 		}
 	}
-	if why := st.Capacity.Full(more); why != "" {
+	if why := st.Role.Full(more); why != "" {
 		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", api.ErrRefused, more, why)
 	}
 	return nil

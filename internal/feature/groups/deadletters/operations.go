@@ -241,7 +241,7 @@ func (st *Store) republishOne(ctx context.Context, held logs.Stored, l api.DeadL
 		key := fmt.Sprintf("%s/%d", l.Log, l.Offset)
 		block, body := unpack(e)
 		header := headerWith(block, append([][2]string{{entry.MessageID, key}}, producersID(block)...))
-		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(st.Config.Broker.MaxPayload)-broker.Reserve { // without an ID it has its original size
+		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > st.MaxEntry() { // without an ID it has its original size
 			header = headerWith(block, nil)
 		}
 		return st.Writer.Publish(ctx, target, l.Subject, header, body)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/service"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -13,13 +13,10 @@ import (
 
 // Store writes, lists and republishes a region's dead letters.
 type Store struct {
-	Config *configs.Config
-	Logs   *Logs
-	Writer Writer
-
-	Workers  logs.Set
-	Regions  peers.Reachability
-	Capacity logs.Capacity
+	*service.Shared
+	Logs    *Logs
+	Writer  Writer
+	Regions peers.Reachability
 
 	added sync.Map // a counter for each group
 }

@@ -2,41 +2,22 @@ package master
 
 import (
 	"context"
-	"log/slog"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/service/diskspace"
-	"geomq/internal/service/diskstall"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
-	"geomq/mirror"
 )
 
 // Deps are the dependencies of a Member.
 type Deps struct {
-	Config  *configs.Config
-	Broker  *broker.Broker
-	Log     *slog.Logger
-	Queues  Queues
-	Workers Workers
-	// Restored reports that the data directory was restored from a copy, so the node may have forgotten promises.
-	Restored bool
-
-	Configured logs.Configured
-	Network    Network
-	Disk       *diskspace.Monitor
-	Stall      *diskstall.Detector
-	Balancer   Balancer
-	Readiness  logs.Readiness
+	*service.Shared
+	Queues    Queues
+	Workers   Workers
+	Balancer  Balancer
+	Readiness logs.Readiness
 	// ServeLinks serves the links of other regions, which connect to the master.
 	ServeLinks func(context.Context) error
-}
-
-// Network queries the log positions of other nodes by name, and sends them election messages.
-type Network interface {
-	mirror.Querier
-	Notify(ctx context.Context, node geo.Region, request []byte) (reply []byte, err error)
 }
 
 // Balancer reports whether another node of the region has disk space for producers.

@@ -57,7 +57,7 @@ func New(deps Deps) (*Member, error) {
 	var err error
 	s.election, err = newElection(electionConfig{
 		Self: vote.PeerID(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Options: optionsOf(deps.Config),
-		File: filepath.Join(deps.Config.Data, "master"), Restored: deps.Restored,
+		File: filepath.Join(deps.Config.Data, "master"), Restored: deps.DataDir.Marker.Previous().Restored,
 		Ask: func(ctx context.Context, to vote.PeerID, request []byte) ([]byte, error) {
 			return deps.Network.Notify(ctx, geo.Region(to), request)
 		},

@@ -8,12 +8,13 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
+	"geomq/internal/service"
 	"geomq/mirror"
 )
 
 // Newer entries are lost if the master fails.
 func TestHaltedSlaveCopyIsCritical(t *testing.T) {
-	p := &Member{shared: &shared{Deps: Deps{Config: &configs.Config{Region: "us-east", Node: "us-east-2"}}}}
+	p := &Member{shared: &shared{Deps: Deps{Shared: &service.Shared{Config: &configs.Config{Region: "us-east", Node: "us-east-2"}}}}}
 	orders, err := geo.ParseCommitLog("ORDERS@us-east")
 	if err != nil {
 		t.Fatal(err)

@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
 )
@@ -31,11 +28,7 @@ const (
 
 // BalancerDeps are the dependencies of a Balancer.
 type BalancerDeps struct {
-	Config    *configs.Config
-	Broker    *broker.Broker
-	Disk      *diskspace.Monitor
-	Log       *slog.Logger
-	Peers     *peers.Peers
+	*service.Shared
 	Readiness logs.Readiness
 }
 

@@ -3,7 +3,6 @@ package placement
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
-	"geomq/internal/service/logs"
+	"geomq/internal/service"
 )
 
 // compareInterval is how often a broker compares its copies with their leaders'.
@@ -21,10 +20,7 @@ const compareInterval = 3 * time.Second
 
 // ReconcilerDeps are the dependencies of a Reconciler.
 type ReconcilerDeps struct {
-	Logs     logs.Configured
-	Broker   *broker.Broker
-	Log      *slog.Logger
-	Events   logs.Recorder
+	*service.Shared
 	Balancer *Balancer
 }
 
@@ -43,7 +39,7 @@ func NewReconciler(deps ReconcilerDeps) *Reconciler { return &Reconciler{Reconci
 func (r *Reconciler) Run(ctx context.Context) {
 	var before map[geo.CommitLog]broker.OwnCopy
 	quiet := 0 // consecutive rounds without a local change or a finding
-	for r.Logs.Broker.Clustered() && sys.Sleep(ctx, compareInterval) {
+	for r.Config.Broker.Clustered() && sys.Sleep(ctx, compareInterval) {
 		own, err := r.Broker.OwnCopies()
 		quiet++
 		if err != nil || !reflect.DeepEqual(own, before) {
@@ -77,7 +73,7 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool) {
 		}
 		mine, ok := own[h.ID]
 		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.InSync })
-		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Logs.Node {
+		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Config.Node {
 			continue
 		}
 		r.repair(ctx, h, r.corruption.compare(h.ID, mine.Extent, h.Extent))
@@ -89,10 +85,10 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool) {
 // versions kept only one copy of other regions' control logs. An origin log only gains copies, for example if a broker
 // was partitioned while they were rebuilt, and never while it is fenced, because recovery removes copies on purpose.
 func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
-	_, known := r.Logs.Named(held.ID.Log)
-	want := r.Logs.Copies(held.ID.Log)
+	_, known := r.Configured.Named(held.ID.Log)
+	want := r.Configured.Copies(held.ID.Log)
 	managed := known || held.ID.Control()
-	if held.Leader != r.Logs.Node || !managed || len(held.Copies) == want {
+	if held.Leader != r.Config.Node || !managed || len(held.Copies) == want {
 		return nil
 	}
 	if held.Role == broker.Origin && (held.Fenced || len(held.Copies) > want) {
@@ -111,11 +107,11 @@ func (r *Reconciler) repair(ctx context.Context, held broker.Held, missing int64
 	var err error
 	switch {
 	case missing > 0:
-		why := fmt.Sprintf("the copy of %s on %s is missing %s that %s has, probably because its files are corrupt: it is being fetched again", held.ID, r.Logs.Node, geo.Entries(missing), held.Leader)
+		why := fmt.Sprintf("the copy of %s on %s is missing %s that %s has, probably because its files are corrupt: it is being fetched again", held.ID, r.Config.Node, geo.Entries(missing), held.Leader)
 		if err = r.Broker.RenewOwnCopy(held.ID); err == nil {
 			r.corruption.renew(held.ID, why)
 			r.Log.Warn("a copy is corrupt and is being fetched again", "log", held.ID, "lacking", missing, "leader", held.Leader)
-			r.Events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + r.Logs.Node + "/" + held.ID.Stream(), Log: held.ID.Stream(), Text: why})
+			r.Events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + r.Config.Node + "/" + held.ID.Stream(), Log: held.ID.Stream(), Text: why})
 		}
 	case missing < 0 && r.Balancer.Drained().IsZero():
 		r.Log.Warn("the master's copy is corrupt: this broker takes over", "log", held.ID, "lacking", -missing, "master", held.Leader)
