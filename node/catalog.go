@@ -70,10 +70,7 @@ func (c *catalog) Leader() string {
 	if !c.ready.Load() || c.node.shared.Role.CheckLeader() != nil {
 		return ""
 	}
-	if !c.node.cfg.Broker.Clustered() {
-		return c.node.shared.Broker.Name()
-	}
-	if name, known := c.node.shared.Broker.KnownLeader(geo.ControlLog(c.node.cfg.Region)); known {
+	if name, known := c.node.shared.Role.StreamLeader(c.node.shared.Broker, geo.ControlLog(c.node.cfg.Region)); known {
 		return name
 	}
 	return ""

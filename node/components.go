@@ -32,7 +32,7 @@ func (n *Node) newShared() service.Shared {
 		Log: n.log, Boot: n.boot, Started: n.started, Tasks: &n.tasks,
 		Workers: &n.workers, Gate: n.gate, Events: n.events, ControlLog: n.control, Features: &n.features,
 		Disk: n.disk, Stall: n.stall, Gossip: &n.members, Peers: &n.peers,
-		Role: logs.StandaloneRole{},
+		Role: n.newRole(),
 	}
 }
 
@@ -124,7 +124,7 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{Shared: &n.shared, Regions: n.failover, DeadLetters: n.groups.Dead, Confirmations: n.confirmations})
 }
 
-// newRole returns the node's role within its region.
+// newRole returns the node's role within its region. A master or slave is standalone until its broker has started.
 func (n *Node) newRole() logs.Role {
 	switch {
 	case n.master != nil:

@@ -7,6 +7,7 @@ import (
 	"geomq/geo/control"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/groups"
+	"geomq/internal/service/logs"
 )
 
 // newFollower creates a reader that dispatches a region's control log to the components.
@@ -88,7 +89,7 @@ func isTransient(n *Node, r control.Record) bool {
 		return false
 	}
 	_, holdsDeadLetters := id.Log.CutDeadLetter()
-	deletesEntries := r.Kind == control.LogDeleted && r.Offset == 0 // a purge has an offset, and groups need it
+	deletesEntries := logs.RemovalOf(r) == logs.Deleted // groups need the records of purges
 	return (holdsDeadLetters && deletesEntries) || n.bucketDefs.Obsolete(id)
 }
 

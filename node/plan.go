@@ -89,8 +89,11 @@ func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 	}
 	l.Config.Regions = nil
 	l.Reconfigure(log)
-	l.Leads.Store(!n.cfg.Broker.Clustered())
-	l.Pinned = n.cfg.Broker.Clustered() && log.Mode != configs.ModeSync
+	if n.shared.Role.SharesStreams() {
+		l.Pinned = log.Mode != configs.ModeSync
+	} else {
+		l.Leads.Store(true)
+	}
 	return l
 }
 

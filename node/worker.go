@@ -71,7 +71,7 @@ func (w *worker) Confirmation() *admin.Confirmation { return w.node.confirmation
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
 func (w *worker) run(ctx context.Context) {
-	if w.node.cfg.Broker.Elects() && w.IsOwn() {
+	if w.node.master != nil && w.IsOwn() {
 		w.node.master.Work(ctx, w.Log)
 		return
 	}
@@ -85,7 +85,7 @@ func (w *worker) serve(ctx context.Context) {
 	}
 	if w.IsOrigin() && w.ID.Control() {
 		var watching sync.WaitGroup
-		if w.node.cfg.Broker.Clustered() {
+		if w.node.shared.Role.SharesStreams() {
 			watching.Go(func() { w.origin.WatchFence(ctx) })
 		}
 		w.node.control.Run(ctx, controllog.Stored{Stored: w.Stored()}, w.writes)
@@ -103,8 +103,8 @@ func (w *worker) serve(ctx context.Context) {
 // originConfig returns the desired configuration of the log's stream.
 func (w *worker) originConfig() broker.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
-	clusteredDataLog := w.node.cfg.Broker.Clustered() && !w.ID.Control()
-	guarded := w.queue.Generation() > 0 || clusteredDataLog
+	sharedDataLog := w.node.shared.Role.SharesStreams() && !w.ID.Control()
+	guarded := w.queue.Generation() > 0 || sharedDataLog
 	limits := w.Config
 	if now, named := w.node.logs.Named(w.ID.Log); named { // a reload may have changed the limits
 		limits = now
@@ -119,7 +119,7 @@ func (w *worker) originConfig() broker.LogConfig {
 	return broker.LogConfig{
 		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded, Replicas: w.node.logs.CopiesOf(w.Config),
 		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
-		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.node.cfg.Broker.Elects(),
+		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.node.shared.Role.HasStandbys(),
 	}
 }
 
@@ -132,15 +132,6 @@ func (w *worker) whileLeading(ctx context.Context) {
 	}
 	workCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	if w.node.cfg.Broker.Clustered() {
-		w.Leads.Store(true)
-		defer w.Leads.Store(false)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		w.work(workCtx)
-	}()
 	go func() {
 		select {
 		case <-w.origin.ReopenRequested():
@@ -148,12 +139,8 @@ func (w *worker) whileLeading(ctx context.Context) {
 		case <-workCtx.Done():
 		}
 	}()
-	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Tick(workCtx, time.Second) {
-	}
-	if w.node.cfg.Broker.Clustered() {
-		stop()
-	}
-	<-done
+	mustReopen := func() bool { return w.origin.MustReopen(ctx) }
+	w.node.shared.Role.WhileWriter(workCtx, w.Log, mustReopen, w.work)
 }
 
 // work runs the tasks of the log's leader until ctx is cancelled.
@@ -183,7 +170,7 @@ func (w *worker) work(ctx context.Context) {
 	if err := w.queue.TakeOver(ctx); err != nil {
 		w.Logger.Error("could not take over a queue that was moved here", "error", err)
 	}
-	if w.node.cfg.Broker.Clustered() { // another broker may have restored entries since this one started
+	if w.node.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
 		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
 			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "err", err)
 		}

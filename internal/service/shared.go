@@ -59,7 +59,7 @@ type Shared struct {
 	Records *logs.Records
 	Store   *logs.Store
 	Network Network
-	Role    logs.Role // a logs.StandaloneRole until then
+	Role    logs.Role // never nil: a master or slave has a logs.StandaloneRole until then
 }
 
 // Membership provides the recorded additions and removals of regions.

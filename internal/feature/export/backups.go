@@ -44,11 +44,9 @@ func Deployment(secret []byte) string {
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
-	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
-		if err := s.Role.CheckLeader(); err != nil {
-			region.Slave = err.Error()
-			return region, nil
-		}
+	if err := s.Role.CheckLeader(); err != nil { // a slave's logs are copies, and its records are not the region's
+		region.Slave = err.Error()
+		return region, nil
 	}
 	var err error
 	if region.Files, err = files(*cfg); err != nil {

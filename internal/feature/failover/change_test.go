@@ -43,7 +43,7 @@ func TestRemovalWaitsForTheVoter(t *testing.T) {
 	if ctrl.mayRemove(t.Context()) {
 		t.Error("a node removes a region before it has begun to vote")
 	}
-	file.Broker.Brokers = 3
+	ctrl.Role = logs.ClusterRole{}
 	if ctrl.mayRemove(t.Context()) {
 		t.Error("a node removes a region before the voter of its own region has")
 	}

@@ -180,8 +180,7 @@ func (c *Controller) vote(ctx context.Context) {
 			case <-time.After(time.Second):
 			case <-voting.Done():
 			}
-			soleNode := !c.Config.Broker.Clustered() && !c.Config.Broker.Elects()
-			leads = voting.Err() == nil && (soleNode || c.leads(ctx))
+			leads = voting.Err() == nil && (c.Role.Alone() || c.leads(ctx))
 		}
 		leave()
 		deciders.Wait()
@@ -250,7 +249,7 @@ func (c *Controller) checkVoter(ctx context.Context) error {
 	switch {
 	case c.leads(ctx):
 		return nil
-	case c.Config.Broker.Clustered():
+	case c.Role.SharesStreams():
 		return fmt.Errorf("%w: this node does not lead the control log of its region", api.ErrElsewhere)
 	}
 	if err := c.Role.CheckLeader(); err != nil {

@@ -251,7 +251,7 @@ func (d *decider) awaitVote(ctx context.Context) {
 		if votes {
 			return
 		}
-		if d.ctrl.Config.Broker.Clustered() && !d.ctrl.leads(ctx) {
+		if d.ctrl.Role.SharesStreams() && !d.ctrl.leads(ctx) {
 			return // only the leader of the control log votes
 		}
 		if !sys.Sleep(ctx, 50*time.Millisecond) {

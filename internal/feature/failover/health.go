@@ -31,10 +31,9 @@ func (h *healthCheck) fault() string {
 		return "no master is elected"
 	case h.Role.CheckLeader() != nil:
 		return h.Config.Node + " is a slave"
-	case h.Config.Broker.Clustered():
-		if _, led := h.Broker.KnownLeader(geo.ControlLog(h.Config.Region)); !led {
-			return "its brokers have no quorum"
-		}
+	}
+	if _, led := h.Role.StreamLeader(h.Broker, geo.ControlLog(h.Config.Region)); !led {
+		return "its brokers have no quorum"
 	}
 	return ""
 }

@@ -134,7 +134,7 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (api.Outcome, erro
 // mayBeginEmpty returns an error if the region's data cannot be set aside.
 func (r *rebuild) mayBeginEmpty(ctx context.Context) error {
 	ctrl, region := r.ctrl, r.ctrl.Config.Region
-	if ctrl.Config.Broker.Clustered() || ctrl.Config.Broker.Elects() {
+	if !ctrl.Role.Alone() {
 		return fmt.Errorf("%w: %s has several nodes, which would restore each other from the suspect disks: drain it (geomq region drain %s), stop all of them, start them with empty data directories, and follow the progress with geomq region rebuild %s", api.ErrRefused, region, region, region)
 	}
 	if err := ctrl.Disk.CheckSecondCopy(); err != nil {

@@ -23,7 +23,7 @@ func (c *manualClock) CountsSuspension() bool { return true }
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	registry, c := twoRegionRegistry(t), &manualClock{}
 	ctrl := New(Deps{
-		Shared:   &service.Shared{Config: registry.File(), Stall: diskstall.New(diskstall.Config{}), Gate: logs.NewGate()},
+		Shared:   &service.Shared{Config: registry.File(), Stall: diskstall.New(diskstall.Config{}), Gate: logs.NewGate(), Role: logs.StandaloneRole{}},
 		Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
 	})
 	ctrl.evaluator = newEvaluator(ctrl, c)

@@ -51,7 +51,7 @@ func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
 	coord := New(Deps{
 		Shared: &service.Shared{
 			Config: &configs.Config{Region: "us-east", Data: t.TempDir()}, Settings: testkit.FixedSettings{Config: &configs.Config{Regions: regions}},
-			Log: log.Logger,
+			Log: log.Logger, Role: logs.StandaloneRole{},
 		},
 		Positions: NewPositions("us-east"), Regions: node, Workers: node,
 	})

@@ -190,7 +190,7 @@ func (c *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
 // NotePurge takes a control.LogDeleted record, so that purged messages do not count as expired.
 // Deletions of single messages are in the log's deletion journal instead.
 func (c *Coordinator) NotePurge(r control.Record) {
-	if strings.HasSuffix(r.Key, fmt.Sprintf("/before/%d", r.Offset+1)) {
+	if logs.RemovalOf(r) == logs.Purged {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.purged[r.Log] = max(c.purged[r.Log], r.Offset)

@@ -223,7 +223,7 @@ func (o Operations) consumerPollInterval() time.Duration {
 // hasConsumer reports whether the consumer exists. In a cluster it queries the broker, because another node may have
 // created it.
 func (o Operations) hasConsumer(ctx context.Context, log *logs.Log, name string) bool {
-	if made := o.of(log).isCreated(name); made || !o.Config.Broker.Clustered() {
+	if made := o.of(log).isCreated(name); made || !o.Role.SharesStreams() {
 		return made
 	}
 	held, err := log.Lookup(ctx)

@@ -37,7 +37,7 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 	}
 	progress := share.Progress
 	if exists && !state.seen { // an elected master may have been a slave in the meantime
-		state.seen, state.superseded = true, w.coord.Config.Broker.Elects() && !here.Done.Covers(progress.Done)
+		state.seen, state.superseded = true, w.coord.Role.HasStandbys() && !here.Done.Covers(progress.Done)
 	}
 	if state.superseded || state.needsSkip {
 		here.Turn = noTurn

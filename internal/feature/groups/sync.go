@@ -52,7 +52,7 @@ func (c *Coordinator) PauseAll(ctx context.Context, started time.Time) {
 // ledElsewhereSince reports whether another broker of the cluster has led a log since before t. That broker has followed
 // the assignments, and its members must not be interrupted.
 func (c *Coordinator) ledElsewhereSince(ctx context.Context, log *logs.Log, t time.Time) bool {
-	if !c.Config.Broker.Clustered() {
+	if !c.Role.SharesStreams() {
 		return false
 	}
 	held, err := log.Lookup(ctx)

@@ -124,7 +124,7 @@ const pauseTimeout = time.Second
 // pauseOnExit pauses the consumers of a former master. The new master has its own, and members that are still connected
 // here must not process the same messages.
 func (w *logWorker) pauseOnExit() {
-	if !w.coord.Config.Broker.Elects() || w.held.CommitLog == nil {
+	if !w.coord.Role.HasStandbys() || w.held.CommitLog == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pauseTimeout)
@@ -154,7 +154,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 	for _, g := range w.on {
 		state := w.known[g.Name]
 		if state == nil {
-			state = &consumer{moved: w.coord.Config.Broker.Clustered()}
+			state = &consumer{moved: w.coord.Role.SharesStreams()}
 			w.known[g.Name] = state
 		}
 		if g.Deleted && state.revision == g.Revision {
@@ -290,7 +290,7 @@ func (w *logWorker) list(ctx context.Context) error {
 		return err
 	}
 	consumers := w.consumers
-	if w.coord.Config.Broker.Clustered() {
+	if w.coord.Role.SharesStreams() {
 		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So
 		// consumerInfo looks up each group's consumer by name.
 		for _, state := range w.known {

@@ -143,7 +143,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 		return err
 	}
 	log := mgr.Workers.Find(d.Log())
-	if log == nil || !mgr.managesStream(ctx, log) {
+	if log == nil || !mgr.Role.Writes(ctx, log) {
 		return nil
 	}
 	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
@@ -183,11 +183,6 @@ func (mgr *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool
 func caughtUp(log *logs.Log, extent geo.Extent) bool {
 	s := log.Link.Status()
 	return s.State == mirror.StateStreaming && extent.Last >= s.Head.Last
-}
-
-// managesStream reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
-func (mgr *Manager) managesStream(ctx context.Context, log *logs.Log) bool {
-	return mgr.Config.Broker.Elects() || mgr.Role.Writes(ctx, log)
 }
 
 // release makes a deleted bucket's name available to clients.

@@ -28,7 +28,7 @@ func (l Ledger) LedgerEntries(ctx context.Context, q api.LedgerQuery) (api.Ledge
 	if err != nil {
 		return api.LedgerPage{}, err
 	}
-	page := api.LedgerPage{Node: l.owner(), Records: []api.LedgerRecord{}}
+	page := api.LedgerPage{Node: l.Role.LedgerOwner(), Records: []api.LedgerRecord{}}
 	for i := range records {
 		page.Records = append(page.Records, l.ledgerRecord(&records[i]))
 	}
@@ -50,18 +50,10 @@ func (l Ledger) LedgerEntry(ctx context.Context, id string) (api.LedgerEntry, er
 	return api.LedgerEntry{LedgerRecord: l.ledgerRecord(&record), Entry: api.ViewEntry(record.Log.Stream(), &record.Entry)}, nil
 }
 
-// owner returns this node's name if each node of the region has its own ledger, or "".
-func (l Ledger) owner() string {
-	if !l.Config.Broker.Elects() {
-		return ""
-	}
-	return l.Config.Node
-}
-
 func (l Ledger) ledgerRecord(r *ledger.Record) api.LedgerRecord {
 	e := &r.Entry
 	shown := api.LedgerRecord{
-		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.owner(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
+		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.Role.LedgerOwner(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
 		Found: r.At, Reason: r.Reason, Time: e.When(), Subject: string(e.Subject), Key: r.Key(),
 		Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 	}

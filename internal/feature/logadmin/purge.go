@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -221,10 +220,8 @@ func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, 
 		if gone.Len() == 0 {
 			return nil
 		}
-		log.Events.Record(control.Record{
-			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/before/%d", log.Key(control.LogDeleted), first), Log: log.ID.Stream(), Offset: gone.Last,
-			Text: fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, lifecycle.Because(reason)),
-		})
+		text := fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, lifecycle.Because(reason))
+		log.Events.Record(log.PurgeRecord(gone.Last, text))
 		// The purge is announced, so it completes even if the caller disconnects. Each step has its own timeout.
 		ctx = context.WithoutCancel(ctx)
 		err := held.TrimInSteps(ctx, first, func(reached geo.Offset) {

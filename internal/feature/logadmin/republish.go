@@ -23,7 +23,8 @@ const publishTimeout = 5 * time.Second
 // Republish implements api.Operator. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
 func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
-	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
+	owner := l.Role.LedgerOwner()
+	remote := owner != "" && op.Node != "" && op.Node != owner
 	switch {
 	case len(op.Elsewhere) == 0:
 		if err := l.Role.CheckLeader(); err != nil {

@@ -93,7 +93,7 @@ func (q *Queue) WaitReason(ctx context.Context) (why string, err error) {
 
 // incomplete describes a queue of an own log that has not reached the generation, or returns "".
 func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
-	if m.Config.Broker.Clustered() { // another node may have decided a moment ago
+	if m.Role.SharesStreams() { // another node may have decided a moment ago
 		_, newer, err := m.Records.Generations.RecordOf(ctx, now.Next(now.Spread).Key())
 		if err != nil {
 			return "", err

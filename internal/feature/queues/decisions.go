@@ -55,7 +55,7 @@ func (m *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
 	if err != nil {
 		return held, err
 	}
-	if m.elects() { // use the local streams until a master or the voters say otherwise
+	if m.Role.HasStandbys() { // use the local streams until a master or the voters say otherwise
 		for _, log := range m.Configured.All() {
 			if g := first(&log, held, m.Config.Region); g.Former != nil {
 				m.known.put(m.Config.Region, g)
@@ -259,7 +259,7 @@ func controlKey(log geo.LogName, region geo.Region) string {
 // AnnounceAll announces all layouts again. The deciding node may have crashed before it announced one, and other nodes
 // may be configured differently.
 func (m *Manager) AnnounceAll() {
-	if m.elects() { // the master announces them
+	if m.Role.HasStandbys() { // the master announces them
 		return
 	}
 	for _, log := range m.Configured.All() {

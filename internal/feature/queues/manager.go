@@ -57,9 +57,6 @@ func New(deps Deps) *Manager {
 	return mgr
 }
 
-// elects reports whether the region elects a master among standalone brokers.
-func (m *Manager) elects() bool { return len(m.Config.Broker.Nodes) > 0 }
-
 // Queue is the queue state of one CommitLog.
 type Queue struct {
 	*logs.Log

@@ -13,7 +13,7 @@ import (
 // Guard fences a queue that is not open yet, so that the gate can open. With an elected master, all queues were fenced
 // when the node promised to follow the next master, and the gate opens with the first open queue.
 func (q *Queue) Guard(ctx context.Context) error {
-	if !q.Spread().Several() || q.manager.elects() {
+	if !q.Spread().Several() || q.manager.Role.HasStandbys() {
 		return nil
 	}
 	if _, err := q.Stored().Fence(ctx); err != nil {
@@ -33,7 +33,7 @@ func (q *Queue) Admit() error {
 func (q *Queue) isGuarded() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.guarded || q.manager.elects()
+	return q.guarded || q.manager.Role.HasStandbys()
 }
 
 // route directs a log's messages to its current queues, unless one of them is not guarded yet.

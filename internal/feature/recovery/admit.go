@@ -56,7 +56,7 @@ func (origin *Origin) admitProducers(ctx context.Context, held logs.Stored) erro
 
 // applyLayout sets the queue layout on a copy that becomes the master's. Links replicate epochs, but not the layout.
 func (origin *Origin) applyLayout(ctx context.Context, held logs.Stored) error {
-	if len(origin.manager.Config.Broker.Nodes) == 0 {
+	if !origin.manager.Role.HasStandbys() {
 		return nil
 	}
 	own, err := held.Extent(ctx)
@@ -146,7 +146,7 @@ func (origin *Origin) SyncFence(ctx context.Context, refusal string) error {
 	if !fenced && refusal == "" {
 		return nil
 	}
-	if refusal == "" && origin.manager.Config.Broker.Clustered() {
+	if refusal == "" && origin.manager.Role.SharesStreams() {
 		if unclean, err := origin.checkClusterUnclean(ctx); err != nil || unclean { // it is about to be recovered again
 			return err
 		}
@@ -196,7 +196,7 @@ func (origin *Origin) ShowFenced(refusal string) {
 
 // isFenced reports whether the open log rejects producers. In a cluster, the previous leader may have fenced it.
 func (origin *Origin) isFenced(ctx context.Context) (bool, error) {
-	if origin.manager.Config.Broker.Clustered() {
+	if origin.manager.Role.SharesStreams() {
 		return origin.Stored().Fenced(ctx)
 	}
 	return origin.State().Fenced != "", nil

@@ -74,7 +74,7 @@ func (origin *Origin) share(ctx context.Context, held logs.Stored) error {
 // with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
 // power.
 func (origin *Origin) recall(ctx context.Context, held logs.Stored, bounds *checkpoint.Bounds) error {
-	if !origin.manager.Config.Broker.Clustered() {
+	if !origin.manager.Role.SharesStreams() {
 		return nil
 	}
 	if origin.Pinned && bounds.Known && !bounds.Stale {

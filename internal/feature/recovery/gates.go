@@ -32,7 +32,7 @@ func (m *Manager) SyncFences(ctx context.Context) {
 		switch {
 		case m.Queues.Waiting():
 			timer.Reset(queuePollInterval)
-		case !done || m.Config.Broker.Clustered():
+		case !done || m.Role.SharesStreams():
 			timer.Reset(fenceRetryInterval)
 		default:
 			timer.Stop()

@@ -14,17 +14,15 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/recovery/machine"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/ledger"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
 const (
-	// rebuildingReason marks a log as unclean while it is rebuilt. It is recorded before the stream is removed, and
-	// tells the next start that the ledger may hold entries that belong back in the log. The text is stored and
+	// setAsideReason is the ledger reason of the entries that belong back in a log that is being rebuilt. It is stored and
 	// compared, so it must not change.
-	rebuildingReason = "it is being made anew from other regions, since offsets were lacking in its middle"
-	// setAsideReason is the ledger reason of those entries. It is stored and compared too.
 	setAsideReason = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
 	// lostReason is the stored reason of deletions for entries that no region has.
 	lostReason = "lost: a power cut took them at the origin, and no region has them"
@@ -35,7 +33,7 @@ const (
 // firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
 // entries in its middle.
 func (rec *recovery) firstSurvey(ctx context.Context) (machine.Event, error) {
-	if rec.machine.UncleanReason() != logs.HandedOver {
+	if checkpoint.CauseOf(rec.machine.UncleanReason()) != checkpoint.HandedOver {
 		if err := rec.explainHoles(ctx); err != nil {
 			return nil, err
 		}

@@ -146,7 +146,7 @@ func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 // openLeading recovers the log. In a cluster it continues only while this node leads the stream, and first gives the
 // previous leader time to notice and stop, because two concurrent recoveries would start two epochs.
 func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
-	if !origin.manager.Config.Broker.Clustered() {
+	if !origin.manager.Role.SharesStreams() {
 		return origin.openLog(ctx, fresh)
 	}
 	if _, err := origin.checkClusterUnclean(ctx); err != nil {

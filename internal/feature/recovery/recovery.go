@@ -84,7 +84,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	if err := l.recall(ctx, held, &facts.Checkpoint); err != nil {
 		return nil, err
 	}
-	rebuilding := facts.UncleanReason == rebuildingReason
+	rebuilding := checkpoint.CauseOf(facts.UncleanReason) == checkpoint.Rebuilding
 	neverOpened := own.Last == 0 && !facts.Checkpoint.Known
 	facts.Fresh = fresh || neverOpened
 	l.manager.Role.FillFacts(&facts)
@@ -103,7 +103,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
 		}
-		if rec.origin.manager.Config.Broker.Clustered() {
+		if rec.origin.manager.Role.SharesStreams() {
 			rec.showStep("waits for the other brokers to send the entries that this one is missing")
 			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
 			// whatever is left.

@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/feature/recovery/machine"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -31,7 +32,7 @@ func (rec *recovery) markUnclean() error {
 		return nil
 	}
 	if rec.rebuilding {
-		unclean = rebuildingReason
+		unclean = checkpoint.Rebuilding.Reason()
 	}
 	if err := rec.origin.DataDir.Marker.MarkUnclean(stream, unclean); err != nil {
 		return err
@@ -217,7 +218,7 @@ func (rec *recovery) admit(ctx context.Context) error {
 	if err := l.DataDir.Settle(l.ID, own.Last); err != nil {
 		return fmt.Errorf("record that %s is open: %w", l.ID, err)
 	}
-	if l.manager.Config.Broker.Clustered() {
+	if l.manager.Role.SharesStreams() {
 		if err := errors.Join(l.share(ctx, rec.held), rec.held.Trust(ctx)); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ func (m *Manager) Watch(ctx context.Context) { m.watch(ctx, m.Broker.Reports()) 
 func (m *Manager) watch(ctx context.Context, reports leaderReports) {
 	open := func() []checkpoint.WatchedLog { return m.watched(reports) }
 	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.MessagesReceived, Checkpoint: m.DataDir.Checkpoints.Seen, Log: m.Log}
-	if m.Config.Broker.Clustered() {
+	if m.Role.SharesStreams() {
 		cfg.MessageCount, cfg.Updates = nil, reports.News()
 	}
 	checkpoint.WatchTails(ctx, cfg)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
@@ -28,7 +27,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 		follower := &Origin{Log: &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}}
 		follower.Update(func(s *logs.State) { s.Open = true })
 		mgr := New(Deps{
-			Shared:  &service.Shared{Config: &configs.Config{Broker: configs.Broker{Brokers: 3}}, DataDir: dataDir, Log: slog.New(slog.DiscardHandler)},
+			Shared:  &service.Shared{Role: logs.ClusterRole{}, DataDir: dataDir, Log: slog.New(slog.DiscardHandler)},
 			Workers: oneOrigin{origin: follower},
 		})
 		reports := &fakeReports{updates: make(chan struct{}, 1)}

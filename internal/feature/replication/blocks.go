@@ -277,10 +277,10 @@ func (c *Copy) showBlocks(log *api.Log) {
 
 // holderName names this broker's copy in messages.
 func (c *Copy) holderName() string {
-	if c.manager.Config.Broker.Clustered() || c.manager.Config.Broker.Elects() {
-		return c.manager.Config.Node
+	if c.manager.Role.Alone() {
+		return string(c.Region)
 	}
-	return string(c.Region)
+	return c.manager.Config.Node
 }
 
 // blockHolders returns all holders outside this broker's cluster. A master also has its slaves.

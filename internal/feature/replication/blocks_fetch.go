@@ -66,7 +66,7 @@ func (f *blockFetch) facts(missing geo.Ranges) damageFacts {
 	return damageFacts{
 		missing: missing, front: f.files.Front(), holders: f.states, corrupt: f.files.Salvaged(),
 		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), broker.ErrNotInPlace),
-		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Config.Broker.Elects(),
+		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Role.HasStandbys(),
 	}
 }
 

@@ -133,7 +133,7 @@ func (tn *Tuning) UpdateLimits() {
 
 // pullers returns how many nodes of the region pull the same logs.
 func (tn *Tuning) pullers() uint64 {
-	if len(tn.Config.Broker.Nodes) == 0 {
+	if !tn.Role.HasStandbys() {
 		return 1
 	}
 	n := 0

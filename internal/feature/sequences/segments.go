@@ -69,7 +69,7 @@ func (reg *Registry) Segments(log geo.LogName, region geo.Region) []sequence.Seg
 
 // RefreshSegments implements broker.Sequences.
 func (reg *Registry) RefreshSegments(ctx context.Context, log geo.LogName) error {
-	if !reg.shared.Settings.Current().Broker.Clustered() {
+	if !reg.shared.Role.SharesStreams() {
 		return nil
 	}
 	return reg.write(ctx, log, control.Record{}, nil)

@@ -75,8 +75,8 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 		log := c.describe(l)
 		if sum, ok := lost[l.ID]; ok {
 			log.Ledger = &api.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
-			if c.Config.Broker.Elects() {
-				log.Ledger.Nodes = []string{c.Config.Node}
+			if owner := c.Role.LedgerOwner(); owner != "" {
+				log.Ledger.Nodes = []string{owner}
 			}
 		}
 		log.Unknown = unknown

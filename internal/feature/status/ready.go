@@ -28,7 +28,7 @@ func (c *Collector) closed() iter.Seq[error] {
 			yield(errors.New(why))
 			return
 		}
-		elected := c.Config.Broker.Elects() && c.Role.CheckLeader() == nil
+		elected := c.Role.HasStandbys() && c.Role.CheckLeader() == nil
 		for _, l := range c.Workers.StatusLogs() {
 			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, c.Config.Node)) {
 				return

@@ -195,7 +195,7 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return held.SetMerged(ctx, text)
 		},
 		TailSafe: func() bool {
-			if m.Config.Broker.Clustered() {
+			if m.Role.SharesStreams() {
 				return of.DataDir.SharedSafe(id)
 			}
 			safe, _ := of.DataDir.Marker.TailSafe(id.Stream())

@@ -33,9 +33,3 @@ type Readiness interface {
 	// Unready returns an error if any of them is not.
 	Unready() error
 }
-
-// Capacity limits the number of logs in a region.
-type Capacity interface {
-	// Full returns why the region cannot hold that many more logs, or "".
-	Full(more int) string
-}

@@ -2,29 +2,64 @@ package logs
 
 import (
 	"context"
-	"fmt"
 	"time"
 
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
+	"geomq/internal/service/checkpoint"
 )
 
-// Role is the full leadership interface that the node drives. Features use only Leadership.
+// Role is a node's role within its region: its only node, a broker of a cluster, or a master or slave.
 type Role interface {
-	Leadership
 	ClientPolicy
-	Capacity
 	api.Promoter
+
 	// Run performs the role until ctx is cancelled.
 	Run(ctx context.Context)
 	// Settled reports whether the region's leader is known.
 	Settled() bool
+	// CheckLeader returns an error if another node must execute operations on the region.
+	CheckLeader() error
+	// WhileLeader runs work whenever this node is responsible for the region's singleton tasks, and cancels it when that
+	// ends. It blocks until ctx is cancelled.
+	WhileLeader(ctx context.Context, work func(context.Context))
 	// WithinRole runs work with a context that is cancelled when the node's role changes. Between two roles it does
 	// nothing.
 	WithinRole(ctx context.Context, work func(context.Context))
-	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
-	// the region's own logs.
+
+	// Alone reports whether no other node of the region has its logs.
+	Alone() bool
+	// SharesStreams reports whether other brokers use the same streams and consumers as this one. They may then have
+	// changed them since this node last did.
+	SharesStreams() bool
+	// HasStandbys reports whether each node has its own streams and consumers, with which it can take over the region's logs.
+	HasStandbys() bool
+	// LedgerOwner returns this node's name if each node of the region has its own ledger, or "".
+	LedgerOwner() string
+
+	// Writes reports whether this node is the log's writer. It may make network calls.
+	Writes(ctx context.Context, log *Log) bool
+	// WhileWriter runs work for a log that this node writes, and waits for it. If other brokers can take over or change
+	// the log, it cancels work once one has taken over, or once outdated returns true.
+	WhileWriter(ctx context.Context, log *Log, outdated func() bool, work func(context.Context))
+	// StreamLeader returns the broker that leads the stream through which b serves a log. It makes no network calls.
+	StreamLeader(b *broker.Broker, log geo.CommitLog) (name string, known bool)
+	// Reserve durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
+	// would survive the loss of this node.
+	Reserve(ctx context.Context, log geo.CommitLog, epochs geo.Epochs, last geo.Offset) error
+	// FillFacts adds leadership information to the input of a log's recovery.
+	FillFacts(*checkpoint.Facts)
+	// Full returns why the region cannot hold that many more logs, or "".
+	Full(more int) string
+
+	// Show adds the leader and the copies to a log's status.
+	Show(log *Log, status *api.Log)
+	// Problems returns conflicts with the region's other nodes.
 	Problems() []string
+	// Copies returns the problems of this node's copies of the region's own logs.
 	Copies() []api.Problem
 }
 
@@ -42,40 +77,12 @@ type ClientPolicy interface {
 	Annotate(entries []gateway.Entry) []gateway.Entry
 }
 
-// Run implements Role.
-func (StandaloneRole) Run(context.Context) {}
-
-// Promote implements api.Promoter.
-func (StandaloneRole) Promote(_ context.Context, op api.PromoteRequest, _ api.Report) (api.Outcome, error) {
-	return api.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", api.ErrRefused, op.Region)
+// Siblings returns the other nodes of a region that elects its master.
+func Siblings(cfg *configs.Config) (siblings []geo.Region) {
+	for _, name := range cfg.Broker.Nodes {
+		if name != cfg.Node {
+			siblings = append(siblings, geo.Region(name))
+		}
+	}
+	return siblings
 }
-
-// Settled implements Role.
-func (StandaloneRole) Settled() bool { return true }
-
-// WithinRole implements Role.
-func (StandaloneRole) WithinRole(ctx context.Context, work func(context.Context)) { work(ctx) }
-
-// Full implements Role.
-func (StandaloneRole) Full(int) string { return "" }
-
-// Problems implements Role.
-func (StandaloneRole) Problems() []string { return nil }
-
-// Copies implements Role.
-func (StandaloneRole) Copies() []api.Problem { return nil }
-
-// Permit implements ClientPolicy.
-func (StandaloneRole) Permit() error { return nil }
-
-// Unready implements ClientPolicy.
-func (StandaloneRole) Unready() error { return nil }
-
-// Changed implements ClientPolicy.
-func (StandaloneRole) Changed() <-chan struct{} { return nil }
-
-// Lease implements ClientPolicy.
-func (StandaloneRole) Lease() (time.Duration, bool) { return 0, false }
-
-// Annotate implements ClientPolicy.
-func (StandaloneRole) Annotate(entries []gateway.Entry) []gateway.Entry { return entries }

@@ -8,6 +8,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -122,7 +123,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 
 func (l *ownLog) settled() bool {
 	safe, unclean := l.DataDir.Marker.TailSafe(l.ID.Stream())
-	return safe || unclean == logs.HandedOver
+	return safe || checkpoint.CauseOf(unclean) == checkpoint.HandedOver
 }
 
 // maxLag is the lag up to which a copy counts as up to date. Under load it always lags.

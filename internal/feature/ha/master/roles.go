@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"geomq/broker"
+	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/logs"
@@ -175,5 +177,27 @@ func (m *Member) workAs(ctx context.Context, now *role, log *logs.Log) {
 	<-working.Done() // the worker may return early
 }
 
-// Writes implements logs.Leadership. It is always true, because work on own logs runs within a role.
+// Writes implements logs.Role. It is always true, because work on own logs runs within a role.
 func (m *Member) Writes(context.Context, *logs.Log) bool { return true }
+
+// WhileWriter implements logs.Role. Work on own logs ends with the node's role, so nothing is checked.
+func (m *Member) WhileWriter(ctx context.Context, _ *logs.Log, _ func() bool, work func(context.Context)) {
+	work(ctx)
+}
+
+// StreamLeader implements logs.Role. Each node has a standalone broker.
+func (m *Member) StreamLeader(b *broker.Broker, _ geo.CommitLog) (string, bool) {
+	return b.Name(), true
+}
+
+// Alone implements logs.Role.
+func (m *Member) Alone() bool { return false }
+
+// SharesStreams implements logs.Role.
+func (m *Member) SharesStreams() bool { return false }
+
+// HasStandbys implements logs.Role.
+func (m *Member) HasStandbys() bool { return true }
+
+// LedgerOwner implements logs.Role.
+func (m *Member) LedgerOwner() string { return m.Config.Node }

@@ -25,7 +25,7 @@ func (s *shared) Settled() bool { return s.Master() != "" }
 // Elected reports whether this node holds the lease. Its logs may not be open yet.
 func (s *shared) Elected() bool { return s.Master() == s.Config.Node }
 
-// CheckLeader implements logs.Leadership. Only the master executes operations.
+// CheckLeader implements logs.Role. Only the master executes operations.
 func (s *shared) CheckLeader() error {
 	if s.Elected() {
 		return nil

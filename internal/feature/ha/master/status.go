@@ -101,7 +101,7 @@ func (m *Member) whyBlocked(l *ownLog, master string) string {
 	return ""
 }
 
-// Show implements logs.Leadership. It adds the election state and this node's copy.
+// Show implements logs.Role. It adds the election state and this node's copy.
 func (m *Member) Show(of *logs.Log, log *api.Log) {
 	if !of.IsOwn() {
 		return

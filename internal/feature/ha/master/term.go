@@ -11,7 +11,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/checkpoint"
-	"geomq/internal/service/logs"
 )
 
 // term is the state of a term in which this node is, or is becoming, master: the reservations requested for each log,
@@ -101,7 +100,7 @@ func (t *term) Epoch() uint64 {
 	return t.epoch
 }
 
-// FillFacts implements logs.Leadership. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
+// FillFacts implements logs.Role. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
 // the offsets that they could have used.
 func (t *term) FillFacts(f *checkpoint.Facts) {
 	t.mu.Lock()
@@ -135,16 +134,16 @@ func (t *term) FillFacts(f *checkpoint.Facts) {
 		return
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
-	if f.TailSafe || f.UncleanReason == logs.HandedOver {
+	if f.TailSafe || checkpoint.CauseOf(f.UncleanReason) == checkpoint.HandedOver {
 		f.TailSafe = false
-		f.UncleanReason = logs.HandedOver
+		f.UncleanReason = checkpoint.HandedOver.Reason()
 		f.RecoveryTimeout = f.QueryTimeout
 		f.Confirmers = 0
 		f.RestoredFrom, f.Backup = time.Time{}, false // this copy has followed a master since
 	}
 }
 
-// Reserve implements logs.Leadership. It blocks until a majority of the voters has stored the log's epochs and a reservation
+// Reserve implements logs.Role. It blocks until a majority of the voters has stored the log's epochs and a reservation
 // beyond last. The first call of a term also waits for all other logs and for the lease.
 func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
@@ -200,7 +199,7 @@ func (t *term) complete() bool {
 	})
 }
 
-// WhileLeader implements logs.Leadership.
+// WhileLeader implements logs.Role.
 func (t *term) WhileLeader(ctx context.Context, work func(context.Context)) {
 	for ctx.Err() == nil {
 		serves, changed := t.now()
