@@ -19,8 +19,10 @@ import (
 
 // routeLines describes the HTTP routes of nodes, gateways and the NATS monitoring port.
 func routeLines(t *testing.T, m *goModule) (lines []string) {
+	for _, pattern := range newDeployment(t, 1).regions["us-east"].server.Routes() {
+		lines = append(lines, "route of admin "+pattern)
+	}
 	for server, path := range map[string]string{
-		"admin":             "geomq/internal/admin/apiserver",
 		"admin/gatewayhttp": "geomq/internal/admin/gatewayhttp",
 		"monitoring":        "geomq/internal/broker/access",
 	} {
@@ -33,9 +35,6 @@ func routeLines(t *testing.T, m *goModule) (lines []string) {
 	return lines
 }
 
-// muxTypes are ServeMux and the types that wrap it.
-var muxTypes = []string{"*net/http.ServeMux", "*geomq/internal/admin/apiserver.router"}
-
 // routePattern returns the constant pattern that node passes to a ServeMux, or that is its key in a
 // table of handlers.
 func routePattern(node ast.Node, info *types.Info) (pattern string, ok bool) {
@@ -43,7 +42,7 @@ func routePattern(node ast.Node, info *types.Info) (pattern string, ok bool) {
 	case *ast.CallExpr:
 		method, isMethod := node.Fun.(*ast.SelectorExpr)
 		if isMethod && len(node.Args) == 2 && strings.HasPrefix(method.Sel.Name, "Handle") &&
-			slices.Contains(muxTypes, types.TypeString(info.TypeOf(method.X), nil)) {
+			types.TypeString(info.TypeOf(method.X), nil) == "*net/http.ServeMux" {
 			return stringConstant(node.Args[0], info)
 		}
 	case *ast.KeyValueExpr:

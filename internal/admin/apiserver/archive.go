@@ -21,14 +21,6 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// archive returns the Backend as an Archive, or an error.
-func (s *Server) archive() (api.Archive, error) {
-	if a, ok := s.cfg.Backend.(api.Archive); ok {
-		return a, nil
-	}
-	return nil, fmt.Errorf("%w: this node has no ledger or control logs", api.ErrNotReady)
-}
-
 // elsewhere forwards r and returns true if r names another region or node.
 func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
 	region, node := geo.Region(r.URL.Query().Get("region")), r.URL.Query().Get("node")
@@ -52,7 +44,7 @@ func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	archive, err := s.archive()
+	archive, err := backendAs[api.Archive](s.cfg.Backend)
 	if err != nil {
 		fail(w, err)
 		return
@@ -95,7 +87,7 @@ func (s *Server) serveLedgerEntry(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	id := r.URL.Query().Get("id")
-	archive, err := s.archive()
+	archive, err := backendAs[api.Archive](s.cfg.Backend)
 	if err == nil && id == "" {
 		err = fmt.Errorf("%w: name the record, e.g. ?id=ORDERS@us-east/1/42", api.ErrBadRequest)
 	}
@@ -117,7 +109,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	archive, err := s.archive()
+	archive, err := backendAs[api.Archive](s.cfg.Backend)
 	if err != nil {
 		fail(w, err)
 		return

@@ -165,9 +165,9 @@ func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
 	if a.team != nil {
 		result.Team = a.team.Name
 	}
-	for path, needed := range s.needs {
-		if (a.role.Covers(needed) || (*visible)(a.team).mayRun(path)) && s.trusts(r, a) {
-			result.Orders = append(result.Orders, strings.TrimPrefix(path, api.OperationPath))
+	for path, op := range s.operations {
+		if op.offeredTo(a) && s.trusts(r, a) {
+			result.Orders = append(result.Orders, path)
 		}
 	}
 	slices.Sort(result.Orders)

@@ -7,29 +7,21 @@ import (
 	"net/http"
 	"time"
 
-	"geomq/geo/users"
 	"geomq/internal/admin/api"
 )
 
 // serveSaved wraps a backup handler and requires the admin role.
 func (s *Server) serveSaved(answer func(api.BackupSource, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		caller := callerOf(r.Context())
-		if reason := s.denyReason(caller, users.Admin, "making a backup"); reason != "" {
-			api.WriteError(w, http.StatusForbidden, api.CodeForbidden, reason)
-			return
-		}
-		if !s.trusts(r, caller) {
-			api.WriteError(w, http.StatusForbidden, api.CodeForbidden, fmt.Sprintf(
-				"this node listens on the non-loopback address %s and you presented no certificate: backups there require tls.verify or insecure: true in its configuration", s.Addr()))
+		if !s.requireAdmin(w, r, "making a backup", "backups") {
 			return
 		}
 		if s.elsewhere(w, r) {
 			return
 		}
-		saver, ok := s.cfg.Backend.(api.BackupSource)
-		if !ok {
-			fail(w, fmt.Errorf("%w: this node has nothing to back up", api.ErrNotReady))
+		saver, err := backendAs[api.BackupSource](s.cfg.Backend)
+		if err != nil {
+			fail(w, err)
 			return
 		}
 		if err := answer(saver, w, r); err != nil {

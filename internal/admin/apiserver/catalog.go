@@ -2,7 +2,6 @@ package apiserver
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -90,7 +89,7 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 		log.Streams = append(log.Streams, catalogStream{l.Stream, l.Origin, int(id.Queue), l.First, l.Last, l.Entries, l.Bytes})
 	}
 	switch a := callerOf(r.Context()); {
-	case a.role.Covers(s.needs[api.PathOf(api.PublishRequest{}.Verb())]):
+	case a.role.Covers(s.operations["message/publish"].requiredRole()):
 		for _, log := range c.Logs {
 			if log.Name == log.Name.Base() {
 				c.Publish = append(c.Publish, log.Topics...)
@@ -106,9 +105,9 @@ func (s *Server) serveClients(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
 		return
 	}
-	lister, ok := s.cfg.Backend.(api.ConnectionLister)
-	if !ok {
-		fail(w, fmt.Errorf("%w: this node does not list its clients", api.ErrNotReady))
+	lister, err := backendAs[api.ConnectionLister](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	all, err := lister.Connections()

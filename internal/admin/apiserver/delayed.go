@@ -15,16 +15,14 @@ import (
 	"geomq/internal/admin/apiclient"
 )
 
-var errNoDelayed = fmt.Errorf("%w: this node does not handle delayed messages", api.ErrNotReady)
-
 func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(api.DelayedService)
-	if !ok {
-		fail(w, errNoDelayed)
+	service, err := backendAs[api.DelayedService](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	limit := pageSize
-	err := limitParam(r.URL.Query(), &limit)
+	err = limitParam(r.URL.Query(), &limit)
 	var list api.DelayedList
 	if name, team := r.URL.Query().Get("log"), visibleTo(r); err == nil && team == nil {
 		list, err = s.gatherDelayed(r, service, name, limit)
@@ -103,9 +101,9 @@ func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.Delayed
 }
 
 func (s *Server) serveDelayedBacklog(w http.ResponseWriter, r *http.Request) {
-	counter, ok := s.cfg.Backend.(api.BacklogCounter)
-	if !ok {
-		fail(w, errNoDelayed)
+	counter, err := backendAs[api.BacklogCounter](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	switch backlog, err := counter.LaterBacklog(r.Context(), r.URL.Query().Get("log")); {

@@ -20,7 +20,8 @@
 //	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=  connectivity check between nodes
 //	POST /api/v1/do/log/purge, region/drain, …  operations
 //
-// routes.go lists all routes and the role that each operation requires. teams.go lists those that a team may use without a role.
+// routes.go has two tables: the read-only routes, and the operations with their roles. Both say what a team's user may do
+// without a role.
 //
 // # Operations
 //

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -14,9 +13,9 @@ import (
 )
 
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(api.GroupService)
-	if !ok {
-		fail(w, errNoGroups)
+	service, err := backendAs[api.GroupService](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	groups, err := service.Groups(r.Context())
@@ -69,13 +68,13 @@ func (s *Server) queryGroups(ctx context.Context, n api.Node) []api.Group {
 }
 
 func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(api.GroupService)
-	if !ok {
-		fail(w, errNoGroups)
+	service, err := backendAs[api.GroupService](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	limit, team := pageSize, visibleTo(r)
-	err := api.FirstError(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
+	err = api.FirstError(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
 	var letters []api.DeadLetter
 	if err == nil {
 		letters, err = service.DeadLetters(team.limit(r.Context()), r.PathValue("name"), limit)
@@ -89,9 +88,9 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
-	adopter, ok := s.cfg.Backend.(api.GroupAdopter)
-	if !ok {
-		fail(w, errNoGroups)
+	adopter, err := backendAs[api.GroupAdopter](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	q := api.DurableQuery{Name: r.PathValue("name"), Team: r.URL.Query().Get("team"), Log: geo.LogName(r.URL.Query().Get("log"))}
@@ -109,10 +108,8 @@ func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// memberList serves the members of a group. Teams may list the same group name, so a team sees only its own clients.
-type memberList struct{ *Server }
-
-func (s memberList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// serveMembers lists the members of a group. Teams may list the same group name, so a team sees only its own clients.
+func (s *Server) serveMembers(w http.ResponseWriter, r *http.Request) {
 	team, name := visibleTo(r), r.PathValue("name")
 	if err := team.checkGroup(name); err != nil {
 		fail(w, err)
@@ -121,9 +118,9 @@ func (s memberList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
 		return
 	}
-	lister, ok := s.cfg.Backend.(api.MemberLister)
-	if !ok {
-		fail(w, fmt.Errorf("%w: this node does not list the members of groups", api.ErrNotReady))
+	lister, err := backendAs[api.MemberLister](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	all, err := lister.Members(name)

@@ -76,7 +76,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
 	return a, false
 }
 
-// openPaths need no authentication. They are for monitoring and reveal no message data.
+// openPaths need no authentication, also at a Server from NewMonitor. They are for monitoring and reveal no message data.
 var openPaths = []string{"/healthz", "/readyz", "/metrics"}
 
 // hasClientCert reports whether the caller presented a verified certificate.
@@ -91,9 +91,28 @@ func (s *Server) forbids(r *http.Request, a caller) string {
 	case !api.SameSite(r):
 		return "cross-site operations are not allowed"
 	case !s.trusts(r, a):
-		return fmt.Sprintf("this node listens on the non-loopback address %s and you presented no certificate: operations there require tls.verify or insecure: true in its configuration", s.Addr())
+		return s.untrustedReason("operations")
 	}
 	return ""
+}
+
+// requireAdmin restricts a read-only route like a destructive operation. If the caller is refused, it responds and
+// returns false. The response names the action, such as "making a backup", or its results, such as "backups".
+func (s *Server) requireAdmin(w http.ResponseWriter, r *http.Request, action, results string) bool {
+	by := callerOf(r.Context())
+	reason := s.denyReason(by, users.Admin, action)
+	if reason == "" && !s.trusts(r, by) {
+		reason = s.untrustedReason(results)
+	}
+	if reason != "" {
+		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, reason)
+	}
+	return reason == ""
+}
+
+// untrustedReason explains the refusal of a caller for whom trusts is false.
+func (s *Server) untrustedReason(refused string) string {
+	return fmt.Sprintf("this node listens on the non-loopback address %s and you presented no certificate: %s there require tls.verify or insecure: true in its configuration", s.Addr(), refused)
 }
 
 // trusts reports whether the caller is authenticated, local, or allowed by Insecure.

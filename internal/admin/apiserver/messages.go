@@ -16,8 +16,6 @@ const (
 	maxMessageWait               = 20 * time.Second
 )
 
-var errNoMessages = fmt.Errorf("%w: this node does not serve messages", api.ErrNotReady)
-
 func (s *Server) serveMessages(w http.ResponseWriter, r *http.Request) {
 	q, err := messageQuery(r.URL.Query())
 	if err = api.FirstError(err, visibleTo(r).checkStream(q.Stream)); err != nil {
@@ -27,9 +25,9 @@ func (s *Server) serveMessages(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
 		return
 	}
-	service, ok := s.cfg.Backend.(api.MessageService)
-	if !ok {
-		fail(w, errNoMessages)
+	service, err := backendAs[api.MessageService](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
 		return
 	}
 	page, err := service.Messages(r.Context(), q)
@@ -76,4 +74,24 @@ func messageQuery(values url.Values) (q api.MessageQuery, err error) {
 	err = limitParam(values, &q.Limit)
 	q.Limit, q.Wait = min(q.Limit, maxMessages), min(q.Wait, maxMessageWait)
 	return q, err
+}
+
+func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request) {
+	offset, err := strconv.ParseUint(r.PathValue("offset"), 10, 64)
+	if err != nil || offset == 0 {
+		fail(w, fmt.Errorf("%w: %q is not a valid offset; offsets start at 1", api.ErrBadRequest, r.PathValue("offset")))
+		return
+	}
+	if s.elsewhere(w, r) {
+		return
+	}
+	view, err := s.cfg.Backend.Entry(r.Context(), r.PathValue("stream"), geo.Offset(offset))
+	if team := visibleTo(r); !team.entry(r.PathValue("stream"), view.Subject) {
+		err = team.checkStream(r.PathValue("stream"))
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	api.WriteJSON(w, http.StatusOK, view)
 }

@@ -18,25 +18,50 @@ import (
 // maxOperationBytes limits an operation's body. It fits more than 100,000 separate offsets.
 const maxOperationBytes = 4 << 20
 
-// commands has the commands whose names differ from the verbs of their operations.
-var commands = map[string]string{
-	api.BackupDoneRequest{}.Verb():    "backup",
-	api.PublishRequest{}.Verb():       "publishing through the admin API",
-	api.DropDelayedRequest{}.Verb():   "delayed drop",
-	api.DropDeadRequest{}.Verb():      "group dead-letters drop",
-	api.RetryDeadRequest{}.Verb():     "group dead-letters retry",
-	api.RepublishDeadRequest{}.Verb(): "group dead-letters republish",
+// runFunc runs an operation on this node.
+type runFunc[O api.Operation] func(api.Operator, context.Context, O, api.Report) (api.Outcome, error)
+
+// operation is a row of operationTable: how requests of type O are authorized and run.
+type operation[O api.Operation] struct {
+	role users.Role
+	run  runFunc[O]
+	// command names the operation to a caller who is refused. The default is the request's verb.
+	command string
+	// team applies to a team's user who lacks the role. If it is nil, such a user is refused.
+	team *teamRule[O]
 }
 
-// serveOperation checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
-// It responds with one JSON line per update and a final one with the outcome or error.
-func serveOperation[O api.Operation](s *Server, needed users.Role, do func(api.Operator, context.Context, O, api.Report) (api.Outcome, error)) http.HandlerFunc {
+// anyOperation is an operation with any type of request.
+type anyOperation interface {
+	requiredRole() users.Role
+	// offeredTo reports whether a caller may run at least some requests.
+	offeredTo(caller) bool
+	handler(*Server) http.HandlerFunc
+}
+
+func (o operation[O]) requiredRole() users.Role { return o.role }
+
+func (o operation[O]) offeredTo(by caller) bool {
+	if o.limitsToTeam(by) {
+		return o.team.offered((*visible)(by.team))
+	}
+	return by.role.Covers(o.role)
+}
+
+// limitsToTeam reports whether the rule for teams applies to a caller.
+func (o operation[O]) limitsToTeam(by caller) bool {
+	return !by.role.Covers(o.role) && o.team != nil && by.team != nil
+}
+
+// handler authorizes the caller, then runs the operation or forwards it to the region that must run it. It responds with
+// one JSON line per update and a final one with the outcome or error.
+func (o operation[O]) handler(s *Server) http.HandlerFunc {
 	var kind O
-	s.needs[api.PathOf(kind.Verb())] = needed
+	command := cmp.Or(o.command, kind.Verb())
 	return func(w http.ResponseWriter, r *http.Request) {
 		by := callerOf(r.Context())
-		asTeam := !by.role.Covers(needed) && isTeamOperation(kind) && by.team != nil
-		if reason := s.denyReason(by, needed, cmp.Or(commands[kind.Verb()], kind.Verb())); reason != "" && !asTeam {
+		asTeam := o.limitsToTeam(by)
+		if reason := s.denyReason(by, o.role, command); reason != "" && !asTeam {
 			api.WriteError(w, http.StatusForbidden, api.CodeForbidden, reason)
 			return
 		}
@@ -56,12 +81,12 @@ func serveOperation[O api.Operation](s *Server, needed users.Role, do func(api.O
 		run := func(ctx context.Context, operator api.Operator, report api.Report) (api.Outcome, error) {
 			if asTeam {
 				team := (*visible)(by.team)
-				if err := team.checkOperation(ctx, s.cfg.Backend, op); err != nil {
+				if err := o.team.check(team, ctx, s.cfg.Backend, op); err != nil {
 					return api.Outcome{}, err
 				}
 				ctx = team.limit(ctx)
 			}
-			return do(operator, ctx, op, report)
+			return o.run(operator, ctx, op, report)
 		}
 		remote := region != "" && region != s.region() && !s.deletesWithoutOrigin(r, op, region)
 		err = retryWithoutLeader(r.Context(), func() error {
@@ -79,9 +104,9 @@ func serveOperation[O api.Operation](s *Server, needed users.Role, do func(api.O
 // runInRegion runs an operation on this node, or on another node of its region if this one declines. If it returns an
 // error, it has written nothing.
 func (s *Server) runInRegion(w http.ResponseWriter, r *http.Request, op api.Operation, body []byte, run func(context.Context, api.Operator, api.Report) (api.Outcome, error)) error {
-	operator, ok := s.cfg.Backend.(api.Operator)
-	if !ok {
-		return fmt.Errorf("%w: this node does not accept operations", api.ErrNotReady)
+	operator, err := backendAs[api.Operator](s.cfg.Backend)
+	if err != nil {
+		return err
 	}
 	out := newOperationStream(w, op)
 	began := time.Now()
@@ -100,26 +125,6 @@ func (s *Server) runInRegion(w http.ResponseWriter, r *http.Request, op api.Oper
 	}
 	out.end(s.identity(outcome), err)
 	return nil
-}
-
-// Errors for optional interfaces that the Backend does not implement.
-var (
-	errNoBuckets  = fmt.Errorf("%w: this node does not manage multi-region buckets", api.ErrNotReady)
-	errNoDrainer  = fmt.Errorf("%w: this node's broker can't be drained", api.ErrNotReady)
-	errNoGroups   = fmt.Errorf("%w: this node does not manage consumer groups", api.ErrNotReady)
-	errNoRetirer  = fmt.Errorf("%w: this node cannot retire logs", api.ErrNotReady)
-	errNoMigrator = fmt.Errorf("%w: this node cannot migrate streams", api.ErrNotReady)
-)
-
-// ifImplements adapts a method of the optional interface K for serveOperation. It returns unsupported if the Operator is
-// not a K.
-func ifImplements[K any, O api.Operation](unsupported error, do func(K, context.Context, O, api.Report) (api.Outcome, error)) func(api.Operator, context.Context, O, api.Report) (api.Outcome, error) {
-	return func(operator api.Operator, ctx context.Context, op O, report api.Report) (api.Outcome, error) {
-		if impl, ok := operator.(K); ok {
-			return do(impl, ctx, op, report)
-		}
-		return api.Outcome{}, unsupported
-	}
 }
 
 // readOperation decodes r's body strictly, because a partly understood operation must not run.
@@ -164,14 +169,4 @@ func (s *Server) execute(ctx context.Context, out *operationStream, do func(cont
 			out.write()
 		}
 	}
-}
-
-func servePromote(s *Server, needed users.Role) http.HandlerFunc {
-	return serveOperation(s, needed, func(o api.Operator, ctx context.Context, op api.PromoteRequest, report api.Report) (api.Outcome, error) {
-		p, ok := o.(api.Promoter)
-		if !ok {
-			return api.Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", api.ErrRefused, op.Region)
-		}
-		return p.Promote(ctx, op, report)
-	})
 }

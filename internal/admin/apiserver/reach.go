@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"fmt"
 	"net/http"
 
 	"geomq/geo"
@@ -10,15 +9,15 @@ import (
 
 // serveReach is restricted to nodes, because others could use it to scan the node's network.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
-	reacher, able := s.cfg.Backend.(api.ConnectivityChecker)
+	checker, err := backendAs[api.ConnectivityChecker](s.cfg.Backend)
 	q := r.URL.Query()
 	switch {
 	case !callerOf(r.Context()).node:
 		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, "only nodes of this deployment, with the same gossip.key, may make this request")
-	case !able:
-		fail(w, fmt.Errorf("%w: this node does not support connectivity checks", api.ErrNotReady))
+	case err != nil:
+		fail(w, err)
 	default:
-		api.WriteJSON(w, http.StatusOK, reacher.Reach(r.Context(), api.Ports{
+		api.WriteJSON(w, http.StatusOK, checker.Reach(r.Context(), api.Ports{
 			Region: geo.Region(q.Get("region")), Node: q.Get("node"), Boot: q.Get("boot"),
 			NATS: q.Get("nats"), Gossip: q.Get("gossip"), Admin: q.Get("admin"),
 		}))

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -70,12 +68,8 @@ func as(t *testing.T, s *Server, name string) *apiclient.Client {
 	return c
 }
 
-// The test covers every route in routes.go, so that none is left open by mistake.
+// The test covers every route, so that none is left open by mistake.
 func TestEachRouteRequiresARole(t *testing.T) {
-	source, err := os.ReadFile("routes.go")
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := serve(t, &operator{node: orders("us-east", 5)}, newTestUsers(t, true, allRoles).configure)
 	request := func(path, user string) int {
 		method, op := http.MethodGet, strings.HasPrefix(path, api.OperationPath)
@@ -102,22 +96,21 @@ func TestEachRouteRequiresARole(t *testing.T) {
 		return answer.StatusCode
 	}
 	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "group/drop-dead", "bucket/delete", "region/promote", "region/remove", "region/rebuild"}
-	found := 0
-	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((api\.Prefix|api\.OperationPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
-		found++
-		path := map[string]string{"api.Prefix": api.Prefix, "api.OperationPath": api.OperationPath}[route[1]] + route[2]
-		path = strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(path)
+	for _, pattern := range s.Routes() {
+		path := strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(pattern)
+		route, isOperation := strings.CutPrefix(pattern, api.OperationPath)
+		route = strings.TrimPrefix(route, api.Prefix)
 		may := []string{"viewer", "operator", "root"}
 		switch {
-		case slices.Contains(openPaths, path):
+		case path == "/healthz", path == "/readyz", path == "/metrics":
 			may = []string{"", "app", "viewer", "operator", "root"}
-		case route[2] == "reach": // only for nodes
+		case route == "reach": // only for nodes
 			may = nil
-		case slices.Contains(destroy, route[2]), strings.HasPrefix(route[2], "backup"): // a backup includes secrets
+		case slices.Contains(destroy, route), strings.HasPrefix(route, "backup"): // a backup includes secrets
 			may = []string{"root"}
 		case strings.HasPrefix(path, "/debug/pprof/"):
 			may = []string{"root"}
-		case route[1] == "api.OperationPath":
+		case isOperation:
 			may = []string{"operator", "root"}
 		}
 		for _, user := range []string{"", "app", "viewer", "operator", "root"} {
@@ -127,11 +120,46 @@ func TestEachRouteRequiresARole(t *testing.T) {
 			}
 		}
 	}
-	if found < 40 {
-		t.Errorf("found only %d routes in routes.go", found)
+	if found := len(s.Routes()); found < 40 {
+		t.Errorf("found only %d routes", found)
 	}
 	if code := request(api.Prefix+"status", "unlisted"); code != http.StatusUnauthorized {
 		t.Errorf("a wrong password: %d", code)
+	}
+}
+
+func (operation[O]) verb() string {
+	var kind O
+	return kind.Verb()
+}
+
+// A client derives the path from the request's verb.
+func TestOperationsAreServedAtThePathsOfTheirVerbs(t *testing.T) {
+	for path, op := range new(Server).operationTable() {
+		verb := op.(interface{ verb() string }).verb()
+		if api.OperationPath+path != api.PathOf(verb) {
+			t.Errorf("%q is served at %s", verb, path)
+		}
+	}
+}
+
+func TestOperationsOfferedToTeams(t *testing.T) {
+	for want, team := range map[string]*users.Team{
+		"":                            {},
+		"group/retry-dead":            {Groups: []string{"BILLING"}},
+		"group/drop-dead group/reset": {CreateGroups: true},
+		"later/drop message/publish":  {Publish: []geo.Topic{"orders.>"}},
+	} {
+		var offered []string
+		for path, op := range new(Server).operationTable() {
+			if op.offeredTo(caller{team: team}) {
+				offered = append(offered, path)
+			}
+		}
+		slices.Sort(offered)
+		if got := strings.Join(offered, " "); got != want {
+			t.Errorf("team %+v is offered %q, want %q", team, got, want)
+		}
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"geomq/geo/certs"
-	"geomq/geo/users"
 	"geomq/internal/admin/api"
 )
 
@@ -27,17 +26,19 @@ type Server struct {
 	cfg       Config
 	listener  net.Listener
 	http      *http.Server
-	mux       router             // written only by New
 	peers     peers              // clients for other nodes
 	cancel    context.CancelFunc // cancels all requests
 	stop      sync.Once
-	teams     bool // it serves the routes in teamRoutes
 	lags      lags
 	backlogs  backlogs
 	dashboard dashboardCache
 	unlisted  unlistedCallers
 	gateways  gatewayRegistry
-	needs     map[string]users.Role // required role by operation path; written only by New
+
+	// The following fields are written only by New. They are nil in a Server from NewMonitor.
+	reads      map[string]readRoute
+	operations map[string]anyOperation
+	teamRoutes *http.ServeMux // only matches the requests that a team's user may make without a role
 }
 
 // New opens the listener, so Addr is valid and a port in use is reported immediately, with an error that matches
@@ -51,10 +52,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return open(cfg, func(s *Server) http.Handler {
-		s.teams = true
-		return s.routes(metrics)
-	})
+	return open(cfg, func(s *Server) http.Handler { return s.routes(metrics) })
 }
 
 // NewMonitor returns a Server that serves pages to callers who may read the admin API of cfg.
@@ -72,7 +70,7 @@ func open(cfg Config, responses func(*Server) http.Handler) (*Server, error) {
 		return nil, fmt.Errorf("listen for HTTP at %s: %w", cfg.Listen, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{cfg: cfg, listener: listener, cancel: cancel, needs: map[string]users.Role{}}
+	s := &Server{cfg: cfg, listener: listener, cancel: cancel}
 	s.peers = peers{secure: s.secure(), login: s.cfg.login()}
 	s.http = &http.Server{
 		Handler:     s.guard(responses(s)),
@@ -128,7 +126,7 @@ func (s *Server) Run(ctx context.Context) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	go s.watchLags(watching)
-	if s.teams {
+	if s.reads != nil { // a monitor does not serve them
 		go s.watchBacklogs(watching)
 	}
 	select {

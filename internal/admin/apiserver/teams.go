@@ -13,31 +13,17 @@ import (
 	"geomq/internal/base/schedule"
 )
 
-// A team's user without an admin role may call the routes in teamRoutes, whose handlers show only what the team may
-// use, and the operations that isTeamOperation lists.
-
-// teamRoutes are patterns of Server.routes.
-var teamRoutes = func() *http.ServeMux {
-	mux := http.NewServeMux()
-	for _, pattern := range []string{
-		"self", "regions", "logs", "catalog", "messages", "entries/{stream}/{offset}", "trace",
-		"groups", "groups/{name}/history", "groups/{name}/dead-letters", "groups/{name}/members", "later", "clients", "do/",
-	} {
-		mux.Handle(api.Prefix+pattern, http.NotFoundHandler())
-	}
-	mux.Handle("/{$}", http.NotFoundHandler())
-	mux.Handle("/login", http.NotFoundHandler())
-	return mux
-}()
-
 // teamHeader marks a forwarded request, and a response, that is limited to the caller's team. A forwarding node relays no other response to a team's
 // user, because an older node, or one with another users file, would show everything.
 const teamHeader = "Geomq-Team"
 
 // admitsTeam reports whether a caller without the role view may make a request.
 func (s *Server) admitsTeam(r *http.Request, a caller) bool {
-	_, pattern := teamRoutes.Handler(r)
-	return s.teams && a.team != nil && pattern != ""
+	if s.teamRoutes == nil || a.team == nil {
+		return false
+	}
+	_, pattern := s.teamRoutes.Handler(r)
+	return pattern != ""
 }
 
 // visible is the team to which a caller is limited. It is nil for a caller who may see everything.
@@ -117,13 +103,6 @@ func (v *visible) checkGroupChange(name string) error {
 		api.ErrForbidden, v.Name, name)
 }
 
-func (v *visible) checkSubject(subject string) error {
-	if !v.subject(subject) {
-		return fmt.Errorf("%w: team %s may not publish to %s; add the topic to the team's publish in the users file", api.ErrForbidden, v.Name, subject)
-	}
-	return nil
-}
-
 // status returns the parts of a status that the routes logs, regions and catalog show.
 func (v *visible) status(st api.Status) api.Status {
 	if v == nil {
@@ -152,48 +131,38 @@ func (v *visible) groups(all []api.Group) []api.Group {
 	return shown
 }
 
-// isTeamOperation reports whether a team may run op on its own groups and topics.
-func isTeamOperation(op api.Operation) bool {
-	switch op.(type) {
-	case api.RetryDeadRequest, api.ResetGroupRequest, api.DropDeadRequest, api.PublishRequest, api.DropDelayedRequest:
-		return true
-	}
-	return false
+// teamRule says which requests of an operation a team may run.
+type teamRule[O api.Operation] struct {
+	// offered reports whether the team's rights allow any request. It only decides whether the console shows the operation.
+	offered func(*visible) bool
+	// check returns an error unless the team may run a request.
+	check func(*visible, context.Context, api.Backend, O) error
 }
 
-// mayRun reports whether the team's rights allow some uses of the operation at a path.
-func (v *visible) mayRun(path string) bool {
-	switch {
-	case v == nil:
-		return false
-	case path == api.PathOf(api.RetryDeadRequest{}.Verb()):
-		return len(v.Groups) > 0
-	case path == api.PathOf(api.ResetGroupRequest{}.Verb()), path == api.PathOf(api.DropDeadRequest{}.Verb()):
-		return v.CreateGroups
-	case path == api.PathOf(api.PublishRequest{}.Verb()), path == api.PathOf(api.DropDelayedRequest{}.Verb()):
-		return len(v.Publish) > 0
-	}
-	return false
+func forTeams[O api.Operation](offered func(*visible) bool, check func(*visible, context.Context, api.Backend, O) error) *teamRule[O] {
+	return &teamRule[O]{offered: offered, check: check}
 }
 
-// checkOperation returns an error unless the team may run op.
-func (v *visible) checkOperation(ctx context.Context, backend api.Backend, op api.Operation) error {
-	switch op := op.(type) {
-	case api.RetryDeadRequest:
-		return v.checkGroup(op.Name)
-	case api.ResetGroupRequest:
-		return v.checkGroupChange(op.Name)
-	case api.DropDeadRequest:
-		return v.checkDropDead(op)
-	case api.PublishRequest:
-		return v.checkSubject(op.Subject)
-	case api.DropDelayedRequest:
-		return v.checkDropDelayed(ctx, backend, op)
-	}
-	return fmt.Errorf("%w: team %s may not run %s", api.ErrForbidden, v.Name, op.Verb())
+func (v *visible) hasGroups() bool     { return len(v.Groups) > 0 }
+func (v *visible) changesGroups() bool { return v.CreateGroups }
+func (v *visible) hasTopics() bool     { return len(v.Publish) > 0 }
+
+func (v *visible) checkRetryDead(_ context.Context, _ api.Backend, op api.RetryDeadRequest) error {
+	return v.checkGroup(op.Name)
 }
 
-func (v *visible) checkDropDead(op api.DropDeadRequest) error {
+func (v *visible) checkReset(_ context.Context, _ api.Backend, op api.ResetGroupRequest) error {
+	return v.checkGroupChange(op.Name)
+}
+
+func (v *visible) checkPublish(_ context.Context, _ api.Backend, op api.PublishRequest) error {
+	if !v.subject(op.Subject) {
+		return fmt.Errorf("%w: team %s may not publish to %s; add the topic to the team's publish in the users file", api.ErrForbidden, v.Name, op.Subject)
+	}
+	return nil
+}
+
+func (v *visible) checkDropDead(_ context.Context, _ api.Backend, op api.DropDeadRequest) error {
 	if err := v.checkGroupChange(op.Name); err != nil {
 		return err
 	}
@@ -205,9 +174,9 @@ func (v *visible) checkDropDead(op api.DropDeadRequest) error {
 }
 
 func (v *visible) checkDropDelayed(ctx context.Context, backend api.Backend, op api.DropDelayedRequest) error {
-	service, ok := backend.(api.DelayedService)
-	if !ok {
-		return errNoDelayed
+	service, err := backendAs[api.DelayedService](backend)
+	if err != nil {
+		return err
 	}
 	position := fmt.Sprintf("%s/%d", op.Log, op.Offset)
 	list, err := service.Later(ctx, position, 1)

@@ -16,12 +16,10 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
 		return
 	}
-	tracer, able := s.cfg.Backend.(api.Tracer)
+	tracer, unsupported := backendAs[api.Tracer](s.cfg.Backend)
 	query, err := traceQuery(r.URL.Query())
 	team := visibleTo(r)
-	if err = api.FirstError(err, team.checkStream(query.Stream)); err == nil && !able {
-		err = fmt.Errorf("%w: this node cannot search for messages", api.ErrNotReady)
-	}
+	err = api.FirstError(err, team.checkStream(query.Stream), unsupported)
 	var page api.TracePage
 	if err == nil {
 		page, err = tracer.Trace(r.Context(), query)

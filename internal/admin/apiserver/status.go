@@ -1,0 +1,149 @@
+package apiserver
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
+)
+
+func serveHealth(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }
+
+func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
+	if s.cfg.Clients != nil && s.cfg.Clients.Exchange(r.Header, w.Header()) {
+		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, "it is shutting down")
+		return
+	}
+	left, elected := s.cfg.Backend.Lease() // read first, so that Ready detects an expiry in between
+	if err := s.cfg.Backend.Ready(); err != nil {
+		if r.URL.Query().Get("gateway") == "true" && s.cfg.Gateway != nil && failedOver(s.cfg.Gateway()) {
+			io.WriteString(w, "ready: the gateway sends clients to another region\n")
+			return
+		}
+		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, err.Error())
+		return
+	}
+	for _, throttle := range s.cfg.Backend.Brakes() {
+		w.Header().Add(gateway.ThrottleHeader, throttle.String())
+	}
+	if s.cfg.Isolation != nil {
+		s.cfg.Isolation().AddTo(w.Header())
+	}
+	if elected {
+		w.Header().Set(gateway.LeaseHeader, left.String())
+	}
+	io.WriteString(w, "ready\n")
+}
+
+// failedOver reports whether a gateway serves clients although no broker of its own region does. While one does, or
+// may, a node that is not ready must say so: a rolling upgrade waits for that node before it stops the next one.
+func failedOver(st gateway.Status) bool {
+	elsewhere := false
+	for _, b := range st.Backends {
+		switch {
+		case b.Region != st.Region:
+			elsewhere = elsewhere || b.State == gateway.StateUp
+		case b.State == gateway.StateUp, b.State == gateway.StateSuspect, b.State == gateway.StateUnknown, b.State == gateway.StateRecovering:
+			return false
+		}
+	}
+	return elsewhere
+}
+
+// serve responds with a part of the Status.
+func (s *Server) serve(part func(api.Status) any) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		switch scope := api.Scope(r.URL.Query().Get("scope")); scope {
+		case api.ScopeLocal, "":
+			api.WriteJSON(w, http.StatusOK, part(visibleTo(r).status(s.localOf(r.URL.Query().Get("stream")))))
+		case api.ScopeAll:
+			all := s.All(r.Context())
+			if r.Context().Err() != nil { // the result is incomplete
+				fail(w, fmt.Errorf("%w: this node is shutting down; try another one", api.ErrNotReady))
+				return
+			}
+			api.WriteJSON(w, http.StatusOK, part(visibleTo(r).status(all)))
+		default:
+			fail(w, fmt.Errorf("%w: scope must be local or all, not %q", api.ErrBadRequest, scope))
+		}
+	}
+}
+
+func wholeStatus(st api.Status) any { return st }
+
+func logsOf(st api.Status) any {
+	return struct {
+		Logs     []api.Log  `json:"logs"`
+		Problems []string   `json:"problems,omitempty"`
+		At       time.Time  `json:"at"`
+		Region   geo.Region `json:"region"`
+	}{st.Logs, st.Problems, st.At, st.Region}
+}
+
+func linksOf(st api.Status) any {
+	return struct {
+		Links    []api.Link `json:"links"`
+		Problems []string   `json:"problems,omitempty"`
+	}{st.Links, st.Problems}
+}
+
+// serveRegions avoids querying the broker for the local scope.
+func (s *Server) serveRegions(w http.ResponseWriter, r *http.Request) {
+	type answer struct {
+		Regions  []api.Region `json:"regions"`
+		Problems []string     `json:"problems,omitempty"`
+	}
+	s.registerGateway(r)
+	if scope := api.Scope(r.URL.Query().Get("scope")); scope == api.ScopeLocal || scope == "" {
+		api.WriteJSON(w, http.StatusOK, answer{Regions: complete(s.cfg.Backend.Regions())})
+		return
+	}
+	s.serve(func(st api.Status) any { return answer{st.Regions, st.Problems} })(w, r)
+}
+
+// complete copies regions so that lists are never null.
+func complete(regions []api.Region) []api.Region {
+	regions = append([]api.Region{}, regions...)
+	for i := range regions {
+		regions[i].Nodes = append([]api.Node{}, regions[i].Nodes...)
+	}
+	return regions
+}
+
+// local returns this node's full Status.
+func (s *Server) local() api.Status { return s.localOf("") }
+
+// localOf is like local, but may omit all logs except stream if that is not empty.
+func (s *Server) localOf(stream string) api.Status {
+	var st api.Status
+	if one, can := s.cfg.Backend.(api.LogShower); can && stream != "" {
+		st = one.LocalOf(stream)
+	} else {
+		st = s.cfg.Backend.Local()
+	}
+	st.API, st.Scope = api.APIVersion, api.ScopeLocal
+	if st.At.IsZero() {
+		st.At = time.Now()
+	}
+	st.Regions = complete(st.Regions)
+	st.Logs, st.Links = assess.DedupeLogs(st.Logs), assess.DedupeLinks(assess.NamedLinks(&st))
+	for i := range st.Logs {
+		if l := &st.Logs[i]; !l.LastTime.IsZero() {
+			idle := max(0, st.At.Sub(l.LastTime).Seconds())
+			l.IdleSeconds = &idle
+		}
+	}
+	st.Unlisted = s.unlisted.with(st.Unlisted, st.At)
+	st.Gateways = s.knownGateways(&st)
+	if stream == "" {
+		st.Verdict = assess.Assess(st)
+	} else { // one log is not enough to assess a region
+		st.Verdict = api.Assessment{Code: assess.Worse(0, api.Uncertain)}
+	}
+	return st
+}
