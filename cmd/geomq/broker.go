@@ -163,7 +163,7 @@ node can be stopped. The drain ends when the node restarts, or with --undo.` + o
 			if op.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
 				return err
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			_, err = a.execute(cmd.Context(), d, &f, op)
 			return err
 		},
 	}

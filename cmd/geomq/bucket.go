@@ -44,7 +44,7 @@ down, the bucket is read-only.` + operationHelp,
 				return usagef("geomq bucket create needs --home REGION: the region that handles the bucket's writes")
 			}
 			op.Bucket = geo.Bucket(args[0])
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -75,7 +75,7 @@ ledger ls). New revisions then start 50,000 higher.` + operationHelp,
 				return usagef("geomq bucket move needs --home REGION: the new home region")
 			}
 			op.Bucket, op.Reason = geo.Bucket(args[0]), f.reason
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -98,7 +98,7 @@ is down deletes it when it returns.` + operationHelp,
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := admin.DeleteBucketRequest{Bucket: geo.Bucket(args[0]), Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

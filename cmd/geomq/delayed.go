@@ -216,7 +216,7 @@ has the message's log, and reports if the message has already been sent.` + oper
 				return err
 			}
 			op := admin.DropDelayedRequest{Log: stream, Offset: offset}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

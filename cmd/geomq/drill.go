@@ -94,8 +94,8 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err := checkDrill(&st); err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
-	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason, DryRun: true}
-	plans, err := a.send(ctx, d, true, []operationFunc{func(bool) admin.Operation { return op }})
+	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
+	plans, err := a.send(ctx, d, true, []admin.Operation{op})
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (a *app) drainAndFailBack(ctx context.Context, d *deployment, f *drillFlags
 		}
 	}
 	op := admin.DrillRequest{Region: region, HoldSeconds: longestHold.Seconds(), Reason: f.reason}
-	_, err := a.send(ctx, d, false, []operationFunc{func(bool) admin.Operation { return op }}, drained)
+	_, err := a.send(ctx, d, false, []admin.Operation{op}, drained)
 	return err
 }
 

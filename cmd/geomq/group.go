@@ -72,7 +72,7 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 			op.Topic = geo.Topic(topic)
 			op.Scope = group.Scope(scope)
 			op.New = from == "now"
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -100,7 +100,7 @@ them when it returns.` + operationHelp,
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := admin.DeleteGroupRequest{Name: args[0]}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -120,7 +120,7 @@ block file. The group keeps its position, and a later loss is reported again.` +
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := admin.AcceptGroupLossRequest{Name: args[0]}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

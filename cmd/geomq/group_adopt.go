@@ -40,7 +40,7 @@ limit cannot be converted.` + operationHelp,
 				return usagef("--from must be beginning or now, not %q", from)
 			}
 			op := admin.AdoptGroupRequest{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

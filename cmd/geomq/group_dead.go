@@ -88,8 +88,8 @@ Dead-Letter-Subject. Consumers on ORDERS, client.Work and geomq.fetch read these
 streams already. Members on ORDERS@us-east must fetch from them too.` + operationHelp,
 		Example: "  geomq group dead-letters retry BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
-		return admin.RetryDeadRequest{Name: name, Region: region, DryRun: dry}
+	return resendCommand(a, cmd, func(name string, region geo.Region) admin.Operation {
+		return admin.RetryDeadRequest{Name: name, Region: region}
 	})
 }
 
@@ -103,8 +103,8 @@ dead-letter log. They become new messages, so every group on that topic receives
 them. To reach one group only, use geomq group dead-letters retry.` + operationHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
-		return admin.RepublishDeadRequest{Name: name, Region: region, DryRun: dry}
+	return resendCommand(a, cmd, func(name string, region geo.Region) admin.Operation {
+		return admin.RepublishDeadRequest{Name: name, Region: region}
 	})
 }
 
@@ -124,7 +124,7 @@ is its position, from "geomq group dead-letters ls".` + operationHelp,
 				return usagef("%q is not the position of a dead letter, such as ORDERS-DLQ@us-east/3", args[1])
 			}
 			op := admin.DropDeadRequest{Name: args[0], Log: stream, Offset: geo.Offset(offset)}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -133,7 +133,7 @@ is its position, from "geomq group dead-letters ls".` + operationHelp,
 }
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.
-func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region, dry bool) admin.Operation) *cobra.Command {
+func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region) admin.Operation) *cobra.Command {
 	var f operationFlags
 	cmd.Args = arguments("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -145,7 +145,7 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 		if err != nil {
 			return err
 		}
-		var orders []operationFunc
+		var ops []admin.Operation
 		known := map[geo.Region]bool{}
 		for _, l := range letters {
 			log, err := geo.ParseCommitLog(l.Log)
@@ -153,15 +153,15 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 				continue
 			}
 			known[log.Origin] = true
-			orders = append(orders, func(dry bool) admin.Operation { return op(args[0], log.Origin, dry) })
+			ops = append(ops, op(args[0], log.Origin))
 		}
-		if len(orders) == 0 {
+		if len(ops) == 0 {
 			return a.printLines([]string{"the group has no dead letters"})
 		}
 		if len(letters) == deadPage {
 			a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)
 		}
-		_, err = a.execute(cmd.Context(), d, &f, orders...)
+		_, err = a.execute(cmd.Context(), d, &f, ops...)
 		return err
 	}
 	f.flags(cmd)

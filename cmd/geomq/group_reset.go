@@ -38,7 +38,7 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 				return err
 			}
 			op.Name, op.Region = args[0], geo.Region(region)
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

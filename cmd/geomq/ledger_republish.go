@@ -80,17 +80,15 @@ func (a *app) republish(ctx context.Context, f *operationFlags, region, log stri
 	if missing := c.missing(ids); len(missing) > 0 {
 		return fmt.Errorf("%w: %s is in no ledger that can be read; see geomq ledger ls", admin.ErrNotFound, missing[0])
 	}
-	var orders []operationFunc
+	var ops []admin.Operation
 	var from []ledgerRef // the ledger of each operation
 	for _, s := range sortedLedgers(c.from) {
 		for chunk := range slices.Chunk(c.from[s], maxIDsPerOperation) {
 			from = append(from, s)
-			orders = append(orders, func(dry bool) admin.Operation {
-				return admin.RepublishRequest{Region: s.region, Node: s.node, IDs: chunk, DryRun: dry}
-			})
+			ops = append(ops, admin.RepublishRequest{Region: s.region, Node: s.node, IDs: chunk})
 		}
 	}
-	outcomes, err := a.executeAny(ctx, d, f, orders)
+	outcomes, err := a.executeAny(ctx, d, f, ops)
 	if f.dryRun {
 		return err
 	}
@@ -101,10 +99,10 @@ func (a *app) republish(ctx context.Context, f *operationFlags, region, log stri
 }
 
 // executeAny is like execute but accepts an empty list.
-func (a *app) executeAny(ctx context.Context, d *deployment, f *operationFlags, orders []operationFunc) ([]admin.Outcome, error) {
+func (a *app) executeAny(ctx context.Context, d *deployment, f *operationFlags, ops []admin.Operation) ([]admin.Outcome, error) {
 	switch {
-	case len(orders) > 0:
-		return a.execute(ctx, d, f, orders...)
+	case len(ops) > 0:
+		return a.execute(ctx, d, f, ops...)
 	case f.json:
 		return nil, a.printOutcomes(f, nil)
 	}

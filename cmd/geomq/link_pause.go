@@ -71,5 +71,5 @@ func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLi
 		return err
 	}
 	op.Reason = f.reason
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op)
 }

@@ -101,7 +101,7 @@ func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksR
 		}
 	}
 	op.Reason = f.reason
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op)
 }
 
 // fromTo parses FROM:TO.

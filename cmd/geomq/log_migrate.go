@@ -82,7 +82,7 @@ func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.MigrateReq
 		}
 		op.Region = migrationRegion(&st, op.Log)
 	}
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op)
 }
 
 // migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only

@@ -42,7 +42,7 @@ cannot compare clocks then, this assumes that they differ by less than a second.
 			if cmd.Flags().Changed("keep") {
 				op.Keep = &keep
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -65,16 +65,15 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.P
 	if err != nil {
 		return err
 	}
-	var orders []operationFunc
+	var ops []admin.Operation
 	for _, origin := range originsOf(&st, log) {
-		one := op
-		one.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
-		orders = append(orders, func(dry bool) admin.Operation { one.DryRun = dry; return one })
+		op.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
+		ops = append(ops, op)
 	}
-	if len(orders) == 0 {
+	if len(ops) == 0 {
 		return noSuchLog(&st, log)
 	}
-	_, err = a.execute(ctx, d, f, orders...)
+	_, err = a.execute(ctx, d, f, ops...)
 	return err
 }
 
@@ -100,7 +99,7 @@ first, so that the rest of the log can still be verified.` + operationHelp,
 				return &usageError{err}
 			}
 			op := admin.DeleteRequest{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -132,7 +131,7 @@ ledger ls". LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
 				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
 			}
 			op := admin.RepairRequest{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -168,7 +167,7 @@ applies to one queue, and ends after --for or when the node restarts.` + operati
 				return err
 			}
 			op := admin.AdmitRequest{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -197,7 +196,7 @@ is a log name (ORDERS).` + operationHelp,
 				return usagef("geomq log even needs --region REGION: the region to rebalance")
 			}
 			op := admin.RebalanceRequest{Log: geo.LogName(args[0]), Region: geo.Region(region)}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -240,7 +239,7 @@ configured number.` + operationHelp,
 			if header == "" && cmd.Flags().Changed("key-header") {
 				return usagef("--key-header needs the name of a header; --key-token 0 makes the whole subject the key")
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -280,7 +279,7 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 				return usagef("--offsets: %w", err)
 			}
 			op := admin.AcceptGapRequest{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -290,17 +289,4 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 	a.completeFirst(cmd, &f.connectionFlags, streamNames)
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
-}
-
-// runOperation validates a single operation and then executes it.
-func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Operation, make operationFunc) error {
-	if _, err := op.In(); err != nil {
-		return &usageError{err}
-	}
-	d, err := a.find(cmd.Context(), f.connectionFlags)
-	if err != nil {
-		return err
-	}
-	_, err = a.execute(cmd.Context(), d, f, make)
-	return err
 }

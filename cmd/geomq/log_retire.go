@@ -46,13 +46,11 @@ is a log name (ORDERS).` + operationHelp,
 					return noSuchLog(&st, log)
 				}
 			}
-			var orders []operationFunc
+			var ops []admin.Operation
 			for _, r := range regions {
-				orders = append(orders, func(dry bool) admin.Operation {
-					return admin.RetireRequest{Log: log, Region: r, Undo: undo, Reason: f.reason, DryRun: dry}
-				})
+				ops = append(ops, admin.RetireRequest{Log: log, Region: r, Undo: undo, Reason: f.reason})
 			}
-			_, err = a.execute(cmd.Context(), d, &f, orders...)
+			_, err = a.execute(cmd.Context(), d, &f, ops...)
 			return err
 		},
 	}
@@ -112,7 +110,7 @@ or one CommitLog (ORDERS@us-east).` + operationHelp,
 				return usagef("geomq log remove needs --region REGION: the region to remove the log from")
 			}
 			op := admin.RemoveLogRequest{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,13 +57,31 @@ command again to finish it.
 Exit codes: 0 success, or with --dry-run the operation is possible; 5 refused or
 not confirmed, and nothing was changed; 1 failed partway.`
 
-// operationFunc builds an operation, either as a dry run or for execution.
-type operationFunc func(dryRun bool) admin.Operation
+// asDryRun returns a copy of op that only plans its steps. It panics if op has no field DryRun.
+func asDryRun(op admin.Operation) admin.Operation {
+	plan := reflect.New(reflect.TypeOf(op)).Elem()
+	plan.Set(reflect.ValueOf(op))
+	plan.FieldByName("DryRun").SetBool(true)
+	return plan.Interface().(admin.Operation)
+}
+
+// runOperation validates a single operation and then executes it.
+func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Operation) error {
+	if _, err := op.In(); err != nil {
+		return &usageError{err}
+	}
+	d, err := a.find(cmd.Context(), f.connectionFlags)
+	if err != nil {
+		return err
+	}
+	_, err = a.execute(cmd.Context(), d, f, op)
+	return err
+}
 
 // execute plans the operations, asks for confirmation, runs them in order and returns their outcomes.
-func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, orders ...operationFunc) ([]admin.Outcome, error) {
+func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ops ...admin.Operation) ([]admin.Outcome, error) {
 	if f.dryRun || !f.yes {
-		plans, err := a.send(ctx, d, true, orders)
+		plans, err := a.send(ctx, d, true, ops)
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +93,7 @@ func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ord
 		}
 		f.confirmed = true
 	}
-	done, err := a.send(ctx, d, false, orders)
+	done, err := a.send(ctx, d, false, ops)
 	if len(done) > 0 {
 		err = errors.Join(a.printOutcomes(f, done), err)
 	}
@@ -82,10 +101,12 @@ func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ord
 }
 
 // send sends operations until one fails, and returns the outcomes so far. The observers also receive their steps.
-func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []operationFunc, observers ...admin.Report) ([]admin.Outcome, error) {
+func (a *app) send(ctx context.Context, d *deployment, dryRun bool, ops []admin.Operation, observers ...admin.Report) ([]admin.Outcome, error) {
 	var outcomes []admin.Outcome
-	for _, make := range orders {
-		op := make(dryRun)
+	for _, op := range ops {
+		if dryRun {
+			op = asDryRun(op)
+		}
 		progress := newOperationProgress(a)
 		outcome, err := d.node.Do(ctx, op, func(step admin.Step) {
 			progress.show(step)

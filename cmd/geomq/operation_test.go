@@ -253,3 +253,12 @@ func TestUnknownRegionErrorListsTheRegions(t *testing.T) {
 		t.Errorf("a region without events: exit code %d, %s", r.code, r.err)
 	}
 }
+
+func TestDryRunKeepsTheOtherFields(t *testing.T) {
+	op := admin.FailbackRequest{Region: "us-east", Reason: "repaired"}
+	want := op
+	want.DryRun = true
+	if got := asDryRun(op); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

@@ -37,9 +37,7 @@ restart, so you can update the files later.` + operationHelp,
 			for _, log := range excluded {
 				op.Spared = append(op.Spared, geo.LogName(log))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) (admin.Operation, operationFunc) {
-				return op, func(dry bool) admin.Operation { op.DryRun = dry; return op }
-			})
+			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) admin.Operation { return op })
 		},
 	}
 	f.flags(cmd)
@@ -92,12 +90,12 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) (admin.Operation, operationFunc) {
+			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) admin.Operation {
 				op.By = op.Region
 				if !regionIsKnown(st, op.Region) {
 					op.By = st.Region
 				}
-				return op, func(dry bool) admin.Operation { op.DryRun = dry; return op }
+				return op
 			})
 		},
 	}
@@ -112,8 +110,8 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 }
 
 // changeMembership executes an operation that adds or removes a region. A node of an older version restarts to apply it.
-// If the connection is lost, the operation is therefore sent again to finish it. op builds the operation from that node's status.
-func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*admin.Status) (admin.Operation, operationFunc)) error {
+// If the connection is lost, the operation is therefore sent again to finish it. build makes the operation from that node's status.
+func (a *app) changeMembership(ctx context.Context, f *operationFlags, build func(*admin.Status) admin.Operation) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)
 		if err == nil && again {
@@ -126,11 +124,11 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*
 		if err != nil {
 			return false, err
 		}
-		which, plan := op(&st)
-		if _, err := which.In(); err != nil {
+		op := build(&st)
+		if _, err := op.In(); err != nil {
 			return false, &usageError{err}
 		}
-		_, err = a.execute(ctx, d, f, plan)
+		_, err = a.execute(ctx, d, f, op)
 		return true, err
 	}
 	disconnected := func(err error) bool {

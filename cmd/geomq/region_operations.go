@@ -33,7 +33,7 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
@@ -91,7 +91,7 @@ stopped.` + operationHelp,
 			if _, err := op.In(); err != nil {
 				return &usageError{err}
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			_, err = a.execute(cmd.Context(), d, &f, op)
 			return err
 		},
 	}
@@ -145,7 +145,7 @@ verified that they are stopped.` + operationHelp,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := admin.FailbackRequest{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

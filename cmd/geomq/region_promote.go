@@ -23,7 +23,7 @@ return.` + operationHelp,
 		Args:    arguments("REGION", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := admin.PromoteRequest{Region: geo.Region(args[0]), Node: args[1], Without: without, Stopped: stopped, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)

@@ -71,17 +71,14 @@ func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRe
 	if err != nil {
 		return err
 	}
-	in := func(op admin.RebuildRegionRequest) operationFunc {
-		return func(dry bool) admin.Operation { op.DryRun = dry; return op }
-	}
-	wait := in(admin.RebuildRegionRequest{Region: op.Region})
+	wait := admin.RebuildRegionRequest{Region: op.Region}
 	if !op.SetAside {
 		yes := *f
 		yes.yes = true
 		_, err := a.execute(ctx, d, &yes, wait)
 		return err
 	}
-	done, err := a.execute(ctx, d, f, in(op))
+	done, err := a.execute(ctx, d, f, op)
 	if err != nil || f.dryRun || len(done) == 0 {
 		return err
 	}
@@ -93,16 +90,16 @@ func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRe
 }
 
 // awaitRestart retries wait while the region's node restarts.
-func (a *app) awaitRestart(ctx context.Context, d *deployment, wait operationFunc) (done []admin.Outcome, err error) {
+func (a *app) awaitRestart(ctx context.Context, d *deployment, wait admin.Operation) (done []admin.Outcome, err error) {
 	pause := time.NewTicker(restartPollInterval)
 	defer pause.Stop()
 	for started := time.Now(); time.Since(started) < restartTimeout; {
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
-			return nil, interruptedError(wait(false))
+			return nil, interruptedError(wait)
 		}
-		if done, err = a.send(ctx, d, false, []operationFunc{wait}); err == nil || ctx.Err() != nil {
+		if done, err = a.send(ctx, d, false, []admin.Operation{wait}); err == nil || ctx.Err() != nil {
 			return done, err
 		}
 	}
