@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/internal/tool/copies"
+
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -77,7 +79,7 @@ func brokerRows(st *admin.Status) []brokerRow {
 			}
 			rows = append(rows, row)
 		}
-		for _, name := range missingNodes(st, &r) {
+		for _, name := range copies.MissingNodes(st, &r) {
 			row := brokerRow{Region: r.Name, Node: name, State: "silent", Master: []string{}}
 			for i := range st.Logs {
 				row.count(&st.Logs[i])
@@ -87,20 +89,6 @@ func brokerRows(st *admin.Status) []brokerRow {
 	}
 	slices.SortFunc(rows, func(x, y brokerRow) int { return cmp.Or(cmp.Compare(x.Region, y.Region), cmp.Compare(x.Node, y.Node)) })
 	return rows
-}
-
-// missingNodes returns the nodes of a region that gossip no longer lists, but whose copies are reported as offline.
-func missingNodes(st *admin.Status, r *admin.Region) (names []string) {
-	for i := range st.Logs {
-		l := &st.Logs[i]
-		for _, c := range l.Copies {
-			known := slices.Contains(names, c.Node) || slices.ContainsFunc(r.Nodes, func(n admin.Node) bool { return n.Name == c.Node })
-			if l.Region == r.Name && c.Offline && !known {
-				names = append(names, c.Node)
-			}
-		}
-	}
-	return names
 }
 
 func (r *brokerRow) count(l *admin.Log) {

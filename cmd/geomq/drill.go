@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +16,6 @@ import (
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/internal/base/sys"
 	"geomq/internal/tool/drill"
 	"geomq/mirror/verify"
 )
@@ -91,7 +88,7 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err != nil {
 		return err
 	}
-	if err := checkDrill(&st); err != nil {
+	if err := drill.CheckHealth(&st); err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
 	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
@@ -132,8 +129,12 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	}
 	defer probes.Close()
 
+	send := func(op admin.Operation, observe admin.Report) error {
+		_, err := a.send(ctx, d, false, []admin.Operation{op}, observe)
+		return err
+	}
 	began := time.Now()
-	if err := a.drainAndFailBack(ctx, d, f, region, probes); err != nil {
+	if err := probes.DrainAndFailBack(ctx, d.node, op, f.hold, send); err != nil {
 		return err
 	}
 	report := drillReport{Region: region, Seconds: time.Since(began).Seconds(), Warnings: orEmpty(plan.Warnings)}
@@ -201,64 +202,6 @@ func (a *app) drillAccess(d *deployment, st *admin.Status, f *drillFlags, region
 	return access, nil
 }
 
-// drainAndFailBack keeps the region drained for f.hold, and longer while a path has not recovered.
-//
-// The node fails back by itself if this process dies, but it does not see the probes. It is therefore asked for the
-// longest hold that may be needed, which this process ends early with a failback.
-func (a *app) drainAndFailBack(ctx context.Context, d *deployment, f *drillFlags, region geo.Region, probes *drill.Probes) error {
-	const margin = 2 * time.Second // for the last check of the paths
-	longestHold := max(f.hold, drill.RecoveryTimeout+margin)
-	var group sync.WaitGroup
-	defer group.Wait()
-	holding, cancel := context.WithCancel(ctx)
-	defer cancel()
-
-	endHold := func() {
-		end := time.Now().Add(f.hold)
-		probes.AwaitFailover(holding)
-		if f.hold == longestHold || !sys.Sleep(holding, time.Until(end)) {
-			return
-		}
-		failback := admin.FailbackRequest{Region: region, Reason: cmp.Or(f.reason, "drill")}
-		for {
-			// A failback is refused while replication lags. If the cause persists, the node's own attempt reports it.
-			// The node's operation may end before this one has reopened the logs, so that must not cancel it.
-			_, err := d.node.Do(ctx, failback, func(admin.Step) {})
-			if err == nil || !sys.Sleep(holding, time.Second) {
-				return
-			}
-		}
-	}
-	var once sync.Once
-	drained := func(step admin.Step) {
-		if step.Name == admin.DrillHoldStep {
-			once.Do(func() { group.Go(endHold) })
-		}
-	}
-	op := admin.DrillRequest{Region: region, HoldSeconds: longestHold.Seconds(), Reason: f.reason}
-	_, err := a.send(ctx, d, false, []admin.Operation{op}, drained)
-	return err
-}
-
-// checkDrill returns an error if a drill is not safe.
-func checkDrill(st *admin.Status) error {
-	problems := slices.Clone(st.Problems)
-	for _, p := range st.Verdict.Troubles {
-		if p.Grave {
-			problems = append(problems, p.Text)
-		}
-	}
-	if len(problems) > 0 {
-		return fmt.Errorf("the deployment is not healthy: %s; see geomq status", strings.Join(problems, "; "))
-	}
-	for _, l := range st.Links {
-		if l.Cause == admin.LinkPaused {
-			return fmt.Errorf("the replication of %s to %s is paused; first run geomq link resume %s:%[2]s", l.Stream, l.To, l.Origin)
-		}
-	}
-	return nil
-}
-
 // unequalLogs compares the copies of all logs, as `geomq verify --quick` does.
 func (a *app) unequalLogs(ctx context.Context, d *deployment, st *admin.Status) ([]string, error) {
 	held, err := chooseLogs(st, nil, d.credentials)
@@ -267,7 +210,7 @@ func (a *app) unequalLogs(ctx context.Context, d *deployment, st *admin.Status) 
 		v, failed := a.verifyOne(ctx, h, true)
 		err = errors.Join(err, failed)
 		if v.Outcome != verify.Clean {
-			unequal = append(unequal, h.log.Stream())
+			unequal = append(unequal, h.ID.Stream())
 		}
 	}
 	return unequal, err

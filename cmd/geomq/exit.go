@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"geomq/internal/tool/carotation"
+
 	"github.com/spf13/pflag"
 
 	"geomq/admin"
@@ -73,7 +75,7 @@ var errDeclined = errors.New("nothing was changed")
 func nothingChanged(err error) bool {
 	var reported *admin.Error
 	refused := errors.As(err, &reported) && (errors.Is(err, admin.ErrRefused) || errors.Is(err, admin.ErrForbidden))
-	return refused || errors.Is(err, errDeclined) || errors.Is(err, errNothingDone)
+	return refused || errors.Is(err, errDeclined) || errors.Is(err, errNothingDone) || errors.Is(err, carotation.ErrTooEarly)
 }
 
 // errNothingDone means that a region found nothing to apply an operation to.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"geomq/internal/base/logwriter"
+
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -72,7 +74,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if f.check {
 				return a.printLines([]string{fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))})
 			}
-			output := newLogWriter(a.err)
+			output := logwriter.New(a.err)
 			defer output.Flush()
 			log, err := f.logs.logger(output)
 			if err != nil {

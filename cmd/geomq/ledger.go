@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strings"
+
+	"geomq/internal/tool/ledgers"
 
 	"github.com/spf13/cobra"
 
@@ -12,9 +12,6 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
-
-// ledgerPage is the number of records per request.
-const ledgerPage = 1000
 
 func newLedger(a *app) *cobra.Command {
 	ledger := &cobra.Command{
@@ -80,18 +77,16 @@ func optionalLog(args []string) (string, error) {
 	return log.Stream(), err
 }
 
-// ledgers holds the records read from several ledgers.
-type ledgers struct {
-	Records  []admin.LedgerRecord `json:"records"`
-	Problems []string             `json:"problems,omitempty"`
-}
-
 func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	all, err := readLedgers(ctx, d, f.region, admin.LedgerQuery{Stream: stream, Open: f.open}, f.limit)
+	set, err := locateLedgers(ctx, d, f.region)
+	if err != nil {
+		return err
+	}
+	all, err := set.Read(ctx, admin.LedgerQuery{Stream: stream, Open: f.open}, f.limit)
 	if err != nil {
 		return err
 	}
@@ -111,57 +106,20 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	return a.printLines(append(lines, problemLines(a.out, &admin.Status{Problems: all.Problems})...))
 }
 
-// readLedgers reads the ledgers of region, or of all regions if it is empty. An unreadable region is an error in the
-// first case, and is listed in Problems in the second.
-func readLedgers(ctx context.Context, d *deployment, region string, q admin.LedgerQuery, limit int) (ledgers, error) {
-	var all ledgers
-	regions, err := locateLedgers(ctx, d, region)
+// locateLedgers returns the ledgers of region, or of all regions if it is empty.
+func locateLedgers(ctx context.Context, d *deployment, region string) (*ledgers.Set, error) {
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
-		return all, err
+		return nil, err
 	}
-	for _, s := range regions {
-		unread, err := s.read(func(node string) (own bool, err error) {
-			q.Node = node
-			page, err := readLedger(ctx, d, s.region, q, limit)
-			if err == nil && page.Problem != "" {
-				all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s: %s", ledgerRef{s.region, page.Node}, page.Problem))
-			}
-			all.Records = append(all.Records, page.Records...)
-			return page.Node != "", err
-		})
-		switch {
-		case err != nil && (region != "" || !errors.Is(err, admin.ErrNotReady)):
-			return all, fmt.Errorf("the ledger of %s: %w", s.region, err)
-		case err != nil:
-			all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s is not shown: %v", s.region, err))
-		}
-		all.Problems = append(all.Problems, unread...)
+	if region == "" {
+		return ledgers.Locate(d, &st, nil), nil
 	}
-	return all, nil
-}
-
-// readLedger reads up to limit records of one ledger into a single page, whose Problem describes anything that was not
-// read.
-func readLedger(ctx context.Context, d *deployment, region geo.Region, q admin.LedgerQuery, limit int) (all admin.LedgerPage, err error) {
-	q.After = ""
-	for {
-		q.Limit = min(ledgerPage, limit-len(all.Records))
-		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) { return n.Ledger(ctx, region, q) })
-		if err != nil {
-			return admin.LedgerPage{}, err
-		}
-		all.Node = page.Node
-		all.Records = append(all.Records, page.Records...)
-		all.Problem = firstOf(all.Problem, page.Problem)
-		q.After = page.Next
-		switch {
-		case q.After == "":
-			return all, nil
-		case len(all.Records) >= limit:
-			all.Problem = firstOf(all.Problem, fmt.Sprintf("it holds more than the %s shown", thousands(limit)))
-			return all, nil
-		}
+	only, err := regionOf(&st, geo.Region(region))
+	if err != nil {
+		return nil, err
 	}
+	return ledgers.Locate(d, &st, &only), nil
 }
 
 func ledgerTable(records []admin.LedgerRecord) *term.Table {
@@ -171,7 +129,7 @@ func ledgerTable(records []admin.LedgerRecord) *term.Table {
 		term.Column{Title: "REPUBLISHED"}, term.Column{Title: "REASON", DropPriority: 1},
 	)
 	for _, r := range records {
-		t.Row(term.Text(r.ID), term.Text(ledgerRefOf(r).String()), term.Text(formatTime(r.Time)), term.Text(formatTime(r.Found)),
+		t.Row(term.Text(r.ID), term.Text(ledgers.RefOf(r).String()), term.Text(formatTime(r.Time)), term.Text(formatTime(r.Found)),
 			term.Text(r.Subject), term.Text(term.Bytes(r.Size)), term.Text(r.Key), republishedCell(r.Again), term.Text(r.Reason))
 	}
 	return t

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
+
+	"geomq/internal/tool/ledgers"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +37,11 @@ base64-encoded.`,
 			if err != nil {
 				return err
 			}
-			entry, err := findLedgerEntry(cmd.Context(), d, region, args[0])
+			set, err := locateLedgers(cmd.Context(), d, region)
+			if err != nil {
+				return err
+			}
+			entry, err := set.Find(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -56,50 +58,9 @@ base64-encoded.`,
 	return cmd
 }
 
-// findLedgerEntry searches the regions' ledgers in turn.
-func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (admin.LedgerEntry, error) {
-	regions, err := locateLedgers(ctx, d, region)
-	if err != nil {
-		return admin.LedgerEntry{}, err
-	}
-	var unreachable []string
-	for _, s := range regions {
-		var found *admin.LedgerEntry
-		unread, err := s.read(func(node string) (own bool, err error) {
-			if found != nil {
-				return false, nil
-			}
-			entry, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerEntry, error) { return n.LedgerEntry(ctx, s.region, node, id) })
-			if errors.Is(err, admin.ErrNotFound) { // another node may have it
-				page, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) {
-					return n.Ledger(ctx, s.region, admin.LedgerQuery{Node: node, Limit: 1})
-				})
-				return page.Node != "", err
-			}
-			if err == nil {
-				found = &entry
-			}
-			return false, err
-		})
-		switch {
-		case found != nil:
-			return *found, nil
-		case errors.Is(err, admin.ErrNotReady):
-			unreachable = append(unreachable, fmt.Sprintf("the ledger of %s is not shown: %v", s.region, err))
-		case err != nil:
-			return admin.LedgerEntry{}, err
-		}
-		unreachable = append(unreachable, unread...)
-	}
-	if len(unreachable) > 0 {
-		return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger that can be read; %s", admin.ErrNotReady, id, strings.Join(unreachable, "; "))
-	}
-	return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger; see geomq ledger ls", admin.ErrNotFound, id)
-}
-
 func ledgerDetails(out term.Output, e *admin.LedgerEntry) []string {
 	s := newDetailView(out)
-	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgerRefOf(e.LedgerRecord))
+	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgers.RefOf(e.LedgerRecord))
 	s.pair("position", "offset %s of %s, epoch %d", term.Count(e.Offset), e.Log, e.Epoch)
 	s.pair("found", "%s", formatTime(e.Found))
 	s.pair("reason", "%s", e.Reason)

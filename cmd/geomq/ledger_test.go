@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/internal/tool/ledgers"
+
 	"geomq/admin"
 	"geomq/geo"
 )
@@ -38,7 +40,7 @@ func TestLedgersAreListed(t *testing.T) {
 		"": 5, "--open": 4, "--region ap-south": 2, "ORDERS@us-east": 5, "ORDERS@eu-west": 0, "--limit 1": 2, "--region eu-west --open": 2,
 	} {
 		r := runAgainst(t, d, append([]string{"ledger", "ls", "--json"}, strings.Fields(args)...)...)
-		var all ledgers
+		var all ledgers.Listing
 		if err := json.Unmarshal([]byte(r.out), &all); err != nil || all.Records == nil || len(all.Records) != want || (len(all.Problems) > 0) != (args == "--limit 1") {
 			t.Errorf("%q: %v, %d records, want %d; problems %q", args, err, len(all.Records), want, all.Problems)
 		}
@@ -128,37 +130,6 @@ func TestLedgerRepublishDryRunAndApply(t *testing.T) {
 	for _, region := range threeRegions {
 		if n := len(d.regions[region].changed()); n > 0 {
 			t.Errorf("%s executed %d operations", region, n)
-		}
-	}
-}
-
-func TestRepublishPlan(t *testing.T) {
-	again := lost("eu-west", 6, "a")
-	again.Again = &admin.Republished{ID: again.ID, As: "ORDERS@eu-west/1/100"}
-	second := lost("ap-south", 6, "a")
-	second.ID += "/0011223344556677"
-	for name, c := range map[string]struct {
-		records []admin.LedgerRecord
-		ids     []string
-		from    map[geo.Region]int
-		notes   map[geo.Region]string
-	}{
-		"the first region by name":               {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "a")}, nil, map[geo.Region]int{"ap-south": 1}, nil},
-		"the origin before others":               {[]admin.LedgerRecord{lost("ap-south", 6, "a"), lost("us-east", 6, "a")}, nil, map[geo.Region]int{"us-east": 1}, nil},
-		"two entries of one place are two":       {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "x")}, nil, map[geo.Region]int{"ap-south": 1, "eu-west": 1}, nil},
-		"what was published again is noted":      {[]admin.LedgerRecord{again, lost("ap-south", 6, "a")}, nil, nil, map[geo.Region]string{"ap-south": "ORDERS@us-east/1/6"}},
-		"under another id, too":                  {[]admin.LedgerRecord{again, second}, nil, nil, map[geo.Region]string{"ap-south": second.ID}},
-		"only what was named":                    {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b")}, []string{"ORDERS@us-east/1/7"}, map[geo.Region]int{"eu-west": 1}, nil},
-		"named by the id of either ledger's own": {[]admin.LedgerRecord{lost("eu-west", 6, "a"), second}, []string{second.ID}, map[geo.Region]int{"ap-south": 1}, nil},
-	} {
-		got := planRepublish(c.records, c.ids)
-		for _, region := range threeRegions {
-			if len(got.from[ledgerRef{region: region}]) != c.from[region] {
-				t.Errorf("%s: %s publishes %v", name, region, got.from[ledgerRef{region: region}])
-			}
-			if ids := got.notes[ledgerRef{region: region}]; (c.notes[region] != "") != (len(ids) == 1) || len(ids) == 1 && ids[0].ID != c.notes[region] {
-				t.Errorf("%s: %s received %+v", name, region, ids)
-			}
 		}
 	}
 }

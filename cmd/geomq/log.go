@@ -1,10 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
+
+	"geomq/internal/tool/copies"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +59,7 @@ func logTable(st *admin.Status) *term.Table {
 		term.Column{Title: "EPOCH", Right: true, DropPriority: 8}, term.Column{Title: "MODE", DropPriority: 7},
 		term.Column{Title: "FLUSH", DropPriority: 6},
 	)
-	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
+	for _, l := range copies.Sorted(slices.Concat(st.Logs, st.Retired)) {
 		known := func(text string) term.Cell {
 			if l.Unknown {
 				text = term.None
@@ -75,24 +76,6 @@ func logTable(st *admin.Status) *term.Table {
 	return t
 }
 
-// sortedLogs orders by CommitLog, the origin before the replicas.
-func sortedLogs(logs []admin.Log) []admin.Log {
-	sorted := slices.Clone(logs)
-	slices.SortStableFunc(sorted, func(x, y admin.Log) int {
-		return cmp.Or(
-			cmp.Compare(x.Log, y.Log), cmp.Compare(x.Origin, y.Origin), cmp.Compare(x.Stream, y.Stream),
-			cmp.Compare(roleOrder(x.Role), roleOrder(y.Role)), cmp.Compare(x.Region, y.Region))
-	})
-	return sorted
-}
-
-func roleOrder(r admin.Role) int {
-	if r == admin.RoleOrigin {
-		return 0
-	}
-	return 1
-}
-
 func logStyle(s admin.LogState) term.Style {
 	switch s {
 	case admin.LogOpen, admin.LogClosed, admin.LogRetired, admin.LogMigrating:
@@ -106,7 +89,7 @@ func logStyle(s admin.LogState) term.Style {
 // logNotes lists the problems of logs.
 func logNotes(out term.Output, st *admin.Status) []string {
 	var lines []string
-	for _, l := range sortedLogs(st.Logs) {
+	for _, l := range copies.Sorted(st.Logs) {
 		if l.Problem != "" {
 			text := fmt.Sprintf("%s in %s (%s): %s", l.Stream, l.Region, l.State, l.Problem)
 			lines = append(lines, out.Paint(logStyle(l.State), term.Clean(text)))

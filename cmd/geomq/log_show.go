@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"geomq/internal/tool/copies"
+
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -67,7 +69,7 @@ func checkLogName(name string) error {
 
 func logsNamed(st *admin.Status, name string) []admin.Log {
 	var named []admin.Log
-	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
+	for _, l := range copies.Sorted(slices.Concat(st.Logs, st.Retired)) {
 		if string(l.Log) == name || l.Stream == name {
 			named = append(named, l)
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/internal/tool/copies"
+
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 )
@@ -17,7 +19,7 @@ func masterTable(st *admin.Status) *term.Table {
 		term.Column{Title: "EPOCH", Right: true, DropPriority: 2}, term.Column{Title: "TERM", Right: true, DropPriority: 3},
 		term.Column{Title: "MODE", DropPriority: 1}, term.Column{Title: "FLUSH", DropPriority: 1},
 	)
-	for _, l := range sortedLogs(st.Logs) {
+	for _, l := range copies.Sorted(st.Logs) {
 		if l.Role != admin.RoleOrigin || !severalBrokers(st, &l) {
 			continue
 		}

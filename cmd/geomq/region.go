@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"geomq/internal/tool/copies"
+
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -78,7 +80,7 @@ func regionRows(t *term.Table, st *admin.Status, r admin.Region) {
 		t.Row(term.Text(name), state, term.Text(n.Name), answers, term.Text(n.NATS), term.Text(n.Admin),
 			term.Text(term.Since(n.Started, st.At)), term.Text(n.Version))
 	}
-	for _, away := range missingNodes(st, &r) {
+	for _, away := range copies.MissingNodes(st, &r) {
 		none := term.Text(term.None)
 		t.Row(term.Text(name), state, term.Text(away), term.Cell{Text: "no", Style: term.Bad}, none, none, none, none)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"geomq/geo"
+
 	"geomq/admin"
 )
 
@@ -43,6 +45,21 @@ func queryAny[T any](ctx context.Context, d *deployment, query func(*admin.Clien
 		answer, err = query(d.node)
 	}
 	return answer, err
+}
+
+// Ledger implements ledgers.Reader with queryAny.
+func (d *deployment) Ledger(ctx context.Context, region geo.Region, q admin.LedgerQuery) (admin.LedgerPage, error) {
+	return queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) { return n.Ledger(ctx, region, q) })
+}
+
+// LedgerEntry implements ledgers.Reader with queryAny.
+func (d *deployment) LedgerEntry(ctx context.Context, region geo.Region, node, id string) (admin.LedgerEntry, error) {
+	return queryAny(ctx, d, func(n *admin.Client) (admin.LedgerEntry, error) { return n.LedgerEntry(ctx, region, node, id) })
+}
+
+// Trace implements copies.Tracer with queryAny.
+func (d *deployment) Trace(ctx context.Context, region geo.Region, q admin.TraceQuery) (admin.TracePage, error) {
+	return queryAny(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
 }
 
 // failOver switches to the next reachable node, and reports whether there is one.

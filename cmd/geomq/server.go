@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"geomq/internal/base/logwriter"
+
 	"github.com/spf13/cobra"
 
 	"geomq/configs"
@@ -72,7 +74,7 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 			if file == "" {
 				return usagef("geomq server needs -c FILE; examples are in configs/examples")
 			}
-			output := newLogWriter(a.err)
+			output := logwriter.New(a.err)
 			defer output.Flush()
 			log, err := logs.logger(output)
 			if err != nil {

@@ -1,13 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"geomq/internal/tool/copies"
 
 	"github.com/spf13/cobra"
 
@@ -126,13 +127,13 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 	if err != nil {
 		return err
 	}
-	held := tracedLogs(&st, f.log)
+	held := copies.Searchable(&st, f.log)
 	if len(held) == 0 && f.log != "" {
 		return fmt.Errorf("%w: %q; there are %s", errNoSuchLog, f.log, strings.Join(logNames(&st), ", "))
 	}
 	found := traceResult{ID: q.ID, Entries: []tracedEntry{}, Logs: len(held), Problems: st.Problems}
-	for _, copies := range held {
-		if err := a.traceIn(ctx, d, copies, q, &found); err != nil {
+	for _, holders := range held {
+		if err := a.traceIn(ctx, d, holders, q, &found); err != nil {
 			return err
 		}
 	}
@@ -148,55 +149,19 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 	return err
 }
 
-// tracedLogs returns the CommitLogs to search, each as a list of its copies in order of preference.
-func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
-	at := map[geo.CommitLog]int{}
-	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
-		if l.View() || l.Log.Internal() {
-			continue
-		}
-		if name != "" && !ofLog(l.Log, name) && l.Stream != name {
-			continue
-		}
-		id := commitLogOf(l)
-		if _, known := at[id]; !known {
-			at[id] = len(held)
-			held = append(held, nil)
-		}
-		held[at[id]] = append(held[at[id]], l)
-	}
-	for _, copies := range held {
-		slices.SortStableFunc(copies, func(l, m admin.Log) int {
-			return cmp.Or(cmp.Compare(m.Last, l.Last), boolToInt(m.Region == st.Region)-boolToInt(l.Region == st.Region))
-		})
-	}
-	return held
-}
-
-// ofLog reports whether log is the named log, or its delayed-message or dead-letter log.
-func ofLog(log geo.LogName, name string) bool {
-	return string(log) == name || string(log.Base()) == name
-}
-
-func boolToInt(yes bool) int {
-	if yes {
-		return 1
-	}
-	return 0
-}
-
 // traceIn searches one log, using the most complete copy that is readable.
-func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q admin.TraceQuery, found *traceResult) error {
+func (a *app) traceIn(ctx context.Context, d *deployment, holders []admin.Log, q admin.TraceQuery, found *traceResult) error {
 	var failed []string
-	for i := range copies {
-		q.Stream = copies[i].Stream
+	for i := range holders {
+		q.Stream = holders[i].Stream
 		progress := newScanProgress(a, q.Stream, "offsets searched")
-		entries, scanned, err := traceCopy(ctx, d, copies[i].Region, q, progress.show)
+		entries, scanned, err := copies.Search(ctx, d, holders[i].Region, q, progress.show)
 		progress.clear()
 		if err == nil {
 			found.Read += scanned
 			for _, e := range entries {
-				t := held(e, copies)
+				t := tracedEntry{TracedEntry: e}
+				t.Regions, t.Without = copies.Holding(holders, e.Offset)
 				if _, ok := schedule.Subject(e.Subject); ok {
 					t.Later = fetchDelayedState(ctx, d, e.Log, e.Offset)
 				}
@@ -209,42 +174,8 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 		}
 		failed = append(failed, plain(err))
 	}
-	found.Problems = append(found.Problems, fmt.Sprintf("%s was not searched: %s", copies[0].Stream, strings.Join(failed, "; ")))
+	found.Problems = append(found.Problems, fmt.Sprintf("%s was not searched: %s", holders[0].Stream, strings.Join(failed, "; ")))
 	return nil
-}
-
-func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery, progress func(done, total uint64)) (entries []admin.TracedEntry, scanned uint64, err error) {
-	for {
-		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
-		if err != nil {
-			return nil, 0, err
-		}
-		entries = append(entries, page.Entries...)
-		scanned += page.Read
-		if page.Rest == nil {
-			return entries, scanned, nil
-		}
-		progress(scanned, scanned+page.Rest.Len())
-		q.Range = *page.Rest
-		q.Since = time.Time{}
-		q.Until = time.Time{}
-	}
-}
-
-// held determines which copies of a log have an entry.
-func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
-	t := tracedEntry{TracedEntry: e}
-	for _, l := range copies {
-		missing := l.Lacking.Contains(e.Offset) || l.Gaps.Contains(e.Offset)
-		if l.First <= e.Offset && e.Offset <= l.Last && !missing {
-			t.Regions = append(t.Regions, l.Region)
-		} else {
-			t.Without = append(t.Without, l.Region)
-		}
-	}
-	slices.Sort(t.Regions)
-	slices.Sort(t.Without)
-	return t
 }
 
 func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"geomq/internal/tool/copies"
+
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -57,19 +59,10 @@ not be read completely.`,
 	return cmd
 }
 
-// logVerification is the result for one CommitLog.
-type logVerification struct {
-	verify.Report
-	// Sides holds each version of the first differing entry.
-	Sides []sideEntry `json:"first_difference,omitempty"`
-	// Scrubbed says when the sealed blocks of each copy were last scrubbed. Only --quick sets it.
-	Scrubbed []scrubbedRange `json:"scrubbed,omitempty"`
-}
-
 // verification is the JSON document of `geomq verify`.
 type verification struct {
-	Clean bool              `json:"clean"`
-	Logs  []logVerification `json:"logs"`
+	Clean bool                  `json:"clean"`
+	Logs  []copies.Verification `json:"logs"`
 }
 
 func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON, quick bool) error {
@@ -89,14 +82,14 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	for _, h := range held {
 		v, err := a.verifyOne(ctx, h, quick)
 		if err != nil {
-			return fmt.Errorf("verify %s: %w", h.log, err)
+			return fmt.Errorf("verify %s: %w", h.ID, err)
 		}
 		document.Clean = document.Clean && v.Outcome == verify.Clean
 		document.Logs = append(document.Logs, v)
 		if asJSON {
 			continue
 		}
-		if err := a.printLines(verifiedLines(a.out, h.log, v)); err != nil {
+		if err := a.printLines(verifiedLines(a.out, h.ID, v)); err != nil {
 			return err
 		}
 	}
@@ -111,25 +104,21 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	return nil
 }
 
-func (a *app) verifyOne(ctx context.Context, h heldLog, quick bool) (v logVerification, err error) {
-	progress := newScanProgress(a, h.log.String(), "offsets compared")
-	if quick {
-		v.Report, err = verify.Quick(ctx, h.log, h.holders, h.damaged(), progress.show)
-		v.Scrubbed = h.scrubbed(&v.Report)
-	} else {
-		v.Report, err = verify.Verify(ctx, h.log, h.holders, progress.show)
-	}
+func (a *app) verifyOne(ctx context.Context, h copies.Log, quick bool) (copies.Verification, error) {
+	progress := newScanProgress(a, h.ID.String(), "offsets compared")
+	v, err := h.Verify(ctx, quick, progress.show)
 	progress.clear()
 	if err != nil {
-		return logVerification{}, err
+		return copies.Verification{}, err
 	}
-	v.Sides = h.sidesOf(ctx, &v.Report)
+	v.Sides = h.Sides(ctx, &v.Report, plain)
 	return v, nil
 }
 
 // chooseLogs returns the logs that args select.
-func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, error) {
-	held, err := heldLogs(st, as)
+func chooseLogs(st *admin.Status, args []string, as credentials) ([]copies.Log, error) {
+	connect := func(url string) (*admin.Client, error) { return as.login.Client(url, as.secure) }
+	held, err := copies.Find(st, connect, func(r *admin.Region) string { return regionState(r).Text })
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +127,7 @@ func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, err
 		all := held
 		held = nil
 		for _, h := range all {
-			if wanted == string(h.log.Log) || wanted == h.log.Stream() {
+			if wanted == string(h.ID.Log) || wanted == h.ID.Stream() {
 				held = append(held, h)
 			}
 		}

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
+
+	"geomq/internal/tool/copies"
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
@@ -11,7 +14,7 @@ import (
 )
 
 // verifiedLines formats the result for one CommitLog.
-func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []string {
+func verifiedLines(out term.Output, log geo.CommitLog, v copies.Verification) []string {
 	lines := []string{outcomeLine(out, log, &v.Report)}
 	for _, h := range v.Holders {
 		switch {
@@ -27,7 +30,7 @@ func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []stri
 		}
 	}
 	for _, s := range v.Scrubbed {
-		lines = append(lines, "  "+term.Clean(s.String()))
+		lines = append(lines, "  "+term.Clean(scrubbedText(s)))
 	}
 	for _, d := range v.Differences {
 		lines = append(lines, "  "+term.Clean(d.String()))
@@ -44,8 +47,28 @@ func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []stri
 	return lines
 }
 
+func scrubbedText(s copies.ScrubbedRange) string {
+	blocks := "block " + term.Count(s.First)
+	if s.Last > s.First {
+		blocks = fmt.Sprintf("blocks %s to %s", term.Count(s.First), term.Count(s.Last))
+	}
+	since, until := s.Since.UTC().Format(time.RFC3339), s.Until.UTC().Format(time.RFC3339)
+	when := fmt.Sprintf("last scrubbed between %s and %s", since, until)
+	switch {
+	case s.State == copies.ScrubOff:
+		when = "scrubber off"
+	case s.State == copies.ScrubNever:
+		when = "never scrubbed since the node started"
+	case s.State == copies.ScrubUnknown:
+		when = "the node runs an older release, which does not report scrub times"
+	case since == until:
+		when = "last scrubbed at " + until
+	}
+	return fmt.Sprintf("%s, %s: %s", s.Region, blocks, when)
+}
+
 // mayBeDamaged reports whether a holder has a corrupt file or lacks an entry.
-func mayBeDamaged(v logVerification) bool {
+func mayBeDamaged(v copies.Verification) bool {
 	for _, h := range v.Holders {
 		if strings.Contains(h.Problem, "corrupt") {
 			return true

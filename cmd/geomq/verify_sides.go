@@ -1,17 +1,15 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"geomq/internal/tool/copies"
+
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
-	"geomq/geo"
-	"geomq/mirror/verify"
 )
 
 const (
@@ -21,51 +19,8 @@ const (
 	excerptLead = 12
 )
 
-// sideEntry is one side's version of a differing entry.
-type sideEntry struct {
-	Regions []geo.Region `json:"regions"`
-	Origin  bool         `json:"origin"`
-	// Entry is nil if the side has none or it could not be read. Problem then has the reason.
-	Entry   *admin.EntryView `json:"entry"`
-	Problem string           `json:"problem,omitempty"`
-}
-
-// sidesOf reads the first differing entry from one region of each side.
-func (h *heldLog) sidesOf(ctx context.Context, r *verify.Report) []sideEntry {
-	for _, d := range r.Differences {
-		if d.First == 0 {
-			continue
-		}
-		var sides []sideEntry
-		for _, s := range d.Sides {
-			sides = append(sides, h.sideEntry(ctx, s, d.First))
-		}
-		return sides
-	}
-	return nil
-}
-
-func (h *heldLog) sideEntry(ctx context.Context, s verify.Side, offset geo.Offset) sideEntry {
-	side := sideEntry{Regions: s.Regions, Origin: s.Origin}
-	node := h.nodes[s.Regions[0]]
-	if node == nil {
-		side.Problem = "its node is no longer known"
-		return side
-	}
-	entry, err := node.Entry(ctx, h.log.Stream(), offset)
-	switch {
-	case err == nil:
-		side.Entry = &entry
-	case errors.Is(err, admin.ErrNotFound) && s.Digest == "":
-		side.Problem = "no entry"
-	default:
-		side.Problem = plain(err)
-	}
-	return side
-}
-
 // sideBySide has a row for each part of an entry and a column for each side.
-func sideBySide(sides []sideEntry) *term.Table {
+func sideBySide(sides []copies.Side) *term.Table {
 	columns := []term.Column{{Title: ""}}
 	for _, s := range sides {
 		title := joined(s.Regions)
@@ -113,7 +68,7 @@ var entryParts = []entryPart{
 }
 
 // values returns the field of each side. A side without an entry shows the reason in the first row.
-func (p entryPart) values(sides []sideEntry) []string {
+func (p entryPart) values(sides []copies.Side) []string {
 	from := p.shared(sides)
 	values := make([]string, len(sides))
 	for i, s := range sides {
@@ -132,7 +87,7 @@ func (p entryPart) values(sides []sideEntry) []string {
 }
 
 // shared returns the length of the common prefix of all sides, so that an excerpt can start near the first difference.
-func (p entryPart) shared(sides []sideEntry) int {
+func (p entryPart) shared(sides []copies.Side) int {
 	var first []byte
 	shared := -1
 	for _, s := range sides {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/internal/tool/copies"
+
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
@@ -153,7 +155,7 @@ func TestVerifyQuickShowsScrubTimes(t *testing.T) {
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "verify", "--quick", "--json").out), &document); err != nil {
 		t.Fatal(err)
 	}
-	if log := document.Logs[0]; !log.Quick || len(log.Scrubbed) != 5 || log.Scrubbed[1].State != scrubDone || !log.Scrubbed[1].Until.Equal(at) {
+	if log := document.Logs[0]; !log.Quick || len(log.Scrubbed) != 5 || log.Scrubbed[1].State != copies.ScrubDone || !log.Scrubbed[1].Until.Equal(at) {
 		t.Errorf("the report is %+v", log)
 	}
 }

@@ -23,7 +23,7 @@ var layers = []struct{ name, dirs, imports string }{
 	{"feature", "internal/feature", "api broker configs dedupe mirror service"},
 	{"node", "node", "admin broker configs feature mirror service"},
 	{"backup", "backup", "admin broker feature mirror service"},
-	{"tool", "internal/tool", "admin backup broker client configs feature node service"},
+	{"tool", "internal/tool", "admin backup broker client configs feature mirror node service"},
 	{"clienttest", "client/clienttest", "admin configs node tool"},
 	{"cmd", "cmd", "admin backup client configs feature mirror node tool"},
 	{"test", "test internal/testkit", "admin client configs tool"},

@@ -202,8 +202,8 @@ func (p *Probes) awaitRecovery(ctx context.Context, when string) {
 	}
 }
 
-// AwaitFailover waits up to RecoveryTimeout until every path works. The region must stay drained meanwhile.
-func (p *Probes) AwaitFailover(ctx context.Context) {
+// awaitFailover waits up to RecoveryTimeout until every path works. The region must stay drained meanwhile.
+func (p *Probes) awaitFailover(ctx context.Context) {
 	p.awaitRecovery(ctx, fmt.Sprintf("while %s was drained", p.plan.region))
 }
 

@@ -1,4 +1,6 @@
-package main
+// Package logwriter keeps a blocked log output from blocking the process. The output may be a file on a stalled disk,
+// and the goroutines that report that stall also log.
+package logwriter
 
 import (
 	"fmt"
@@ -8,20 +10,19 @@ import (
 )
 
 const (
-	// logWriteTimeout is how long a log line waits for the output before the caller continues without it.
-	logWriteTimeout = 250 * time.Millisecond
-	// logFlushTimeout limits the wait for buffered lines at exit.
-	logFlushTimeout = 2 * time.Second
-	// maxLogBuffer limits the bytes that are buffered while the output is blocked.
-	maxLogBuffer = 1 << 20
+	// writeTimeout is how long a log line waits for the output before the caller continues without it.
+	writeTimeout = 250 * time.Millisecond
+	// flushTimeout limits the wait for buffered lines at exit.
+	flushTimeout = 2 * time.Second
+	// maxBuffer limits the bytes that are buffered while the output is blocked.
+	maxBuffer = 1 << 20
 )
 
-// logWriter keeps a blocked log output from blocking the node. The output may be a file on a stalled disk, and the
-// goroutines that report that stall also log.
+// Writer writes log lines to an output that may block.
 //
 // While the output works, Write returns after the line is written, so a crash loses nothing. Otherwise lines are
-// buffered, and those beyond maxLogBuffer are counted and dropped. It is safe for concurrent use.
-type logWriter struct {
+// buffered, and those beyond maxBuffer are counted and dropped. It is safe for concurrent use.
+type Writer struct {
 	out io.Writer
 
 	mu      sync.Mutex // guards the fields below
@@ -30,13 +31,14 @@ type logWriter struct {
 	drained chan struct{} // closed when the goroutine that empties the buffer ends; nil if there is none
 }
 
-func newLogWriter(out io.Writer) *logWriter { return &logWriter{out: out} }
+// New returns a Writer for out.
+func New(out io.Writer) *Writer { return &Writer{out: out} }
 
 // Write writes or buffers one line. It never fails.
-func (w *logWriter) Write(line []byte) (int, error) {
+func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	blocked := w.drained != nil
-	if blocked && len(w.buffer)+len(line) > maxLogBuffer {
+	if blocked && len(w.buffer)+len(line) > maxBuffer {
 		w.dropped++
 	} else {
 		w.buffer = append(w.buffer, line...)
@@ -47,15 +49,15 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	}
 	w.mu.Unlock()
 	if !blocked {
-		w.wait(logWriteTimeout)
+		w.wait(writeTimeout)
 	}
 	return len(line), nil
 }
 
 // Flush waits briefly for the buffered lines to be written.
-func (w *logWriter) Flush() { w.wait(logFlushTimeout) }
+func (w *Writer) Flush() { w.wait(flushTimeout) }
 
-func (w *logWriter) wait(timeout time.Duration) {
+func (w *Writer) wait(timeout time.Duration) {
 	w.mu.Lock()
 	drained := w.drained
 	w.mu.Unlock()
@@ -69,7 +71,7 @@ func (w *logWriter) wait(timeout time.Duration) {
 }
 
 // drain writes the buffer until it stays empty.
-func (w *logWriter) drain() {
+func (w *Writer) drain() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.buffer) > 0 || w.dropped > 0 {

@@ -1,4 +1,4 @@
-package main
+package copies
 
 import (
 	"strings"
@@ -20,7 +20,7 @@ func TestTraceSearchesDelayedAndDeadLetterLogs(t *testing.T) {
 		"ORDERS@us-east": "ORDERS", // offsets are those of one log
 	} {
 		var got []string
-		for _, copies := range tracedLogs(&st, name) {
+		for _, copies := range Searchable(&st, name) {
 			got = append(got, string(copies[0].Log))
 		}
 		if strings.Join(got, " ") != want {

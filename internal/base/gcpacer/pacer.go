@@ -1,4 +1,9 @@
-package main
+// Package gcpacer adapts the GC percentage of the process to its load.
+//
+// By default the heap doubles between collections. That wastes memory on an idle node, and costs a tenth of the CPU on
+// a node that replicates at full speed. The pacer therefore raises the GC percentage, within bounds, while collections
+// are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
+package gcpacer
 
 import (
 	"os"
@@ -9,9 +14,6 @@ import (
 	"time"
 )
 
-// By default the heap doubles between collections. That wastes memory on an idle node, and costs a tenth of the CPU on
-// a node that replicates at full speed. The pacer therefore raises the GC percentage, within bounds, while collections
-// are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
 const (
 	// On a shared machine, a busy node collects about once a second, and an idle node every 30 s or less often.
 	busyGCInterval = time.Second
@@ -45,15 +47,15 @@ func growth(before int, interval time.Duration, live uint64) int {
 	return max(min(before, max(limit, defaultGrowth)), minGrowth)
 }
 
-// paceHeap starts the pacer, unless GOGC is set.
-func paceHeap() {
+// Start starts the pacer, unless GOGC is set. It runs until the process exits.
+func Start() {
 	if os.Getenv("GOGC") == "" {
-		newHeapPacer(shrinkAfter, idleAfter)
+		newPacer(shrinkAfter, idleAfter)
 	}
 }
 
-// heapPacer adjusts the GC percentage after each collection, and when there has been none for a while.
-type heapPacer struct {
+// pacer adjusts the GC percentage after each collection, and when there has been none for a while.
+type pacer struct {
 	shrinkAfter, idleAfter time.Duration
 	shrinking, idle        *time.Timer
 
@@ -64,8 +66,8 @@ type heapPacer struct {
 	seen    uint64           // automatic collections seen so far
 }
 
-func newHeapPacer(shrinkAfter, idleAfter time.Duration) *heapPacer {
-	p := &heapPacer{
+func newPacer(shrinkAfter, idleAfter time.Duration) *pacer {
+	p := &pacer{
 		percent: defaultGrowth, last: time.Now(), shrinkAfter: shrinkAfter, idleAfter: idleAfter,
 		samples: []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/automatic:gc-cycles"}},
 	}
@@ -83,11 +85,11 @@ func releaseMemory() {
 }
 
 // await allocates an object whose finalizer runs after the next collection.
-func (p *heapPacer) await() {
-	runtime.SetFinalizer(&struct{ p *heapPacer }{p}, func(*struct{ p *heapPacer }) { p.collected() })
+func (p *pacer) await() {
+	runtime.SetFinalizer(&struct{ p *pacer }{p}, func(*struct{ p *pacer }) { p.collected() })
 }
 
-func (p *heapPacer) collected() {
+func (p *pacer) collected() {
 	defer p.await()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,7 +106,7 @@ func (p *heapPacer) collected() {
 }
 
 // shrink halves a percentage that is above the default.
-func (p *heapPacer) shrink() {
+func (p *pacer) shrink() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.percent > defaultGrowth {
@@ -114,7 +116,7 @@ func (p *heapPacer) shrink() {
 }
 
 // set changes the GC percentage. The caller must hold p.mu.
-func (p *heapPacer) set(percent int) {
+func (p *pacer) set(percent int) {
 	if percent != p.percent {
 		p.percent = percent
 		debug.SetGCPercent(percent)

@@ -1,4 +1,4 @@
-package main
+package gcpacer
 
 import (
 	"runtime"
@@ -34,7 +34,7 @@ func TestGCPercentFollowsLoad(t *testing.T) {
 }
 
 func TestGCPercentFallsWithoutCollections(t *testing.T) {
-	p := &heapPacer{percent: maxGrowth, shrinkAfter: time.Millisecond}
+	p := &pacer{percent: maxGrowth, shrinkAfter: time.Millisecond}
 	defer debug.SetGCPercent(debug.SetGCPercent(maxGrowth))
 	p.mu.Lock()
 	p.shrinking = time.AfterFunc(p.shrinkAfter, p.shrink)
@@ -65,8 +65,8 @@ func TestIdleNodeReleasesMemory(t *testing.T) {
 	}
 	releaseMemory() // garbage from other tests
 	before := held()
-	newHeapPacer(time.Hour, 200*time.Millisecond) // runs until the process exits
-	for range 4 {                                 // on a loaded machine the idle timer may fire during fill, and not again
+	newPacer(time.Hour, 200*time.Millisecond) // runs until the process exits
+	for range 4 {                             // on a loaded machine the idle timer may fire during fill, and not again
 		if busy := fill(much, held); busy < before+much {
 			t.Fatalf("%d MiB are retained after %d MiB were added to %d MiB", busy>>20, much>>20, before>>20)
 		}

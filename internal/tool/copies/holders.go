@@ -1,4 +1,4 @@
-package main
+package copies
 
 import (
 	"context"
@@ -10,9 +10,9 @@ import (
 	"geomq/mirror/verify"
 )
 
-// heldLog is a CommitLog and all regions that hold it or should hold it.
-type heldLog struct {
-	log     geo.CommitLog
+// Log is a CommitLog and all regions that hold it or should hold it.
+type Log struct {
+	ID      geo.CommitLog
 	holders []verify.Holder
 	// copies are the states that the regions report.
 	copies []admin.Log
@@ -20,10 +20,11 @@ type heldLog struct {
 	nodes map[geo.Region]*admin.Client
 }
 
-// heldLogs groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
-// independently.
-func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
-	nodes, err := adminNodes(st, as)
+// Find groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
+// independently. connect returns a client for the node at a URL. describe returns a region's state, for the error of an
+// unreachable holder.
+func Find(st *admin.Status, connect func(url string) (*admin.Client, error), describe func(*admin.Region) string) ([]Log, error) {
+	nodes, err := adminNodes(st, connect)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +32,7 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	regions := map[geo.CommitLog][]geo.Region{}
 	copies := map[geo.CommitLog][]admin.Log{}
 	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l admin.Log) bool { return l.View() || l.Entries == 0 })
-	for _, l := range sortedLogs(append(retired, st.Logs...)) {
+	for _, l := range Sorted(append(retired, st.Logs...)) {
 		c := commitLogOf(l)
 		if c.Log.Internal() {
 			continue
@@ -47,34 +48,26 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 		}
 		copies[c] = append(copies[c], l)
 	}
-	var held []heldLog
+	var held []Log
 	for _, c := range commitLogs {
-		h := heldLog{log: c, copies: copies[c], nodes: nodes}
+		h := Log{ID: c, copies: copies[c], nodes: nodes}
 		for _, region := range sortedRegions(regions[c], c.Origin) {
-			h.holders = append(h.holders, h.holder(st, region))
+			h.holders = append(h.holders, h.holder(st, region, describe))
 		}
 		held = append(held, h)
 	}
 	return held, nil
 }
 
-// commitLogOf returns the identity of l. It cannot be derived from the name of an adopted stream.
-func commitLogOf(l admin.Log) geo.CommitLog {
-	if c, err := geo.ParseCommitLog(l.Stream); err == nil && c.Log == l.Log && c.Origin == l.Origin {
-		return c
-	}
-	return geo.CommitLog{Log: l.Log, Queue: geo.SoleQueue, Origin: l.Origin}
-}
-
 // adminNodes returns a client for one reachable node of each region.
-func adminNodes(st *admin.Status, as credentials) (map[geo.Region]*admin.Client, error) {
+func adminNodes(st *admin.Status, connect func(url string) (*admin.Client, error)) (map[geo.Region]*admin.Client, error) {
 	nodes := map[geo.Region]*admin.Client{}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			if !n.Answering || n.Admin == "" || nodes[r.Name] != nil {
 				continue
 			}
-			node, err := as.login.Client(n.Admin, as.secure)
+			node, err := connect(n.Admin)
 			if err != nil {
 				return nil, fmt.Errorf("node %s of %s: %w", n.Name, r.Name, err)
 			}
@@ -95,14 +88,14 @@ func sortedRegions(regions []geo.Region, origin geo.Region) []geo.Region {
 	return regions
 }
 
-func (h *heldLog) holder(st *admin.Status, region geo.Region) verify.Holder {
-	if node := h.nodes[region]; node != nil {
+func (l *Log) holder(st *admin.Status, region geo.Region, describe func(*admin.Region) string) verify.Holder {
+	if node := l.nodes[region]; node != nil {
 		return node.Holder(region)
 	}
 	state := string(admin.RegionUnknown)
 	for _, r := range st.Regions {
 		if r.Name == region {
-			state = regionState(&r).Text
+			state = describe(&r)
 		}
 	}
 	return unreachableHolder{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", admin.ErrNoAnswer, region, state)}

@@ -1,0 +1,9 @@
+// Package carotation replaces the CA of a running deployment in three steps, for geomq cert --replace-ca.
+//
+// A node that presents a certificate of a CA that another node does not trust is cut off. So [StepTrust] first adds the
+// new CA to the CA files, [StepIssue] then replaces the certificates, and [StepFinish] removes the old CA. The operator
+// copies the files to their machines after each step.
+//
+// Package certs writes the files. This package refuses a step until the files of the previous one are complete, and all
+// nodes and gateways report that they have loaded them. An interrupted step can be repeated.
+package carotation

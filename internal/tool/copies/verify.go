@@ -1,0 +1,82 @@
+package copies
+
+import (
+	"context"
+	"errors"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/mirror/verify"
+)
+
+// Verification is the result for one CommitLog.
+type Verification struct {
+	verify.Report
+	// Sides holds each version of the first differing entry.
+	Sides []Side `json:"first_difference,omitempty"`
+	// Scrubbed says when the sealed blocks of each copy were last scrubbed. Only a quick verification sets it.
+	Scrubbed []ScrubbedRange `json:"scrubbed,omitempty"`
+}
+
+// Side is one side's version of a differing entry.
+type Side struct {
+	Regions []geo.Region `json:"regions"`
+	Origin  bool         `json:"origin"`
+	// Entry is nil if the side has none or it could not be read. Problem then has the reason.
+	Entry   *admin.EntryView `json:"entry"`
+	Problem string           `json:"problem,omitempty"`
+}
+
+// Verify compares the copies. With quick it compares their stored seals, and reads only the entries that are unsealed or
+// known to be damaged. It does not set Sides.
+func (l *Log) Verify(ctx context.Context, quick bool, progress func(done, total uint64)) (v Verification, err error) {
+	if !quick {
+		v.Report, err = verify.Verify(ctx, l.ID, l.holders, progress)
+		return v, err
+	}
+	v.Report, err = verify.Quick(ctx, l.ID, l.holders, l.damaged(), progress)
+	v.Scrubbed = l.scrubbed(&v.Report)
+	return v, err
+}
+
+// damaged returns the offsets that any region reports as corrupt or missing.
+func (l *Log) damaged() (damaged geo.Ranges) {
+	for i := range l.copies {
+		damaged = geo.Union(damaged, l.copies[i].Damaged, l.copies[i].Lacking)
+	}
+	return damaged
+}
+
+// Sides reads the first differing entry of r from one region of each side. describe formats the error of a failed read.
+func (l *Log) Sides(ctx context.Context, r *verify.Report, describe func(error) string) []Side {
+	for _, d := range r.Differences {
+		if d.First == 0 {
+			continue
+		}
+		var sides []Side
+		for _, s := range d.Sides {
+			sides = append(sides, l.readSide(ctx, s, d.First, describe))
+		}
+		return sides
+	}
+	return nil
+}
+
+func (l *Log) readSide(ctx context.Context, s verify.Side, offset geo.Offset, describe func(error) string) Side {
+	side := Side{Regions: s.Regions, Origin: s.Origin}
+	node := l.nodes[s.Regions[0]]
+	if node == nil {
+		side.Problem = "its node is no longer known"
+		return side
+	}
+	entry, err := node.Entry(ctx, l.ID.Stream(), offset)
+	switch {
+	case err == nil:
+		side.Entry = &entry
+	case errors.Is(err, admin.ErrNotFound) && s.Digest == "":
+		side.Problem = "no entry"
+	default:
+		side.Problem = describe(err)
+	}
+	return side
+}
