@@ -53,6 +53,9 @@ type (
 	PublishLatency = apiserver.PublishLatency
 )
 
+// ErrConfig means that a Config is invalid.
+var ErrConfig = apiserver.ErrConfig
+
 // New opens the listener of a Server. Requests are served once Run is called.
 func New(cfg Config) (*Server, error) { return apiserver.New(cfg) }
 

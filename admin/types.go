@@ -292,5 +292,4 @@ var (
 	ErrForbidden  = api.ErrForbidden
 	ErrNoAnswer   = api.ErrNoAnswer
 	ErrForeign    = api.ErrForeign
-	ErrConfig     = api.ErrConfig
 )

@@ -118,8 +118,8 @@ type LogAssessment struct {
 	Estimated bool      `json:"estimated,omitempty"`
 	Heard     time.Time `json:"heard,omitzero"`
 	Seconds   *float64  `json:"seconds,omitempty"`
-	// Reason is "behind", "kept only here", "no replica reports", "origin
-	// does not answer" or "in a closed process", see Duplicate.
+	// Reason is "behind", "kept only here", "no replica reports", "replicas contradict", "origin does not answer", or
+	// "in a closed process" (see Duplicate).
 	Reason string `json:"reason"`
 
 	// Numbered is set if the log has several queues. Text then names the queue.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -77,7 +78,7 @@ func (o MoveBucketRequest) Dry() bool { return o.DryRun }
 
 // In implements Operation. It returns the new home region.
 func (o MoveBucketRequest) In() (geo.Region, error) {
-	return o.Home, FirstError(checkBucket(o.Bucket), checkRegion(o.Home))
+	return o.Home, cmp.Or(checkBucket(o.Bucket), checkRegion(o.Home))
 }
 
 // maxHistory is JetStream's limit for KV buckets.
@@ -101,7 +102,7 @@ func (r CreateBucketRequest) In() (geo.Region, error) {
 	if r.History < 1 || r.History > maxHistory {
 		err = fmt.Errorf("%w: a bucket keeps 1 to %d revisions of a key", ErrBadRequest, maxHistory)
 	}
-	return r.Home, FirstError(checkBucket(r.Bucket), checkRegion(r.Home), err)
+	return r.Home, cmp.Or(checkBucket(r.Bucket), checkRegion(r.Home), err)
 }
 
 // In implements Operation. Any region can run the operation.

@@ -123,21 +123,6 @@ func (s *Status) dashboardRegion(r Region) DashboardRegion {
 	return d
 }
 
-// CountLag computes the lag from the two regions' copies.
-func CountLag(l *Link, origin, replica *Log) {
-	if origin == nil || replica == nil || origin.Unknown || replica.Unknown {
-		return
-	}
-	var entries, bytes uint64
-	if from := max(l.Applied, replica.Last, max(origin.First, 1)-1); origin.Last > from {
-		entries = origin.Epochs.Between(from, origin.Last)
-	}
-	if origin.Entries > 0 {
-		bytes = uint64(float64(entries) * float64(origin.Bytes) / float64(origin.Entries))
-	}
-	l.LagEntries, l.LagBytes = &entries, &bytes
-}
-
 // linkStates lists all states, worst first.
 var linkStates = []LinkState{LinkHalted, LinkUnreachable, LinkWaiting, LinkClosed, LinkConnecting, LinkHandshake, LinkStreaming}
 

@@ -34,7 +34,7 @@ type DelayedMessage struct {
 	Asked    int       `json:"asked,omitempty"`
 }
 
-// DelayedList is the result of [Client.Delayed].
+// DelayedList is the response that lists pending messages.
 type DelayedList struct {
 	// Waiting is the total count. Messages lists those that are due first.
 	Waiting  int              `json:"waiting"`

@@ -29,8 +29,6 @@ var (
 	ErrNoAnswer = errors.New("no response")
 	// ErrForeign means that the server does not implement this version of the API. Check the address and the versions.
 	ErrForeign = errors.New("not a geomq node of this version")
-	// ErrConfig means that a Config is invalid.
-	ErrConfig = errors.New("admin server is not configured")
 )
 
 // NoRegion returns an ErrBadRequest for an unknown region. It lists the known regions, because the cause is usually a

@@ -237,7 +237,7 @@ func (l *Link) catchUpSeconds() *float64 {
 	return &seconds
 }
 
-// Diagnose returns a diagnosis and a suggested command.
+// Diagnose describes the bottleneck by of l, a link of s that replicates stream. It also suggests a command, if one helps.
 func Diagnose(s *Status, l *Link, by Bottleneck, stream string) (text, command string) {
 	path := fmt.Sprintf("%s:%s", l.Origin, l.To)
 	switch by {
@@ -272,7 +272,7 @@ func Diagnose(s *Status, l *Link, by Bottleneck, stream string) (text, command s
 	return s.diagnoseNetwork(l)
 }
 
-// diagnoseNetwork is diagnose for a saturated network.
+// diagnoseNetwork is Diagnose for a saturated network.
 func (s *Status) diagnoseNetwork(l *Link) (text, command string) {
 	text = fmt.Sprintf("The network from %s is saturated", l.From)
 	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < dominantFraction {

@@ -7,13 +7,6 @@ import (
 	"geomq/geo/states"
 )
 
-// ForProducers reports whether applications publish to l directly. That excludes control logs, buckets, and the logs of
-// dead letters and delayed messages.
-func (l *Log) ForProducers() bool {
-	_, _, bucket := l.Log.Bucket()
-	return !l.Log.Internal() && !bucket && l.Log.Base() == l.Log
-}
-
 // FailoverLimit explains why one connection cannot reach all replicated logs of a region after its failover. It returns
 // "" if another region holds them all.
 func (s *Status) FailoverLimit(region geo.Region) string {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -143,29 +144,21 @@ type RepublishDeadRequest struct {
 }
 
 // Verb implements Operation.
-func (RepublishDeadRequest) Verb() string { return verbRepublishDead }
+func (RepublishDeadRequest) Verb() string { return "group republish-dead" }
 
 // Dry implements Operation.
 func (r RepublishDeadRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
 func (r RepublishDeadRequest) In() (geo.Region, error) {
-	return r.Region, FirstError(badGroup(group.CheckName(r.Name)), checkRegion(r.Region))
+	return r.Region, cmp.Or(badGroup(group.CheckName(r.Name)), checkRegion(r.Region))
 }
 
-// Verbs of group operations.
-const (
-	verbRepublishDead = "group republish-dead"
-	verbResetGroup    = "group reset"
-	verbCreateGroup   = "group create"
-	verbDeleteGroup   = "group delete"
-)
+// Verb implements Operation.
+func (CreateGroupRequest) Verb() string { return "group create" }
 
 // Verb implements Operation.
-func (CreateGroupRequest) Verb() string { return verbCreateGroup }
-
-// Verb implements Operation.
-func (ResetGroupRequest) Verb() string { return verbResetGroup }
+func (ResetGroupRequest) Verb() string { return "group reset" }
 
 // Dry implements Operation.
 func (o ResetGroupRequest) Dry() bool { return o.DryRun }
@@ -187,7 +180,7 @@ func (o ResetGroupRequest) In() (geo.Region, error) {
 }
 
 // Verb implements Operation.
-func (DeleteGroupRequest) Verb() string { return verbDeleteGroup }
+func (DeleteGroupRequest) Verb() string { return "group delete" }
 
 // Dry implements Operation.
 func (o CreateGroupRequest) Dry() bool { return o.DryRun }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"geomq/geo"
@@ -65,7 +66,7 @@ func (o DropDeadRequest) Dry() bool { return o.DryRun }
 // In implements Operation.
 func (o DropDeadRequest) In() (geo.Region, error) {
 	origin, err := originOf(o.Log)
-	return origin, FirstError(badGroup(group.CheckName(o.Name)), err)
+	return origin, cmp.Or(badGroup(group.CheckName(o.Name)), err)
 }
 
 // DeadLetterDropper is implemented by a Backend that deletes dead letters.

@@ -14,6 +14,26 @@ import (
 	"time"
 )
 
+const (
+	// Prefix begins the path of every route of the JSON API.
+	Prefix = "/api/" + APIVersion + "/"
+	// OperationPath is the prefix of all routes that change state, and of no others.
+	OperationPath = Prefix + "do/"
+)
+
+// PathOf returns the URL path for a verb.
+func PathOf(verb string) string { return OperationPath + strings.ReplaceAll(verb, " ", "/") }
+
+const (
+	// OperationHeader is required on every operation. A browser sends it cross-site only after a preflight request, which
+	// is rejected.
+	OperationHeader = "Geomq-Verb"
+	// NodeHeader carries the signature that authenticates a node.
+	NodeHeader = "Geomq-Node"
+	// UserHeader names the original caller of a forwarded request. The signature covers it.
+	UserHeader = "Geomq-User"
+)
+
 // Limits of a connection, which both ends apply.
 const (
 	// WriteTimeout is how long a node may take to write a response, or the next part of a streaming one.
@@ -66,17 +86,6 @@ func WriteJSON(w http.ResponseWriter, status int, value any) {
 	w.Write(append(body, '\n')) // an error means that the client has disconnected
 }
 
-// PathOf returns the URL path for a verb.
-func PathOf(verb string) string { return OperationPath + strings.ReplaceAll(verb, " ", "/") }
-
-const (
-	// OperationPath is the prefix of all routes that change state, and of no others.
-	OperationPath = Prefix + "do/"
-	// OperationHeader is required on every operation. A browser sends it cross-site only after a preflight request, which
-	// is rejected.
-	OperationHeader = "Geomq-Verb"
-)
-
 // SameSite reports whether r has no Origin, or this host's.
 func SameSite(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
@@ -103,13 +112,6 @@ func AllowedHost(hostport string, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
 }
 
-const (
-	// NodeHeader carries the signature that authenticates a node. userHeader names the original caller of a forwarded
-	// request and is covered by the signature.
-	NodeHeader = "Geomq-Node"
-	UserHeader = "Geomq-User"
-)
-
 // Signature authenticates one request as coming from a node. An eavesdropper on a plaintext connection can replay that
 // request but cannot forge another.
 func Signature(secret []byte, method, uri, user string, body []byte) string {
@@ -126,6 +128,3 @@ func IsLoopback(address string) bool {
 	}
 	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
-
-// Prefix begins the path of every route of the JSON API.
-const Prefix = "/api/" + APIVersion + "/"

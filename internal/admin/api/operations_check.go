@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 
 	"geomq/geo"
@@ -17,37 +18,41 @@ type Operation interface {
 	Dry() bool
 }
 
-// Verbs of operations.
-const (
-	verbPurge     = "log purge"
-	verbDelete    = "log delete"
-	verbRepair    = "log repair"
-	verbAcceptGap = "link accept-gap"
-	verbAdmit     = "log admit"
-	verbEven      = "log even"
-	verbRepublish = "ledger republish"
-)
+// CommandOf returns the command name of an operation. It differs from Verb for "link unset" and "link resume".
+func CommandOf(op Operation) string {
+	switch o := op.(type) {
+	case SetLinksRequest:
+		if o.Empty() {
+			return "link unset"
+		}
+	case PauseLinksRequest:
+		if o.Seconds == 0 {
+			return "link resume"
+		}
+	}
+	return op.Verb()
+}
 
 // Verb implements Operation.
-func (PurgeRequest) Verb() string { return verbPurge }
+func (PurgeRequest) Verb() string { return "log purge" }
 
 // Verb implements Operation.
-func (DeleteRequest) Verb() string { return verbDelete }
+func (DeleteRequest) Verb() string { return "log delete" }
 
 // Verb implements Operation.
-func (RepairRequest) Verb() string { return verbRepair }
+func (RepairRequest) Verb() string { return "log repair" }
 
 // Verb implements Operation.
-func (AcceptGapRequest) Verb() string { return verbAcceptGap }
+func (AcceptGapRequest) Verb() string { return "link accept-gap" }
 
 // Verb implements Operation.
-func (AdmitRequest) Verb() string { return verbAdmit }
+func (AdmitRequest) Verb() string { return "log admit" }
 
 // Verb implements Operation.
-func (RebalanceRequest) Verb() string { return verbEven }
+func (RebalanceRequest) Verb() string { return "log even" }
 
 // Verb implements Operation.
-func (RepublishRequest) Verb() string { return verbRepublish }
+func (RepublishRequest) Verb() string { return "ledger republish" }
 
 // Dry implements Operation.
 func (r PurgeRequest) Dry() bool { return r.DryRun }
@@ -92,7 +97,7 @@ func (r RepairRequest) In() (geo.Region, error) {
 		return "", fmt.Errorf("%w: %s can't be repaired from itself; name another holder", ErrBadRequest, r.Region)
 	}
 	_, err := anyLog(r.Log) // a control log's replica can be rebuilt too
-	return r.Region, FirstError(err, checkRegion(r.Region))
+	return r.Region, cmp.Or(err, checkRegion(r.Region))
 }
 
 // In implements Operation.
@@ -101,7 +106,7 @@ func (r AcceptGapRequest) In() (geo.Region, error) {
 	if err == nil && origin == r.Region {
 		err = fmt.Errorf("%w: %s is the origin of %s; gaps are accepted for replicas only", ErrBadRequest, r.Region, r.Log)
 	}
-	return r.Region, FirstError(err, checkRegion(r.Region), checkRanges(r.Ranges))
+	return r.Region, cmp.Or(err, checkRegion(r.Region), checkRanges(r.Ranges))
 }
 
 // In implements Operation. It returns the origin's region.
@@ -121,7 +126,7 @@ func (r RebalanceRequest) In() (geo.Region, error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w; name the log without a region, e.g. ORDERS", ErrBadRequest, err)
 	}
-	return r.Region, FirstError(err, checkRegion(r.Region))
+	return r.Region, cmp.Or(err, checkRegion(r.Region))
 }
 
 // In implements Operation.
@@ -133,7 +138,7 @@ func (r RepublishRequest) In() (geo.Region, error) {
 	if r.Log != "" {
 		_, err = originOf(r.Log)
 	}
-	return r.Region, FirstError(err, checkRegion(r.Region))
+	return r.Region, cmp.Or(err, checkRegion(r.Region))
 }
 
 // ExactlyOne reports whether exactly one of several alternatives was given.
@@ -145,16 +150,6 @@ func ExactlyOne(given ...bool) bool {
 		}
 	}
 	return n == 1
-}
-
-// FirstError returns the first error that is not nil.
-func FirstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // originOf returns the origin of a log that operators may change.

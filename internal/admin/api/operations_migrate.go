@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -72,7 +73,7 @@ func (r MigrateRequest) In() (geo.Region, error) {
 		err = fmt.Errorf("%w: %q is not a valid stream name", ErrBadRequest, r.Stream)
 	}
 	_, named := RebalanceRequest{Log: r.Log, Region: r.Region}.In()
-	return r.Region, FirstError(err, checkServers(r.From), named)
+	return r.Region, cmp.Or(err, checkServers(r.From), named)
 }
 
 // checkServers validates a list of NATS URLs. It rejects embedded credentials, because the URLs appear in status

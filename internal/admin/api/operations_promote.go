@@ -19,10 +19,8 @@ type PromoteRequest struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
-const verbPromote = "region promote"
-
 // Verb implements Operation.
-func (PromoteRequest) Verb() string { return verbPromote }
+func (PromoteRequest) Verb() string { return "region promote" }
 
 // Dry implements Operation.
 func (o PromoteRequest) Dry() bool { return o.DryRun }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 
 	"geomq/geo"
@@ -37,5 +38,5 @@ func (r QueuesRequest) In() (geo.Region, error) {
 		err = fmt.Errorf("%w: the key is a token of the subject or a header, not both", ErrBadRequest)
 	}
 	_, nameErr := RebalanceRequest{Log: r.Log, Region: r.Region}.In()
-	return r.Region, FirstError(err, nameErr)
+	return r.Region, cmp.Or(err, nameErr)
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -64,7 +65,7 @@ func (o RemoveRegionRequest) In() (geo.Region, error) {
 	if slices.Contains(o.Without, o.Region) {
 		return "", fmt.Errorf("%w: %s is the region being removed; name other regions that need not catch up", ErrBadRequest, o.Region)
 	}
-	return o.By, FirstError(checkRegion(o.Region), checkRegion(o.By))
+	return o.By, cmp.Or(checkRegion(o.Region), checkRegion(o.By))
 }
 
 // In implements Operation. It returns To.
@@ -72,7 +73,7 @@ func (o FailoverRequest) In() (geo.Region, error) {
 	if o.From == o.To {
 		return "", fmt.Errorf("%w: %s cannot fail over to itself; name another region", ErrBadRequest, o.From)
 	}
-	return o.To, FirstError(checkRegion(o.From), checkRegion(o.To))
+	return o.To, cmp.Or(checkRegion(o.From), checkRegion(o.To))
 }
 
 // In implements Operation.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -52,7 +53,7 @@ func (r RetireRequest) In() (geo.Region, error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w; name the log without a region, e.g. ORDERS", ErrBadRequest, err)
 	}
-	return r.Region, FirstError(err, checkRegion(r.Region))
+	return r.Region, cmp.Or(err, checkRegion(r.Region))
 }
 
 // In implements Operation.
@@ -64,7 +65,7 @@ func (o RemoveLogRequest) In() (geo.Region, error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w; write a log as ORDERS or ORDERS@us-east", ErrBadRequest, err)
 	}
-	return o.Region, FirstError(err, checkRegion(o.Region))
+	return o.Region, cmp.Or(err, checkRegion(o.Region))
 }
 
 // Retirer is an optional Operator interface for retiring and removing logs.

@@ -111,6 +111,11 @@ type Witness struct {
 	SilentSeconds float64 `json:"silent_seconds,omitempty"`
 }
 
+// IsWitness reports whether name is a witness, which holds no data.
+func IsWitness(s *Status, name geo.Region) bool {
+	return slices.ContainsFunc(s.Witnesses, func(w Witness) bool { return w.Name == name })
+}
+
 // Node is one process with a broker.
 type Node struct {
 	Region geo.Region `json:"region"`
@@ -170,6 +175,13 @@ const (
 	// contents are unrelated to the log.
 	LogConflict LogState = "conflict"
 )
+
+// Retention limits each CommitLog of a log. A zero field is unlimited.
+type Retention struct {
+	MaxAgeSeconds float64 `json:"max_age_seconds,omitempty"`
+	MaxBytes      uint64  `json:"max_bytes,omitempty"`
+	MaxEntries    int64   `json:"max_entries,omitempty"`
+}
 
 // SoleQueue labels the unnumbered queue of a log that has also had a queue 0.
 const SoleQueue = "sole"
@@ -258,6 +270,16 @@ type Log struct {
 // Control reports whether l is a region's control log.
 func (l *Log) Control() bool { return l.Log == geo.ControlLog(l.Origin).Log }
 
+// View reports whether l is a merged view, which can always be rebuilt.
+func (l *Log) View() bool { return l.Origin == "all" }
+
+// ForProducers reports whether applications publish to l directly. That excludes control logs, buckets, and the logs of
+// dead letters and delayed messages.
+func (l *Log) ForProducers() bool {
+	_, _, bucket := l.Log.Bucket()
+	return !l.Log.Internal() && !bucket && l.Log.Base() == l.Log
+}
+
 // DigestQuery requests the digests of a range of one stream.
 type DigestQuery struct {
 	Stream string
@@ -267,6 +289,11 @@ type DigestQuery struct {
 	Step uint64
 	// Quick permits a complete block's stored seal in place of its digest. Older nodes ignore it, and read every entry.
 	Quick bool
+}
+
+// DoneLine marks the end of a complete digest stream.
+type DoneLine struct {
+	Done bool `json:"done"`
 }
 
 // EntryView is one canonical entry with its digest. Header and body are base64
@@ -322,16 +349,3 @@ type Backend interface {
 	// Entry reads one entry. It wraps ErrNotFound if this region has no such stream or no entry at the offset.
 	Entry(ctx context.Context, stream string, offset geo.Offset) (EntryView, error)
 }
-
-// IsWitness reports whether name is a witness, which holds no data.
-func IsWitness(s *Status, name geo.Region) bool {
-	return slices.ContainsFunc(s.Witnesses, func(w Witness) bool { return w.Name == name })
-}
-
-// DoneLine marks the end of a complete digest stream.
-type DoneLine struct {
-	Done bool `json:"done"`
-}
-
-// View reports whether l is a merged view, which can always be rebuilt.
-func (l *Log) View() bool { return l.Origin == "all" }

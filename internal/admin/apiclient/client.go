@@ -48,7 +48,7 @@ func NewSecureClient(base string, secure *tls.Config) (*Client, error) {
 }
 
 // Using returns a Client for the node at base that sends its requests with an existing HTTP client.
-func Using(base string, with *http.Client) (*Client, error) {
+func Using(base string, client *http.Client) (*Client, error) {
 	if !strings.Contains(base, "://") {
 		base = "http://" + base
 	}
@@ -56,7 +56,7 @@ func Using(base string, with *http.Client) (*Client, error) {
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, fmt.Errorf("%w: invalid admin API address %q; expected a value like http://127.0.0.1:8300", api.ErrBadRequest, base)
 	}
-	return &Client{base: u.Scheme + "://" + u.Host, http: with, readTimeout: streamIdleTimeout}, nil
+	return &Client{base: u.Scheme + "://" + u.Host, http: client, readTimeout: streamIdleTimeout}, nil
 }
 
 // NewHTTPClient returns a client that uses no proxy and follows no redirects.
@@ -147,7 +147,8 @@ func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path str
 	return nil
 }
 
-// Get fetches path from c's node and decodes it into value. Nodes use it for the routes that only they call.
+// Get fetches path from c's node and decodes it into value. Nodes use it for the queries that only they make. It is not a
+// method, because package admin exports the methods of Client.
 func Get(ctx context.Context, c *Client, timeout time.Duration, path string, value any) error {
 	return c.readWithin(ctx, timeout, path, value)
 }
@@ -174,7 +175,7 @@ func (c *Client) send(request *http.Request) (*http.Response, error) {
 	return nil, ResponseError(c, response)
 }
 
-// ResponseError converts a non-200 response to an error.
+// ResponseError converts a non-200 response of c's node to an error.
 func ResponseError(c *Client, response *http.Response) error {
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxError))
 	if err != nil {

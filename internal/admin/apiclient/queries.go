@@ -73,10 +73,15 @@ func (c *Client) DeadLetters(ctx context.Context, name string, limit int) ([]api
 	return list.Letters, err
 }
 
-// Delayed lists up to limit pending messages. See DelayedService.
+// Delayed lists up to limit pending messages. See [api.DelayedService].
 func (c *Client) Delayed(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
 	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", api.Prefix, url.QueryEscape(name), limit), &list)
 	return list, err
+}
+
+// Deprecated: Use [Client.Delayed].
+func (c *Client) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
+	return c.Delayed(ctx, name, limit)
 }
 
 // Durables returns the consumers in the node's region that match q.
@@ -94,7 +99,7 @@ func (c *Client) Lags(ctx context.Context, scope api.Scope) (api.LagHistory, err
 	return all, err
 }
 
-// LaterBacklog implements BacklogCounter.
+// LaterBacklog implements [api.BacklogCounter].
 func (c *Client) LaterBacklog(ctx context.Context, stream string) (backlog api.LaterBacklog, err error) {
 	err = c.read(ctx, api.Prefix+"later/backlog?log="+url.QueryEscape(stream), &backlog)
 	return backlog, err

@@ -15,25 +15,13 @@ import (
 )
 
 const (
+	// pageSize is the default number of rows in a response, and maxPage is the limit.
 	pageSize = 100
-	// maxWait limits a long poll for events and must be below writeTimeout. pollInterval is how often it checks.
+	maxPage  = 1000
+	// maxWait limits a long poll for events and must be below api.WriteTimeout. pollInterval is how often it checks.
 	maxWait      = 20 * time.Second
 	pollInterval = 200 * time.Millisecond
 )
-
-// elsewhere forwards r and returns true if r names another region or node.
-func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
-	region, node := geo.Region(r.URL.Query().Get("region")), r.URL.Query().Get("node")
-	self := s.identity(api.Outcome{})
-	if region == "" {
-		region = self.Region
-	}
-	if region == self.Region && (node == "" || node == self.Node) {
-		return false
-	}
-	s.forward(w, r, region, nil)
-	return true
-}
 
 func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
@@ -151,13 +139,10 @@ func eventQuery(values url.Values) (api.EventQuery, error) {
 	return q, limitParam(values, &q.Limit)
 }
 
-// matchesEvent reports whether e passes the filters.
+// matchesEvent reports whether e passes the filters of q.
 func matchesEvent(q api.EventQuery, e api.Event) bool {
 	ofKind := func(kind string) bool { return e.Kind == kind || strings.HasPrefix(e.Kind, kind+".") }
 	return (len(q.Kinds) == 0 || slices.ContainsFunc(q.Kinds, ofKind)) &&
 		(q.Log == "" || e.Log == q.Log || strings.HasPrefix(e.Log, q.Log+"@")) &&
 		(q.Region == "" || e.Region == q.Region)
 }
-
-// maxPage limits the number of rows in a response.
-const maxPage = 1000

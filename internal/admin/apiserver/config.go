@@ -18,7 +18,7 @@ const (
 	// peerTimeout is the total time that other nodes have to respond.
 	peerTimeout = 2 * time.Second
 	// A status request gets timeoutPerLog extra for each local log, up to maxExtraTimeout. Two rounds of requests must
-	// stay below requestTimeout.
+	// stay below apiclient.RequestTimeout.
 	timeoutPerLog   = 2 * time.Millisecond
 	maxExtraTimeout = 4 * time.Second
 )
@@ -66,7 +66,7 @@ type Config struct {
 // withDefaults applies defaults to cfg. The error wraps ErrConfig.
 func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Backend == nil || cfg.Listen == "" {
-		return cfg, fmt.Errorf("%w: Listen and Backend are required", api.ErrConfig)
+		return cfg, fmt.Errorf("%w: Listen and Backend are required", ErrConfig)
 	}
 	if cfg.PeerTimeout == 0 {
 		cfg.PeerTimeout = peerTimeout

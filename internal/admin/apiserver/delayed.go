@@ -76,7 +76,7 @@ func (s *Server) gatherDelayed(r *http.Request, service api.DelayedService, name
 // addDelayedOf asks n for each log that is missing from list, until n fails to respond. It asks for one log at a time,
 // because a node of an earlier release does not report which logs its list lacks.
 func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.DelayedList, name string, limit int) {
-	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	client, err := s.peers.client(n)
 	if err != nil {
 		return
 	}

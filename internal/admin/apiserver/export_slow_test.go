@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Browser exports browser to package admin_test, whose tests run real nodes. Tests in this package cannot, because
+// Browser exports browser to package apiserver_test, whose tests run real nodes. Tests in this package cannot, because
 // package node imports it.
 type Browser struct{ b *browser }
 

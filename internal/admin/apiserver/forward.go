@@ -51,6 +51,20 @@ func retryWithoutLeader(ctx context.Context, attempt func() error) error {
 	}
 }
 
+// elsewhere forwards r and returns true if r names another region or node.
+func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
+	region, node := geo.Region(r.URL.Query().Get("region")), r.URL.Query().Get("node")
+	self := s.identity(api.Outcome{})
+	if region == "" {
+		region = self.Region
+	}
+	if region == self.Region && (node == "" || node == self.Node) {
+		return false
+	}
+	s.forward(w, r, region, nil)
+	return true
+}
+
 // forward is like tryForward, but also responds if no node accepts r.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
 	if err := s.tryForward(w, r, region, body, declined...); err != nil {
@@ -128,7 +142,7 @@ func (s *Server) responds(ctx context.Context, region geo.Region) bool {
 
 // probe returns nil if a node sends any response.
 func (s *Server) probe(ctx context.Context, n api.Node) error {
-	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	client, err := s.peers.client(n)
 	if err != nil {
 		return err
 	}
@@ -226,7 +240,7 @@ func (s *Server) otherLiveRegion() geo.Region {
 
 // relay sends r to n. After an error, another node may be tried.
 func (s *Server) relay(r *http.Request, n api.Node, body []byte) (*http.Response, error) {
-	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	client, err := s.peers.client(n)
 	if err != nil {
 		return nil, err
 	}

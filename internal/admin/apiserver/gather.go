@@ -44,7 +44,7 @@ func queryAll[T any](ctx context.Context, timeout time.Duration, nodes []api.Nod
 }
 
 func (s *Server) query(ctx context.Context, n api.Node) assess.Response {
-	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	client, err := s.peers.client(n)
 	if err != nil {
 		return assess.Response{Node: n, Err: err, Reason: peerErrorText(err)}
 	}

@@ -56,7 +56,7 @@ func (s *Server) addLeaderReports(ctx context.Context, groups []api.Group) {
 
 // queryGroups returns the groups as n knows them, or nil if it does not respond.
 func (s *Server) queryGroups(ctx context.Context, n api.Node) []api.Group {
-	client, err := apiclient.Using(n.Admin, s.peers.of(n.Region))
+	client, err := s.peers.client(n)
 	if err != nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	limit, team := pageSize, visibleTo(r)
-	err = api.FirstError(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
+	err = cmp.Or(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
 	var letters []api.DeadLetter
 	if err == nil {
 		letters, err = service.DeadLetters(team.limit(r.Context()), r.PathValue("name"), limit)

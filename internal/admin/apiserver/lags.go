@@ -7,8 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"geomq/internal/admin/assess"
+
 	"geomq/internal/admin/api"
-	"geomq/internal/admin/apiclient"
 )
 
 const (
@@ -46,16 +47,8 @@ func (l *lags) sample(now time.Time, copies []api.DashboardLinks) {
 		}
 		seconds := l.Of(c.From, c.To).Seconds
 		newest := &seconds[len(seconds)-1]
-		*newest = maxLag(*newest, c.LagSeconds)
+		*newest = assess.MaxLag(*newest, c.LagSeconds)
 	}
-}
-
-// maxLag returns the larger of two optional lags.
-func maxLag(a, b *float64) *float64 {
-	if a == nil || (b != nil && *b > *a) {
-		return b
-	}
-	return a
 }
 
 // history returns a copy of the recorded lags.
@@ -70,7 +63,7 @@ func (l *lags) history() api.LagHistory {
 	return all
 }
 
-// mergeLags adds another node's history, aligning the newest steps.
+// mergeLags adds another node's history to h, aligning the newest steps.
 func mergeLags(h *api.LagHistory, other api.LagHistory) {
 	for _, c := range other.Curves {
 		known := h.Of(c.From, c.To)
@@ -84,7 +77,7 @@ func mergeLags(h *api.LagHistory, other api.LagHistory) {
 		}
 		ahead := len(longer) - len(mine)
 		for i := range mine {
-			longer[ahead+i] = maxLag(longer[ahead+i], mine[i])
+			longer[ahead+i] = assess.MaxLag(longer[ahead+i], mine[i])
 		}
 		known.Seconds = longer
 	}
@@ -118,7 +111,7 @@ func (s *Server) serveLags(w http.ResponseWriter, r *http.Request) {
 
 // queryLags returns another node's history, which is empty if the node times out or is too old.
 func (s *Server) queryLags(ctx context.Context, n api.Node) (result api.LagHistory) {
-	if client, err := apiclient.Using(n.Admin, s.peers.of(n.Region)); err == nil {
+	if client, err := s.peers.client(n); err == nil {
 		result, _ = client.Lags(ctx, api.ScopeLocal)
 	}
 	return result

@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -18,7 +19,7 @@ const (
 
 func (s *Server) serveMessages(w http.ResponseWriter, r *http.Request) {
 	q, err := messageQuery(r.URL.Query())
-	if err = api.FirstError(err, visibleTo(r).checkStream(q.Stream)); err != nil {
+	if err = cmp.Or(err, visibleTo(r).checkStream(q.Stream)); err != nil {
 		fail(w, err)
 		return
 	}

@@ -27,7 +27,7 @@ func newMetrics(cfg Config) (http.Handler, error) {
 	}, cfg.Collectors...)
 	for _, c := range all {
 		if err := registry.Register(c); err != nil {
-			return nil, fmt.Errorf("%w: metrics: %w", api.ErrConfig, err)
+			return nil, fmt.Errorf("%w: metrics: %w", ErrConfig, err)
 		}
 	}
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), nil
@@ -250,5 +250,5 @@ var diskStates = []api.DiskState{api.DiskOK, api.DiskLow, api.DiskFull, api.Disk
 
 func diskStalled(d api.Disk) bool { return d.State == api.DiskStalled }
 
-// problemKinds lists the other kinds, for the metric.
+// problemKinds lists the kinds that can be critical at one node, for the metric.
 var problemKinds = []api.ProblemKind{api.ProblemLog, api.ProblemLink, api.ProblemDamage, api.ProblemDisk, api.ProblemRegion, api.ProblemCertificate, api.ProblemLedger, api.ProblemGroup, api.ProblemConfiguration, api.ProblemRefusing, api.ProblemUnconfirmed}

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync"
 
+	"geomq/internal/admin/api"
+
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/admin/apiclient"
@@ -17,13 +19,18 @@ type peers struct {
 	known  sync.Map // an *http.Client by region
 }
 
-// of returns the client for a region.
+// of returns the HTTP client for a region.
 func (p *peers) of(region geo.Region) *http.Client {
 	if known, ok := p.known.Load(region); ok {
 		return known.(*http.Client)
 	}
 	known, _ := p.known.LoadOrStore(region, apiclient.NewHTTPClient(certs.ForRegion(p.secure, region), p.login))
 	return known.(*http.Client)
+}
+
+// client returns an admin client for a node.
+func (p *peers) client(n api.Node) (*apiclient.Client, error) {
+	return apiclient.Using(n.Admin, p.of(n.Region))
 }
 
 func (p *peers) close() {

@@ -222,7 +222,7 @@ func TestPortInUseIsReported(t *testing.T) {
 	if _, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1)}); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("%v", err)
 	}
-	if _, err := New(Config{Listen: "127.0.0.1:0"}); !errors.Is(err, api.ErrConfig) {
+	if _, err := New(Config{Listen: "127.0.0.1:0"}); !errors.Is(err, ErrConfig) {
 		t.Errorf("no backend: %v", err)
 	}
 }

@@ -143,7 +143,7 @@ func (s *Server) localOf(stream string) api.Status {
 	if stream == "" {
 		st.Verdict = assess.Assess(st)
 	} else { // one log is not enough to assess a region
-		st.Verdict = api.Assessment{Code: assess.Worse(0, api.Uncertain)}
+		st.Verdict = api.Assessment{Code: assess.CodeUncertain}
 	}
 	return st
 }

@@ -86,7 +86,7 @@ func (v *visible) checkStream(name string) error {
 	return nil
 }
 
-// checkGroup refuses a group that the team does not list. Listing it is not enough to use it: see group and TeamOf.
+// checkGroup refuses a group that the team does not list. Listing it is not enough to use it: see group and api.TeamOf.
 func (v *visible) checkGroup(name string) error {
 	if v != nil && !slices.Contains(v.Groups, name) {
 		return fmt.Errorf("%w: group %s does not belong to team %s; add it to the team's groups in the users file", api.ErrForbidden, name, v.Name)

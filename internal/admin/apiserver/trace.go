@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -19,7 +20,7 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	tracer, unsupported := backendAs[api.Tracer](s.cfg.Backend)
 	query, err := traceQuery(r.URL.Query())
 	team := visibleTo(r)
-	err = api.FirstError(err, team.checkStream(query.Stream), unsupported)
+	err = cmp.Or(err, team.checkStream(query.Stream), unsupported)
 	var page api.TracePage
 	if err == nil {
 		page, err = tracer.Trace(r.Context(), query)

@@ -3,6 +3,7 @@ package assess
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -17,6 +18,13 @@ const (
 	reasonConflict      = "replicas contradict"
 	reasonNoOrigin      = "origin does not answer"
 	reasonDuplicateNode = "in a closed process"
+)
+
+// Values of Assessment.Code other than 0.
+const (
+	codeUnsafe = 1
+	// CodeUncertain means that no region is known to be unsafe to lose, but not all are known to be safe.
+	CodeUncertain = 2
 )
 
 // copyID identifies one region's copy of a CommitLog.
@@ -66,39 +74,70 @@ type evidence struct {
 // Assess computes the safety assessment from s alone.
 func Assess(s api.Status) api.Assessment {
 	all := collect(s)
-	v := api.Assessment{Regions: []api.RegionAssessment{}, Troubles: findProblems(s)}
+	result := api.Assessment{Regions: []api.RegionAssessment{}, Troubles: findProblems(s)}
 	for _, region := range regionsOf(s) {
-		rv := api.RegionAssessment{Region: region.Name, Safe: api.Safe, RPOZero: findRPOZero(&s, region, all)}
+		assessed := api.RegionAssessment{Region: region.Name, Safe: api.Safe, RPOZero: findRPOZero(&s, region, all)}
 		for _, e := range all {
-			if e.region == region.Name && !rpoZeroCovers(rv.RPOZero, e) {
-				addLog(&rv, e.assess(s))
+			if e.region == region.Name && !rpoZeroCovers(assessed.RPOZero, e) {
+				addLog(&assessed, e.assess(s))
 			}
 		}
-		for _, t := range s.Twins {
-			if t.Region == region.Name {
-				addDuplicate(&rv, t)
+		for _, d := range s.Twins {
+			if d.Region == region.Name {
+				addDuplicate(&assessed, d)
 			}
 		}
 		responded := s.Scope == api.ScopeAll && region.State == api.RegionUp
 		reported := region.Name == s.Region || responded
-		if !reported && rv.Safe == api.Safe {
-			rv.Safe = api.Uncertain
+		if !reported && assessed.Safe == api.Safe {
+			assessed.Safe = api.Uncertain
 		}
-		rv.Text = describeRegion(&rv, &s, reported, region.State) + clientStreamsText(&s, region.Name) + bucketHomeText(&s, region.Name)
-		v.Regions = append(v.Regions, rv)
-		v.Code = Worse(v.Code, rv.Safe)
-		v.Troubles = append(v.Troubles, throttledLinks(&s, &rv)...)
+		assessed.Text = describeRegion(&assessed, &s, reported, region.State) + clientStreamsText(&s, region.Name) + bucketHomeText(&s, region.Name)
+		result.Regions = append(result.Regions, assessed)
+		result.Code = worse(result.Code, assessed.Safe)
+		result.Troubles = append(result.Troubles, throttledLinks(&s, &assessed)...)
 	}
-	return v
+	return result
 }
 
-// Worse updates the exit code with one region's safety. Unsafe outweighs uncertain.
-func Worse(code int, safe api.Safety) int {
+// addLog adds the assessment of one log to that of its region.
+func addLog(region *api.RegionAssessment, log api.LogAssessment) {
+	region.Entries += log.Entries
+	region.Estimated = region.Estimated || log.Estimated
+	region.Heard = earlier(region.Heard, log.Heard)
+	region.Seconds = MaxLag(region.Seconds, log.Seconds)
+	if log.Safe == api.Safe {
+		return
+	}
+	region.Logs = append(region.Logs, log)
+	if region.Safe != api.Unsafe {
+		region.Safe = log.Safe
+	}
+}
+
+// MaxLag returns the larger of two lags. It ignores a lag that is nil.
+func MaxLag(a, b *float64) *float64 {
+	if a == nil || (b != nil && *b > *a) {
+		return b
+	}
+	return a
+}
+
+// earlier returns the earlier of two times. It ignores a zero time.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
+		return b
+	}
+	return a
+}
+
+// worse returns the code of an assessment after a region with the given safety is added. Unsafe outweighs uncertain.
+func worse(code int, safe api.Safety) int {
 	switch {
-	case safe == api.Unsafe || code == 1:
-		return 1
+	case safe == api.Unsafe || code == codeUnsafe:
+		return codeUnsafe
 	case safe == api.Uncertain:
-		return 2
+		return CodeUncertain
 	}
 	return code
 }
@@ -228,52 +267,52 @@ func (e *evidence) addLag(l *api.Link) {
 
 // assess determines whether the CommitLog is replicated to another region within the tolerance.
 func (e *evidence) assess(s api.Status) api.LogAssessment {
-	v := api.LogAssessment{Log: e.log, Queue: e.queue, Safe: api.Safe, Numbered: e.numbered}
+	a := api.LogAssessment{Log: e.log, Queue: e.queue, Safe: api.Safe, Numbered: e.numbered}
 	switch {
 	case e.onlyHere(s):
-		atRisk(&v, api.Unsafe, reasonOnlyHere, e.origin.Entries)
+		atRisk(&a, api.Unsafe, reasonOnlyHere, e.origin.Entries)
 	case !e.replicas && e.conflict:
-		v.Safe, v.Reason = api.Unsafe, reasonConflict
+		a.Safe, a.Reason = api.Unsafe, reasonConflict
 		if e.origin != nil {
-			v.Entries = e.origin.Entries
+			a.Entries = e.origin.Entries
 		}
 	case !e.replicas:
-		v.Safe, v.Reason = api.Uncertain, reasonNoReport
+		a.Safe, a.Reason = api.Uncertain, reasonNoReport
 		if e.origin != nil {
-			v.Entries = e.origin.Entries
+			a.Entries = e.origin.Entries
 		}
 	case !e.fresh:
-		e.estimate(&v)
+		e.estimate(&a)
 	default:
-		atRisk(&v, api.Unsafe, reasonBehind, e.lag())
-		if v.Safe == api.Unsafe {
-			v.Seconds = e.seconds
+		atRisk(&a, api.Unsafe, reasonBehind, e.lag())
+		if a.Safe == api.Unsafe {
+			a.Seconds = e.seconds
 		}
 		if e.bounded && *e.seconds <= s.ToleranceSeconds {
-			v.Safe = api.Safe
+			a.Safe = api.Safe
 		}
 	}
-	return v
+	return a
 }
 
 // estimate computes the possible loss for an unreachable origin: the lag at its last heartbeat plus the writes until
 // the next one was due. Writes after that are unknown.
-func (e *evidence) estimate(v *api.LogAssessment) {
-	v.Safe = api.Uncertain
-	v.Reason = reasonNoOrigin
-	v.Estimated = true
+func (e *evidence) estimate(a *api.LogAssessment) {
+	a.Safe = api.Uncertain
+	a.Reason = reasonNoOrigin
+	a.Estimated = true
 	e.head = max(e.head, e.ended)
 	if e.heartbeat == nil {
-		v.Entries = e.lag()
+		a.Entries = e.lag()
 		return
 	}
 	e.head = max(e.head, e.heartbeat.Last)
-	v.Entries = e.lag() + e.heartbeat.UnheardEntries
-	v.Heard = e.heartbeat.At
-	v.Seconds = e.heartbeat.WindowSeconds
+	a.Entries = e.lag() + e.heartbeat.UnheardEntries
+	a.Heard = e.heartbeat.At
+	a.Seconds = e.heartbeat.WindowSeconds
 }
 
-// atRisk sets the assessment if at least one entry is at risk.
+// atRisk sets a if at least one entry is at risk.
 func atRisk(a *api.LogAssessment, safe api.Safety, reason string, entries uint64) {
 	if entries > 0 {
 		a.Safe = safe

@@ -15,7 +15,7 @@ func configuredLog(name geo.LogName) geo.LogName {
 
 // findRPOZero returns the logs of a region that have RPO 0, or nil if there are none.
 func findRPOZero(s *api.Status, region api.Region, all []*evidence) *api.RPOZero {
-	if slices.ContainsFunc(s.Twins, func(t api.Duplicate) bool { return t.Region == region.Name }) {
+	if slices.ContainsFunc(s.Twins, func(d api.Duplicate) bool { return d.Region == region.Name }) {
 		return nil // the other process may have acknowledged messages too
 	}
 	found := &api.RPOZero{All: true, Reported: region.State == api.RegionUnreachable || region.State == api.RegionUnknown}

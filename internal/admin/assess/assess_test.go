@@ -153,7 +153,7 @@ func TestAssessmentSumsLogs(t *testing.T) {
 
 func TestUnsafeCodeOverridesUnknown(t *testing.T) {
 	for _, op := range [][2]api.Safety{{api.Unsafe, api.Uncertain}, {api.Uncertain, api.Unsafe}} {
-		if code := Worse(Worse(0, op[0]), op[1]); code != 1 {
+		if code := worse(worse(0, op[0]), op[1]); code != 1 {
 			t.Errorf("%v: %d", op, code)
 		}
 	}

@@ -22,56 +22,41 @@ func abbreviateNames(names []string, more int) string {
 	return text
 }
 
-// addLog includes the assessment of one of the region's logs.
-func addLog(rv *api.RegionAssessment, v api.LogAssessment) {
-	rv.Entries += v.Entries
-	rv.Estimated = rv.Estimated || v.Estimated
-	rv.Heard = earlier(rv.Heard, v.Heard)
-	rv.Seconds = longer(rv.Seconds, v.Seconds)
-	if v.Safe == api.Safe {
-		return
-	}
-	rv.Logs = append(rv.Logs, v)
-	if rv.Safe != api.Unsafe {
-		rv.Safe = v.Safe
-	}
-}
-
-// describeRegion formats the assessment.
-func describeRegion(rv *api.RegionAssessment, s *api.Status, reported bool, state api.RegionState) string {
+// describeRegion formats the assessment of a region. reported means that one of its nodes has responded.
+func describeRegion(region *api.RegionAssessment, s *api.Status, reported bool, state api.RegionState) string {
 	var reasons []string
-	for _, text := range []string{lagText(rv, reported), unreachableText(rv, s.At, reported)} {
+	for _, text := range []string{lagText(region, reported), unreachableText(region, s.At, reported)} {
 		if text != "" {
 			reasons = append(reasons, text)
 		}
 	}
 	named := 0
-	for _, v := range rv.Logs {
-		if v.Reason == reasonBehind || v.Reason == reasonNoOrigin || v.Reason == reasonDuplicateNode {
+	for _, log := range region.Logs {
+		if log.Reason == reasonBehind || log.Reason == reasonNoOrigin || log.Reason == reasonDuplicateNode {
 			continue
 		}
 		named++
 		if named <= maxNamedLogs {
-			reasons = append(reasons, describeLog(v))
+			reasons = append(reasons, describeLog(log))
 		}
 	}
 	if named > maxNamedLogs {
 		reasons = append(reasons, fmt.Sprintf("and %d more logs", named-maxNamedLogs))
 	}
-	reasons = append(reasons, rv.Duplicates...)
+	reasons = append(reasons, region.Duplicates...)
 	switch {
-	case rv.Safe == api.Safe && rv.Seconds != nil:
-		reasons = []string{fmt.Sprintf("every entry is replicated, except for at most the last %.1f s", *rv.Seconds)}
-	case rv.Safe == api.Safe:
+	case region.Safe == api.Safe && region.Seconds != nil:
+		reasons = []string{fmt.Sprintf("every entry is replicated, except for at most the last %.1f s", *region.Seconds)}
+	case region.Safe == api.Safe:
 		reasons = []string{"every entry is replicated, as of the last heartbeat"}
 	}
-	if rv.RPOZero != nil {
-		reasons = withRPOZero(rv.RPOZero, reasons)
+	if region.RPOZero != nil {
+		reasons = withRPOZero(region.RPOZero, reasons)
 	}
 	if !reported {
 		reasons = append(reasons, unreported(state))
 	}
-	return fmt.Sprintf("SAFE to lose %s: %s, %s", rv.Region, rv.Safe, strings.Join(reasons, "; "))
+	return fmt.Sprintf("SAFE to lose %s: %s, %s", region.Region, region.Safe, strings.Join(reasons, "; "))
 }
 
 // withRPOZero puts the logs with RPO 0 before the reasons, which are about the other logs.
@@ -84,39 +69,24 @@ func withRPOZero(z *api.RPOZero, reasons []string) []string {
 
 // sumLogs totals the logs that are unsafe for the given reason, with the worst Seconds and Heard. known is false if any of
 // them has no recorded heartbeat.
-func sumLogs(rv *api.RegionAssessment, reason string) (sum api.LogAssessment, logs int, known bool) {
+func sumLogs(region *api.RegionAssessment, reason string) (sum api.LogAssessment, logs int, known bool) {
 	known = true
-	for _, v := range rv.Logs {
-		if v.Reason != reason {
+	for _, log := range region.Logs {
+		if log.Reason != reason {
 			continue
 		}
 		logs++
-		known = known && !v.Heard.IsZero()
-		sum.Entries += v.Entries
-		sum.Seconds = longer(sum.Seconds, v.Seconds)
-		sum.Heard = earlier(sum.Heard, v.Heard)
+		known = known && !log.Heard.IsZero()
+		sum.Entries += log.Entries
+		sum.Seconds = MaxLag(sum.Seconds, log.Seconds)
+		sum.Heard = earlier(sum.Heard, log.Heard)
 	}
 	return sum, logs, known
 }
 
-// longer and earlier ignore unknown values.
-func longer(a, b *float64) *float64 {
-	if a == nil || (b != nil && *b > *a) {
-		return b
-	}
-	return a
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
-		return b
-	}
-	return a
-}
-
 // lagText summarizes the logs with lagging replicas. If the region did not respond, it uses the last heartbeat.
-func lagText(rv *api.RegionAssessment, reported bool) string {
-	sum, logs, _ := sumLogs(rv, reasonBehind)
+func lagText(region *api.RegionAssessment, reported bool) string {
+	sum, logs, _ := sumLogs(region, reasonBehind)
 	if logs == 0 {
 		return ""
 	}
@@ -133,8 +103,8 @@ func lagText(rv *api.RegionAssessment, reported bool) string {
 
 // unreachableText summarizes the logs of an unreachable origin. Writes after its last heartbeat are an estimate, never
 // a bound.
-func unreachableText(rv *api.RegionAssessment, now time.Time, reported bool) string {
-	sum, logs, known := sumLogs(rv, reasonNoOrigin)
+func unreachableText(region *api.RegionAssessment, now time.Time, reported bool) string {
+	sum, logs, known := sumLogs(region, reasonNoOrigin)
 	if logs == 0 {
 		return ""
 	}
@@ -157,16 +127,16 @@ func unreachableText(rv *api.RegionAssessment, now time.Time, reported bool) str
 		last, geo.Entries(sum.Entries), window)
 }
 
-func describeLog(a api.LogAssessment) string {
-	name := string(a.Log)
-	if a.Numbered {
-		name += " queue " + a.Queue
+func describeLog(log api.LogAssessment) string {
+	name := string(log.Log)
+	if log.Numbered {
+		name += " queue " + log.Queue
 	}
-	switch a.Reason {
+	switch log.Reason {
 	case reasonOnlyHere:
-		return fmt.Sprintf("%s is kept only here (≤ %s)", name, geo.Entries(a.Entries))
+		return fmt.Sprintf("%s is kept only here (≤ %s)", name, geo.Entries(log.Entries))
 	case reasonConflict:
-		return fmt.Sprintf("the replicas of %s have diverged and are halted (≤ %s): see geomq link ls", name, countedAre(a.Entries)+" not replicated")
+		return fmt.Sprintf("the replicas of %s have diverged and are halted (≤ %s): see geomq link ls", name, countedAre(log.Entries)+" not replicated")
 	}
 	return fmt.Sprintf("no replica of %s reports", name)
 }

@@ -9,10 +9,10 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// yields reports whether the node keeps its logs closed because of a duplicate process. Its data about logs and
+// yields reports whether the node that reported s keeps its logs closed because of a duplicate process. Its data about logs and
 // replicas is then stale.
 func yields(s *api.Status) bool {
-	return slices.ContainsFunc(s.Twins, func(t api.Duplicate) bool { return t.Prevails })
+	return slices.ContainsFunc(s.Twins, func(d api.Duplicate) bool { return d.Prevails })
 }
 
 // UnqueriedDuplicates lists the reported duplicate processes that have not been queried. Gossip shows only one process
@@ -23,15 +23,15 @@ func UnqueriedDuplicates(own api.Status, peers []api.Node, responses []Response)
 		queried[n.Admin] = queried[n.Admin] || n.Self
 	}
 	duplicates := slices.Clone(own.Twins)
-	for _, a := range responses {
-		queried[a.Node.Admin] = true
-		duplicates = append(duplicates, a.Status.Twins...)
+	for _, r := range responses {
+		queried[r.Node.Admin] = true
+		duplicates = append(duplicates, r.Status.Twins...)
 	}
 	var nodes []api.Node
-	for _, t := range duplicates {
-		if !queried[t.Admin] {
-			queried[t.Admin] = true
-			nodes = append(nodes, api.Node{Region: t.Region, Name: t.Node, NATS: t.NATS, Admin: t.Admin, Started: t.Started})
+	for _, d := range duplicates {
+		if !queried[d.Admin] {
+			queried[d.Admin] = true
+			nodes = append(nodes, api.Node{Region: d.Region, Name: d.Node, NATS: d.NATS, Admin: d.Admin, Started: d.Started})
 		}
 	}
 	return nodes
@@ -41,11 +41,11 @@ func UnqueriedDuplicates(own api.Status, peers []api.Node, responses []Response)
 // are dropped and its regions come from a peer.
 func splitClosed(own api.Status, peers []api.Node, responses []Response) (api.Status, []Response, []Response) {
 	var open, closed []Response
-	for _, a := range responses {
-		if a.Err == nil && yields(&a.Status) {
-			closed = append(closed, a)
+	for _, r := range responses {
+		if r.Err == nil && yields(&r.Status) {
+			closed = append(closed, r)
 		} else {
-			open = append(open, a)
+			open = append(open, r)
 		}
 	}
 	if !yields(&own) {
@@ -57,7 +57,7 @@ func splitClosed(own api.Status, peers []api.Node, responses []Response) (api.St
 	own.Logs = nil
 	own.Links = nil
 	own.Retired = nil
-	if at := slices.IndexFunc(open, func(a Response) bool { return a.Err == nil && len(a.Status.Regions) > 0 }); at >= 0 {
+	if at := slices.IndexFunc(open, func(r Response) bool { return r.Err == nil && len(r.Status.Regions) > 0 }); at >= 0 {
 		own.Regions = open[at].Status.Regions
 	}
 	return own, open, closed
@@ -65,24 +65,24 @@ func splitClosed(own api.Status, peers []api.Node, responses []Response) (api.St
 
 // mergeDuplicates reports each pair of processes once, with the entries that only the closed one has.
 func mergeDuplicates(s *api.Status, responses, closed []Response) {
-	for _, a := range closed {
-		s.Twins = append(s.Twins, a.Status.Twins...)
+	for _, r := range closed {
+		s.Twins = append(s.Twins, r.Status.Twins...)
 	}
 	var all []api.Duplicate
-	for _, t := range s.Twins {
-		at := slices.IndexFunc(closed, func(a Response) bool { return a.Node.Admin == t.Admin })
-		answered := slices.ContainsFunc(responses, func(a Response) bool { return a.Err == nil && a.Node.Admin == t.Admin })
+	for _, d := range s.Twins {
+		at := slices.IndexFunc(closed, func(r Response) bool { return r.Node.Admin == d.Admin })
+		answered := slices.ContainsFunc(responses, func(r Response) bool { return r.Err == nil && r.Node.Admin == d.Admin })
 		switch {
-		case slices.ContainsFunc(all, func(o api.Duplicate) bool { return o.Admin == t.Admin }):
+		case slices.ContainsFunc(all, func(o api.Duplicate) bool { return o.Admin == d.Admin }):
 			continue
-		case t.Prevails && slices.ContainsFunc(s.Twins, func(o api.Duplicate) bool { return !o.Prevails && o.Region == t.Region && o.Node == t.Node }):
+		case d.Prevails && slices.ContainsFunc(s.Twins, func(o api.Duplicate) bool { return !o.Prevails && o.Region == d.Region && o.Node == d.Node }):
 			continue // the other process reported the pair
 		case at >= 0:
-			t.Alone = uniqueEntries(s, closed[at].Status.Logs)
+			d.Alone = uniqueEntries(s, closed[at].Status.Logs)
 		default:
-			t.Silent = !answered
+			d.Silent = !answered
 		}
-		all = append(all, t)
+		all = append(all, d)
 	}
 	s.Twins = all
 }
@@ -129,41 +129,41 @@ func entriesBeyond(l *api.Log, holders []api.Log) uint64 {
 	return l.Epochs.Skipped().Without(geo.Range{First: max(end+1, l.First), Last: l.Last}).Len()
 }
 
-func duplicateProblem(t api.Duplicate) api.Problem {
-	text := fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed; stop one of the two", t.Node, t.Admin)
+func duplicateProblem(d api.Duplicate) api.Problem {
+	text := fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed; stop one of the two", d.Node, d.Admin)
 	switch {
-	case t.Prevails:
-		text = fmt.Sprintf("node %s runs twice: this process keeps its logs closed because the one at %s has them open; stop one of the two", t.Node, t.Admin)
-	case len(t.Alone) > 0:
-		text = fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed and has the only copy of %s; stop the other process so that this one moves them to its ledger, or keep its disk", t.Node, t.Admin, keptEntries(t))
+	case d.Prevails:
+		text = fmt.Sprintf("node %s runs twice: this process keeps its logs closed because the one at %s has them open; stop one of the two", d.Node, d.Admin)
+	case len(d.Alone) > 0:
+		text = fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed and has the only copy of %s; stop the other process so that this one moves them to its ledger, or keep its disk", d.Node, d.Admin, keptEntries(d))
 	}
-	return api.Problem{Kind: api.ProblemRegion, Grave: true, Region: t.Region, Node: t.Node, Text: text + "; see docs/on-call.md, duplicate node"}
+	return api.Problem{Kind: api.ProblemRegion, Grave: true, Region: d.Region, Node: d.Node, Text: text + "; see docs/on-call.md, duplicate node"}
 }
 
-// keptEntries formats Alone like "≤ 50 entries of ORDERS@us-east".
-func keptEntries(t api.Duplicate) string {
+// keptEntries formats d.Alone like "≤ 50 entries of ORDERS@us-east".
+func keptEntries(d api.Duplicate) string {
 	var parts []string
-	for _, a := range t.Alone[:min(len(t.Alone), maxNamedLogs)] {
+	for _, a := range d.Alone[:min(len(d.Alone), maxNamedLogs)] {
 		parts = append(parts, fmt.Sprintf("≤ %s of %s", geo.Entries(a.Entries), a.Stream))
 	}
-	if more := len(t.Alone) - maxNamedLogs; more > 0 {
+	if more := len(d.Alone) - maxNamedLogs; more > 0 {
 		parts = append(parts, fmt.Sprintf("some of %d more logs", more))
 	}
 	return strings.Join(parts, ", ")
 }
 
-// addDuplicate adds the entries held by a duplicate process to the assessment.
-func addDuplicate(rv *api.RegionAssessment, t api.Duplicate) {
-	for _, a := range t.Alone {
-		addLog(rv, api.LogAssessment{Log: a.Log, Queue: a.Queue, Safe: api.Unsafe, Entries: a.Entries, Reason: reasonDuplicateNode})
+// addDuplicate adds the entries held by a duplicate process to the assessment of its region.
+func addDuplicate(region *api.RegionAssessment, d api.Duplicate) {
+	for _, a := range d.Alone {
+		addLog(region, api.LogAssessment{Log: a.Log, Queue: a.Queue, Safe: api.Unsafe, Entries: a.Entries, Reason: reasonDuplicateNode})
 	}
 	switch {
-	case len(t.Alone) > 0:
-		rv.Duplicates = append(rv.Duplicates, fmt.Sprintf("%s are only in the process at %s, which keeps its logs closed", keptEntries(t), t.Admin))
-	case t.Silent || t.Prevails:
-		if rv.Safe == api.Safe {
-			rv.Safe = api.Uncertain
+	case len(d.Alone) > 0:
+		region.Duplicates = append(region.Duplicates, fmt.Sprintf("%s are only in the process at %s, which keeps its logs closed", keptEntries(d), d.Admin))
+	case d.Silent || d.Prevails:
+		if region.Safe == api.Safe {
+			region.Safe = api.Uncertain
 		}
-		rv.Duplicates = append(rv.Duplicates, fmt.Sprintf("node %s runs twice, and the process at %s does not report its logs", t.Node, t.Admin))
+		region.Duplicates = append(region.Duplicates, fmt.Sprintf("node %s runs twice, and the process at %s does not report its logs", d.Node, d.Admin))
 	}
 }

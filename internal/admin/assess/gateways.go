@@ -60,7 +60,7 @@ func gatewayProblems(s *api.Status) []api.Problem {
 			"set broker.no_advertise: true on %s, restart these nodes one at a time, and then restart the applications", api.JoinNames(nodes))}}
 }
 
-// settingOf returns the value of a setting, or "" if the node does not report it.
+// settingOf returns the value of a setting, or "" if c does not have it.
 func settingOf(c *api.Configuration, field string) string {
 	for _, setting := range c.Settings {
 		if setting.Field == field {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"geomq/geo/states"
+
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/mirror"
@@ -28,8 +30,8 @@ func findProblems(s api.Status) []api.Problem {
 	}
 	all = append(all, offlineNodes(&s)...)
 	all = append(all, s.Findings...)
-	for _, t := range s.Twins {
-		all = append(all, duplicateProblem(t))
+	for _, twin := range s.Twins {
+		all = append(all, duplicateProblem(twin))
 	}
 	for i := range s.Certificates {
 		all = append(all, certificateProblems(&s.Certificates[i], s.At)...)
@@ -61,6 +63,25 @@ func findProblems(s api.Status) []api.Problem {
 	return all
 }
 
+// Critical returns the critical problems, which should page an operator. It excludes logs that are closed because their
+// region is drained.
+func Critical(s *api.Status) []api.Problem {
+	critical := slices.DeleteFunc(findProblems(*s), func(p api.Problem) bool {
+		if !p.Grave {
+			return true
+		}
+		return p.Kind == api.ProblemLog && isDraining(s, p.Region)
+	})
+	return append(critical, riskProblems(s)...)
+}
+
+// isDraining reports whether region is draining or drained.
+func isDraining(s *api.Status, region geo.Region) bool {
+	return slices.ContainsFunc(s.Regions, func(r api.Region) bool {
+		return r.Name == region && (r.Standing.State == states.Draining || r.Standing.State == states.Drained)
+	})
+}
+
 // linkProblems reports a halted link.
 func linkProblems(s *api.Status, l *api.Link) []api.Problem {
 	if l.State != api.LinkHalted {
@@ -83,19 +104,19 @@ func linkProblems(s *api.Status, l *api.Link) []api.Problem {
 }
 
 // throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
-func throttledLinks(s *api.Status, v *api.RegionAssessment) (all []api.Problem) {
+func throttledLinks(s *api.Status, region *api.RegionAssessment) (all []api.Problem) {
 	for i := range s.Links {
 		l := &s.Links[i]
-		behind := slices.ContainsFunc(v.Logs, func(log api.LogAssessment) bool { return log.Reason == reasonBehind && log.Log == l.Log })
+		behind := slices.ContainsFunc(region.Logs, func(log api.LogAssessment) bool { return log.Reason == reasonBehind && log.Log == l.Log })
 		throttled := l.HeldBack == api.HeldByPause || l.HeldBack == api.HeldByCap
-		if l.Origin != v.Region || !behind || !throttled {
+		if l.Origin != region.Region || !behind || !throttled {
 			continue
 		}
 		why, help := api.Diagnose(s, l, l.HeldBack, s.StreamOf(*l))
-		t := api.Problem{Kind: api.ProblemLink, Region: v.Region, Text: fmt.Sprintf(
-			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", v.Region, l.To, why, help)}
-		if !slices.Contains(all, t) { // one setting covers many logs
-			all = append(all, t)
+		p := api.Problem{Kind: api.ProblemLink, Region: region.Region, Text: fmt.Sprintf(
+			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", region.Region, l.To, why, help)}
+		if !slices.Contains(all, p) { // one setting covers many logs
+			all = append(all, p)
 		}
 	}
 	return all
@@ -128,36 +149,36 @@ func linkAdvice(l *api.Link, stream string) string {
 // logProblems reports a log that does not accept entries, unless the cause is a halted link, which is reported
 // separately.
 func logProblems(s *api.Status, l *api.Log) []api.Problem {
-	t := api.Problem{Kind: api.ProblemLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
+	p := api.Problem{Kind: api.ProblemLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
 	switch l.State {
 	case api.LogOpen:
-		t.Text = l.Problem
-		if t.Text != "" {
-			t.Text = fmt.Sprintf("%s in %s: %s", l.Stream, l.Region, l.Problem)
+		p.Text = l.Problem
+		if p.Text != "" {
+			p.Text = fmt.Sprintf("%s in %s: %s", l.Stream, l.Region, l.Problem)
 		}
 	case api.LogWaiting:
-		if t.Grave || l.Problem != "" {
-			t.Text = closedText(l, "is not ready", l.Problem)
+		if p.Grave || l.Problem != "" {
+			p.Text = closedText(l, "is not ready", l.Problem)
 		}
 	case api.LogOpening:
-		t.Text, t.Opening = recoveryText(l, s.At), l.Opening
+		p.Text, p.Opening = recoveryText(l, s.At), l.Opening
 	case api.LogFenced:
-		t.Text = closedText(l, "is fenced", cmp.Or(l.Fenced, l.Problem))
+		p.Text = closedText(l, "is fenced", cmp.Or(l.Fenced, l.Problem))
 	case api.LogMigrating:
 		if l.Taking != nil && l.Taking.Problem != "" {
-			t.Grave, t.Text = false, fmt.Sprintf("the stream migration into %s is stalled: %s", l.Stream, l.Taking.Problem)
+			p.Grave, p.Text = false, fmt.Sprintf("the stream migration into %s is stalled: %s", l.Stream, l.Taking.Problem)
 		}
 	case api.LogConflict:
-		t.Grave, t.Text = true, closedText(l, "can't be used", l.Problem)
+		p.Grave, p.Text = true, closedText(l, "can't be used", l.Problem)
 	case api.LogHalted:
 		if !hasHaltedLink(s, l) {
-			t.Grave, t.Text = true, closedText(l, "has stopped", l.Problem)
+			p.Grave, p.Text = true, closedText(l, "has stopped", l.Problem)
 		}
 	}
-	if t.Text == "" {
+	if p.Text == "" {
 		return nil
 	}
-	return []api.Problem{t}
+	return []api.Problem{p}
 }
 
 // closedText formats a message like "ORDERS@us-east is fenced in us-east, producers are refused: …". Control logs
@@ -246,33 +267,33 @@ func isWritable(s *api.Status, region geo.Region) bool {
 
 // diskProblems reports a disk that is low, full or failing. regionWritable means that the region still accepts writes.
 func diskProblems(d api.Disk, regionWritable bool) []api.Problem {
-	t := api.Problem{Kind: api.ProblemDisk, Grave: true, Region: d.Region, Node: d.Node}
+	p := api.Problem{Kind: api.ProblemDisk, Grave: true, Region: d.Region, Node: d.Node}
 	free := "little"
 	if ratio, ok := d.Ratio(); ok {
 		free = fmt.Sprintf("%.1f %%", 100*ratio)
 	}
 	switch d.State {
 	case api.DiskLow:
-		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; free some space and they resume automatically",
+		p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; free some space and they resume automatically",
 			d.Region, d.Node, free, d.StopReplicas)
 	case api.DiskFull:
 		if regionWritable {
-			t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; free some space and it resumes automatically",
+			p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; free some space and it resumes automatically",
 				d.Region, d.Node, free, d.FenceOrigins)
 			break
 		}
-		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
+		p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
 			d.Region, d.Node, free, d.FenceOrigins)
 	case api.DiskStalled:
-		t.Text = fmt.Sprintf("the disk of %s/%s (%s) does not complete writes: check the volume and its storage system; the node resumes automatically",
+		p.Text = fmt.Sprintf("the disk of %s/%s (%s) does not complete writes: check the volume and its storage system; the node resumes automatically",
 			d.Region, d.Node, d.Directory)
 	case api.DiskFailing:
-		t.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
+		p.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
 			d.Region, d.Node, cmp.Or(d.Problem, "after a disk error"))
 	default:
 		return nil
 	}
-	return []api.Problem{t}
+	return []api.Problem{p}
 }
 
 // maxNamedRanges limits the ranges that a message lists.
@@ -289,13 +310,4 @@ func formatRanges(ranges geo.Ranges) string {
 		text += fmt.Sprintf(" and %d more ranges (%d in total)", more, ranges.Len())
 	}
 	return text
-}
-
-// NamedLinks returns the links of s with Stream filled in.
-func NamedLinks(s *api.Status) []api.Link {
-	links := slices.Clone(s.Links)
-	for i := range links {
-		links[i].Stream = s.StreamOf(links[i])
-	}
-	return links
 }

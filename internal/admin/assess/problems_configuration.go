@@ -60,9 +60,9 @@ func collectSettings(s *api.Status) (all []*settingValues) {
 			known[k].add(setting.Value, c)
 		}
 	}
-	for _, o := range all {
-		if log, ok := strings.CutSuffix(o.Field, "].regions"); ok {
-			all = append(all, logPresence(s, log+"]", o))
+	for _, values := range all {
+		if log, ok := strings.CutSuffix(values.Field, "].regions"); ok {
+			all = append(all, logPresence(s, log+"]", values))
 		}
 	}
 	return all
@@ -89,14 +89,14 @@ func logPresence(s *api.Status, log string, regions *settingValues) *settingValu
 
 // configurationProblems reports the settings on which nodes disagree.
 func configurationProblems(s *api.Status) (all []api.Problem) {
-	for _, o := range collectSettings(s) {
-		if len(o.values) > 1 {
-			all = append(all, o.problem())
+	for _, values := range collectSettings(s) {
+		if len(values.values) > 1 {
+			all = append(all, values.problem())
 		}
 	}
 	if more := len(all) - maxDifferences; more > 1 {
 		last := all[maxDifferences]
-		last.Grave = slices.ContainsFunc(all[maxDifferences:], func(t api.Problem) bool { return t.Grave })
+		last.Grave = slices.ContainsFunc(all[maxDifferences:], func(p api.Problem) bool { return p.Grave })
 		last.Text = fmt.Sprintf("node configurations differ in %d more fields: compare the files", more)
 		all = append(all[:maxDifferences:maxDifferences], last)
 	}

@@ -75,26 +75,26 @@ func lastStart(s *api.Status, region geo.Region) (last time.Time) {
 func confirmProblem(log geo.LogName, queues []*api.Log) api.Problem {
 	first := queues[0]
 	state := first.Confirm
-	t := api.Problem{Kind: api.ProblemUnconfirmed, Region: first.Region, Log: fmt.Sprintf("%s@%s", log, first.Region)}
+	p := api.Problem{Kind: api.ProblemUnconfirmed, Region: first.Region, Log: fmt.Sprintf("%s@%s", log, first.Region)}
 	const remedy = "if a region is down or a link lags, geomq link ls shows it"
 	switch state.State {
 	case api.ConfirmRefusing:
-		t.Kind = api.ProblemRefusing
-		t.Grave = true
-		t.Text = fmt.Sprintf("%s refuses publishes in %s, because %s%s; %s; or continue without RPO 0: geomq log admit %s --for 1h",
-			log, t.Region, state.Why, unconfirmedText(queues), remedy, first.Stream)
+		p.Kind = api.ProblemRefusing
+		p.Grave = true
+		p.Text = fmt.Sprintf("%s refuses publishes in %s, because %s%s; %s; or continue without RPO 0: geomq log admit %s --for 1h",
+			log, p.Region, state.Why, unconfirmedText(queues), remedy, first.Stream)
 	case api.ConfirmAsynchronous:
-		t.Grave = true
-		t.Text = fmt.Sprintf("%s acknowledges messages without a confirmation in %s (%s), because %s%s; %s",
-			log, t.Region, permissionText(state), state.Why, unconfirmedText(queues), remedy)
+		p.Grave = true
+		p.Text = fmt.Sprintf("%s acknowledges messages without a confirmation in %s (%s), because %s%s; %s",
+			log, p.Region, permissionText(state), state.Why, unconfirmedText(queues), remedy)
 	case api.ConfirmSynchronous:
-		t.Text = fmt.Sprintf("%s does not have RPO 0 yet in %s: new messages wait for a confirmation, but in %s, %s; %s",
-			log, t.Region, first.Stream, state.Why, remedy)
+		p.Text = fmt.Sprintf("%s does not have RPO 0 yet in %s: new messages wait for a confirmation, but in %s, %s; %s",
+			log, p.Region, first.Stream, state.Why, remedy)
 	default:
-		t.Text = fmt.Sprintf("%s may not have RPO 0 in %s: %s; check that all its nodes run with the same configuration: geomq log show %s",
-			log, t.Region, state.Why, first.Stream)
+		p.Text = fmt.Sprintf("%s may not have RPO 0 in %s: %s; check that all its nodes run with the same configuration: geomq log show %s",
+			log, p.Region, state.Why, first.Stream)
 	}
-	return t
+	return p
 }
 
 // permissionText says what allows a log to be asynchronous.

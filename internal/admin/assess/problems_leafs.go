@@ -13,9 +13,9 @@ import (
 func leafProblems(s *api.Status) (all []api.Problem) {
 	for i, l := range s.Leafs {
 		add := func(format string, args ...any) {
-			t := api.Problem{Kind: api.ProblemConfiguration, Region: l.Region, Text: fmt.Sprintf(format, args...)}
-			if !slices.Contains(all, t) {
-				all = append(all, t)
+			p := api.Problem{Kind: api.ProblemConfiguration, Region: l.Region, Text: fmt.Sprintf(format, args...)}
+			if !slices.Contains(all, p) {
+				all = append(all, p)
 			}
 		}
 		streams := slices.DeleteFunc(slices.Clone(l.Streams), func(stream string) bool { return isMigrating(s, l.Region, stream) })

@@ -13,33 +13,33 @@ import (
 
 // regionProblems reports a region that is suspect or has failed over.
 func regionProblems(s *api.Status, r *api.Region) []api.Problem {
-	t := api.Problem{Kind: api.ProblemRegion, Region: r.Name}
+	p := api.Problem{Kind: api.ProblemRegion, Region: r.Name}
 	switch r.Standing.State {
 	case states.Suspect:
-		t.Grave = s.At.Sub(r.Standing.Since) >= offlineGracePeriod // a majority would have decided by now
-		t.Text = fmt.Sprintf("%s; if no majority can decide, fail over manually: geomq failover --from %s", r.Standing, r.Name)
+		p.Grave = s.At.Sub(r.Standing.Since) >= offlineGracePeriod // a majority would have decided by now
+		p.Text = fmt.Sprintf("%s; if no majority can decide, fail over manually: geomq failover --from %s", r.Standing, r.Name)
 	case states.Down:
-		t.Grave = true
-		t.Text = fmt.Sprintf("%s; start its nodes and it fails back", r.Standing)
+		p.Grave = true
+		p.Text = fmt.Sprintf("%s; start its nodes and it fails back", r.Standing)
 		switch {
 		case r.Standing.Forced:
-			t.Text = fmt.Sprintf("%s; the failover was forced, and lasts until geomq failback %s", r.Standing, r.Name)
+			p.Text = fmt.Sprintf("%s; the failover was forced, and lasts until geomq failback %s", r.Standing, r.Name)
 		case r.Standing.Impairment != "":
-			t.Text = fmt.Sprintf("%s is down and has failed over to %s: %s; it can fail back once that is repaired", r.Name, r.Standing.StandIn, r.Standing.Impairment)
+			p.Text = fmt.Sprintf("%s is down and has failed over to %s: %s; it can fail back once that is repaired", r.Name, r.Standing.StandIn, r.Standing.Impairment)
 		}
 	case states.Returning:
-		t.Text = fmt.Sprintf("%s; it fails back after it has been up to date and healthy for at least failover.home_after, or now with: geomq failback %s", r.Standing, r.Name)
+		p.Text = fmt.Sprintf("%s; it fails back after it has been up to date and healthy for at least failover.home_after, or now with: geomq failback %s", r.Standing, r.Name)
 		if e := failbackBlocker(s, r.Name); e != nil {
-			t.Text = fmt.Sprintf("%s; it fails back once %s has caught up with %s. %s Fix: %s", r.Standing, e.To, e.From, e.Text, e.Command)
+			p.Text = fmt.Sprintf("%s; it fails back once %s has caught up with %s. %s Fix: %s", r.Standing, e.To, e.From, e.Text, e.Command)
 		}
 	case states.Draining:
-		t.Text = r.Standing.String()
+		p.Text = r.Standing.String()
 	case states.Drained:
-		t.Text = fmt.Sprintf("%s; it may be stopped, or brought back: geomq failback %s", r.Standing, r.Name)
+		p.Text = fmt.Sprintf("%s; it may be stopped, or brought back: geomq failback %s", r.Standing, r.Name)
 	default:
 		return nil
 	}
-	return []api.Problem{t}
+	return []api.Problem{p}
 }
 
 // failbackBlocker returns the rate limit that delays a region's failback, or nil. Failback does not wait for paused
@@ -65,8 +65,8 @@ func offlineNodes(s *api.Status) (all []api.Problem) {
 		left := len(slices.DeleteFunc(slices.Clone(l.Copies), func(c api.Copy) bool { return c.Offline }))
 		for _, c := range l.Copies {
 			offline := time.Duration(c.SilentSeconds * float64(time.Second))
-			result := slices.ContainsFunc(all, func(t api.Problem) bool { return t.Region == l.Region && t.Node == c.Node })
-			if !c.Offline || offline < offlineGracePeriod || result {
+			reported := slices.ContainsFunc(all, func(p api.Problem) bool { return p.Region == l.Region && p.Node == c.Node })
+			if !c.Offline || offline < offlineGracePeriod || reported {
 				continue
 			}
 			text := fmt.Sprintf("%s, a node of %s, has not responded for %s: start it", c.Node, l.Region, api.FormatAge(offline))
@@ -102,21 +102,21 @@ func riskProblems(s *api.Status) (all []api.Problem) {
 	if s.Scope != api.ScopeAll {
 		return nil
 	}
-	for _, v := range s.Verdict.Regions {
+	for _, region := range s.Verdict.Regions {
 		old := func(l api.LogAssessment) bool {
 			return l.Reason == reasonBehind && (l.Seconds == nil || *l.Seconds > riskAge)
 		}
-		if !slices.ContainsFunc(v.Logs, old) {
+		if !slices.ContainsFunc(region.Logs, old) {
 			continue
 		}
-		text := fmt.Sprintf("%s is not safe to lose: %s %s not replicated", v.Region, geo.Entries(v.Entries), geo.Are(v.Entries))
-		if v.Seconds != nil {
-			text += fmt.Sprintf(", the oldest for %s", api.FormatAge(time.Duration(*v.Seconds*float64(time.Second))))
+		text := fmt.Sprintf("%s is not safe to lose: %s %s not replicated", region.Region, geo.Entries(region.Entries), geo.Are(region.Entries))
+		if region.Seconds != nil {
+			text += fmt.Sprintf(", the oldest for %s", api.FormatAge(time.Duration(*region.Seconds*float64(time.Second))))
 		}
-		if e := nearestCopy(s, v.Region); e != nil {
+		if e := nearestCopy(s, region.Region); e != nil {
 			text += fmt.Sprintf(". %s Fix: %s", e.Text, cmp.Or(e.Command, fmt.Sprintf("geomq link explain %s:%s", e.From, e.To)))
 		}
-		all = append(all, api.Problem{Kind: api.ProblemRisk, Grave: true, Region: v.Region, Text: text})
+		all = append(all, api.Problem{Kind: api.ProblemRisk, Grave: true, Region: region.Region, Text: text})
 	}
 	return all
 }

@@ -7,6 +7,9 @@ import (
 	"geomq/internal/admin/api"
 )
 
+// ErrConfig means that a Config is invalid.
+var ErrConfig = errors.New("admin server is not configured")
+
 // classify maps an error to an HTTP status and an error code.
 func classify(err error) (status int, code string) {
 	switch {
@@ -26,6 +29,7 @@ func classify(err error) (status int, code string) {
 	return http.StatusInternalServerError, api.CodeInternal
 }
 
+// fail responds with err.
 func fail(w http.ResponseWriter, err error) {
 	status, code := classify(err)
 	api.WriteError(w, status, code, err.Error())

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -77,7 +78,7 @@ func (r SetLinksRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. It returns To.
 func (r SetLinksRequest) In() (geo.Region, error) {
-	err := FirstError(checkPath(r.From, r.To), r.check())
+	err := cmp.Or(checkPath(r.From, r.To), r.check())
 	if err == nil && r.Log != "" && len(r.First) > 0 {
 		err = fmt.Errorf("%w: priority logs can only be set for all of a region's logs together", ErrBadRequest)
 	}
@@ -92,7 +93,7 @@ func (r SetLinksRequest) In() (geo.Region, error) {
 
 // checkPath validates the two regions of a link operation.
 func checkPath(from, to geo.Region) error {
-	if err := FirstError(checkRegion(from), checkRegion(to)); err != nil {
+	if err := cmp.Or(checkRegion(from), checkRegion(to)); err != nil {
 		return err
 	}
 	if from == to {
@@ -114,17 +115,34 @@ type LinkSetting struct {
 	Reason string      `json:"reason,omitempty"`
 }
 
-// CommandOf returns the command name of an operation. It differs from Verb for "link unset" and "link resume".
-func CommandOf(op Operation) string {
-	switch o := op.(type) {
-	case SetLinksRequest:
-		if o.Empty() {
-			return "link unset"
-		}
-	case PauseLinksRequest:
-		if o.Seconds == 0 {
-			return "link resume"
-		}
+// maxPauseSeconds is 30 days. For longer, change the configuration.
+const maxPauseSeconds = 30 * 24 * 60 * 60
+
+// PauseLinksRequest pauses or resumes replication of From's logs to To.
+type PauseLinksRequest struct {
+	From geo.Region `json:"from"`
+	To   geo.Region `json:"to"`
+	// Log selects one log. Empty means all.
+	Log geo.LogName `json:"log,omitempty"`
+	// Seconds is the duration of the pause. Zero resumes the links.
+	Seconds uint64 `json:"seconds"`
+	// Anyway pauses even if no other region has From's latest entries.
+	Anyway bool   `json:"anyway,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (PauseLinksRequest) Verb() string { return "link pause" }
+
+// Dry implements Operation.
+func (r PauseLinksRequest) Dry() bool { return r.DryRun }
+
+// In implements Operation. It returns To.
+func (r PauseLinksRequest) In() (geo.Region, error) {
+	err := checkPath(r.From, r.To)
+	if err == nil && r.Seconds > maxPauseSeconds {
+		err = fmt.Errorf("%w: links can be paused for at most 30 days", ErrBadRequest)
 	}
-	return op.Verb()
+	return r.To, err
 }
