@@ -50,8 +50,8 @@ func variables(files certs.Files) map[string]string {
 // withNodes is a region that reports its nodes to a gateway.
 type withNodes struct{ *fakeRegion }
 
-func (r withNodes) Regions() []admin.Region {
-	return []admin.Region{{Name: r.name, Configured: true, Nodes: r.Peers()}}
+func (w withNodes) Regions() []admin.Region {
+	return []admin.Region{{Name: w.name, Configured: true, Nodes: w.Peers()}}
 }
 
 // startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.

@@ -52,9 +52,9 @@ func startLayout(t *testing.T, places ...string) *initDeployment {
 }
 
 // env returns the variables that the deployment's env file exports.
-func (s *initDeployment) env(t *testing.T) map[string]string {
+func (d *initDeployment) env(t *testing.T) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(s.dir, layout.EnvFile))
+	text, err := os.ReadFile(filepath.Join(d.dir, layout.EnvFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,10 +68,10 @@ func (s *initDeployment) env(t *testing.T) map[string]string {
 }
 
 // await repeats a command until it succeeds and its output contains want.
-func (s *initDeployment) await(t *testing.T, want string, args ...string) {
+func (d *initDeployment) await(t *testing.T, want string, args ...string) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		if r := s.run(ctx, args...); r.code != exitOK || !strings.Contains(r.out, want) {
+		if r := d.run(ctx, args...); r.code != exitOK || !strings.Contains(r.out, want) {
 			return fmt.Errorf("geomq %v: %+v", args, r)
 		}
 		return nil
@@ -100,13 +100,13 @@ func freeNodePort(t *testing.T) int {
 }
 
 // checkReplication publishes in the first region and reads the message in all others.
-func (s *initDeployment) checkReplication(t *testing.T) {
+func (d *initDeployment) checkReplication(t *testing.T) {
 	t.Helper()
-	first := string(s.nodes[0].Region)
-	s.await(t, "", "pub", "orders.created.1", "hello", "--region", first)
-	for _, n := range s.nodes {
+	first := string(d.nodes[0].Region)
+	d.await(t, "", "pub", "orders.created.1", "hello", "--region", first)
+	for _, n := range d.nodes {
 		if n.Region != "office" {
-			s.await(t, "hello", "sub", "ORDERS@"+first, "--region", string(n.Region), "--from", "beginning", "--count", "1")
+			d.await(t, "hello", "sub", "ORDERS@"+first, "--region", string(n.Region), "--from", "beginning", "--count", "1")
 		}
 	}
 }

@@ -82,7 +82,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 }
 
 // read parses the flags and reports all errors.
-func (l *planFlags) read() error {
+func (f *planFlags) read() error {
 	var all []error
 	note := func(flag string, err error) {
 		if err != nil {
@@ -96,25 +96,25 @@ func (l *planFlags) read() error {
 		return text != ""
 	}
 	var err error
-	if needed("rate", l.rate) {
-		l.Rate, err = plan.ParseRate(l.rate)
+	if needed("rate", f.rate) {
+		f.Rate, err = plan.ParseRate(f.rate)
 		note("rate", err)
 	}
-	if l.Subjects, err = strconv.ParseUint(l.subjects, 0, 64); err != nil {
-		n, err := plan.ParseRate(l.subjects) // for its suffixes
-		l.Subjects = uint64(n)
-		if err != nil || strings.Contains(l.subjects, "/") || n >= math.MaxUint64 {
-			note("subjects", fmt.Errorf("%.40q is not a count; write e.g. 1000, 50k or 10M", l.subjects))
+	if f.Subjects, err = strconv.ParseUint(f.subjects, 0, 64); err != nil {
+		n, err := plan.ParseRate(f.subjects) // for its suffixes
+		f.Subjects = uint64(n)
+		if err != nil || strings.Contains(f.subjects, "/") || n >= math.MaxUint64 {
+			note("subjects", fmt.Errorf("%.40q is not a count; write e.g. 1000, 50k or 10M", f.subjects))
 		}
 	}
-	if needed("size", l.size) {
-		l.Size, err = configs.ParseBytes(l.size)
+	if needed("size", f.size) {
+		f.Size, err = configs.ParseBytes(f.size)
 		note("size", err)
 	}
 	for _, d := range []struct {
 		flag, text string
 		to         *time.Duration
-	}{{"rtt", l.rtt, &l.RTT}, {"outage", l.outage, &l.Outage}, {"catch-up", l.catchUp, &l.CatchUp}, {"retention", l.retained, &l.Retention}} {
+	}{{"rtt", f.rtt, &f.RTT}, {"outage", f.outage, &f.Outage}, {"catch-up", f.catchUp, &f.CatchUp}, {"retention", f.retained, &f.Retention}} {
 		if d.flag == "retention" && d.text == "" {
 			continue // it is optional
 		}
@@ -125,10 +125,10 @@ func (l *planFlags) read() error {
 		note(d.flag, err)
 		*d.to = time.Duration(read)
 	}
-	_, err = geo.ParseLogName(l.log)
+	_, err = geo.ParseLogName(f.log)
 	note("log", err)
-	if l.Writers == 0 {
-		l.Writers = l.Regions
+	if f.Writers == 0 {
+		f.Writers = f.Regions
 	}
 	return errors.Join(all...)
 }

@@ -114,10 +114,10 @@ type pipeWatcher struct {
 	onBrokenPipe func()
 }
 
-func (h pipeWatcher) Write(b []byte) (int, error) {
-	n, err := h.Writer.Write(b)
+func (w pipeWatcher) Write(b []byte) (int, error) {
+	n, err := w.Writer.Write(b)
 	if errors.Is(err, syscall.EPIPE) {
-		h.onBrokenPipe()
+		w.onBrokenPipe()
 	}
 	return n, err
 }

@@ -44,7 +44,7 @@ func (BackupDoneRequest) Verb() string { return "backup done" }
 func (BackupDoneRequest) Dry() bool { return false }
 
 // In implements Operation.
-func (o BackupDoneRequest) In() (geo.Region, error) { return o.Region, checkRegion(o.Region) }
+func (r BackupDoneRequest) In() (geo.Region, error) { return r.Region, checkRegion(r.Region) }
 
 // BackupHistory is an optional Backend interface.
 type BackupHistory interface {

@@ -74,11 +74,11 @@ type MoveBucketRequest struct {
 func (MoveBucketRequest) Verb() string { return "bucket move" }
 
 // Dry implements Operation.
-func (o MoveBucketRequest) Dry() bool { return o.DryRun }
+func (r MoveBucketRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. It returns the new home region.
-func (o MoveBucketRequest) In() (geo.Region, error) {
-	return o.Home, cmp.Or(checkBucket(o.Bucket), checkRegion(o.Home))
+func (r MoveBucketRequest) In() (geo.Region, error) {
+	return r.Home, cmp.Or(checkBucket(r.Bucket), checkRegion(r.Home))
 }
 
 // maxHistory is JetStream's limit for KV buckets.

@@ -59,12 +59,12 @@ type DropDelayedRequest struct {
 func (DropDelayedRequest) Verb() string { return "later drop" }
 
 // Dry implements Operation.
-func (o DropDelayedRequest) Dry() bool { return o.DryRun }
+func (r DropDelayedRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. Any region can run the operation.
-func (o DropDelayedRequest) In() (geo.Region, error) {
-	_, err := originOf(o.Log)
-	if err == nil && o.Offset == 0 {
+func (r DropDelayedRequest) In() (geo.Region, error) {
+	_, err := originOf(r.Log)
+	if err == nil && r.Offset == 0 {
 		err = fmt.Errorf("%w: specify the offset of the pending message", ErrBadRequest)
 	}
 	return "", err

@@ -161,19 +161,19 @@ func (CreateGroupRequest) Verb() string { return "group create" }
 func (ResetGroupRequest) Verb() string { return "group reset" }
 
 // Dry implements Operation.
-func (o ResetGroupRequest) Dry() bool { return o.DryRun }
+func (r ResetGroupRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. Any region can run the operation.
-func (o ResetGroupRequest) In() (geo.Region, error) {
-	err := badGroup(group.CheckName(o.Name))
-	if err == nil && o.Log != "" {
-		_, err = originOf(o.Log)
+func (r ResetGroupRequest) In() (geo.Region, error) {
+	err := badGroup(group.CheckName(r.Name))
+	if err == nil && r.Log != "" {
+		_, err = originOf(r.Log)
 	}
 	switch {
 	case err != nil:
-	case !ExactlyOne(o.Beginning, o.Now, o.Offset > 0, o.Time != nil, o.Like != ""):
+	case !ExactlyOne(r.Beginning, r.Now, r.Offset > 0, r.Time != nil, r.Like != ""):
 		err = fmt.Errorf("%w: specify the new position with exactly one of beginning, now, offset, time and like", ErrBadRequest)
-	case o.Offset > 0 && o.Log == "":
+	case r.Offset > 0 && r.Log == "":
 		err = fmt.Errorf("%w: an offset requires a log", ErrBadRequest)
 	}
 	return "", err
@@ -183,16 +183,16 @@ func (o ResetGroupRequest) In() (geo.Region, error) {
 func (DeleteGroupRequest) Verb() string { return "group delete" }
 
 // Dry implements Operation.
-func (o CreateGroupRequest) Dry() bool { return o.DryRun }
+func (r CreateGroupRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o DeleteGroupRequest) Dry() bool { return o.DryRun }
+func (r DeleteGroupRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. Any region can run the operation.
-func (o CreateGroupRequest) In() (geo.Region, error) { return "", badGroup(o.Definition().Validate()) }
+func (r CreateGroupRequest) In() (geo.Region, error) { return "", badGroup(r.Definition().Validate()) }
 
 // In implements Operation. Any region can run the operation.
-func (o DeleteGroupRequest) In() (geo.Region, error) { return "", badGroup(group.CheckName(o.Name)) }
+func (r DeleteGroupRequest) In() (geo.Region, error) { return "", badGroup(group.CheckName(r.Name)) }
 
 func badGroup(err error) error {
 	if err != nil {
@@ -202,10 +202,10 @@ func badGroup(err error) error {
 }
 
 // Definition returns the requested group definition.
-func (o CreateGroupRequest) Definition() *group.Definition {
+func (r CreateGroupRequest) Definition() *group.Definition {
 	return &group.Definition{
-		Name: o.Name, Topic: o.Topic, Scope: o.Scope, AckWait: o.AckWait, Backoff: o.Backoff,
-		MaxDeliver: o.MaxDeliver, MaxAckPending: o.MaxAckPending, Ordered: o.Ordered,
+		Name: r.Name, Topic: r.Topic, Scope: r.Scope, AckWait: r.AckWait, Backoff: r.Backoff,
+		MaxDeliver: r.MaxDeliver, MaxAckPending: r.MaxAckPending, Ordered: r.Ordered,
 	}
 }
 

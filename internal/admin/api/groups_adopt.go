@@ -34,12 +34,12 @@ type AdoptGroupRequest struct {
 func (AdoptGroupRequest) Verb() string { return "group adopt" }
 
 // Dry implements Operation.
-func (o AdoptGroupRequest) Dry() bool { return o.DryRun }
+func (r AdoptGroupRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation: any region that has the log can execute it.
-func (o AdoptGroupRequest) In() (geo.Region, error) {
-	err := badGroup(group.CheckName(o.Name))
-	if err == nil && o.Team != "" && group.CheckName(o.Team) != nil {
+func (r AdoptGroupRequest) In() (geo.Region, error) {
+	err := badGroup(group.CheckName(r.Name))
+	if err == nil && r.Team != "" && group.CheckName(r.Team) != nil {
 		err = badGroup(errors.New("the team's name may have only letters, digits, '_' and '-'"))
 	}
 	return "", err

@@ -25,11 +25,11 @@ type AcceptGroupLossRequest struct {
 func (AcceptGroupLossRequest) Verb() string { return "group accept-loss" }
 
 // Dry implements Operation.
-func (o AcceptGroupLossRequest) Dry() bool { return o.DryRun }
+func (r AcceptGroupLossRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation: any region can execute it.
-func (o AcceptGroupLossRequest) In() (geo.Region, error) {
-	return "", badGroup(group.CheckName(o.Name))
+func (r AcceptGroupLossRequest) In() (geo.Region, error) {
+	return "", badGroup(group.CheckName(r.Name))
 }
 
 // RetryDeadRequest redelivers the dead letters in Region's own log to their group and to no other.
@@ -61,12 +61,12 @@ type DropDeadRequest struct {
 func (DropDeadRequest) Verb() string { return "group drop-dead" }
 
 // Dry implements Operation.
-func (o DropDeadRequest) Dry() bool { return o.DryRun }
+func (r DropDeadRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
-func (o DropDeadRequest) In() (geo.Region, error) {
-	origin, err := originOf(o.Log)
-	return origin, cmp.Or(badGroup(group.CheckName(o.Name)), err)
+func (r DropDeadRequest) In() (geo.Region, error) {
+	origin, err := originOf(r.Log)
+	return origin, cmp.Or(badGroup(group.CheckName(r.Name)), err)
 }
 
 // DeadLetterDropper is implemented by a Backend that deletes dead letters.

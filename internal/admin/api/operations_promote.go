@@ -23,14 +23,14 @@ type PromoteRequest struct {
 func (PromoteRequest) Verb() string { return "region promote" }
 
 // Dry implements Operation.
-func (o PromoteRequest) Dry() bool { return o.DryRun }
+func (r PromoteRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
-func (o PromoteRequest) In() (geo.Region, error) {
-	if o.Node == "" || len(o.Without) == 0 || o.Reason == "" {
+func (r PromoteRequest) In() (geo.Region, error) {
+	if r.Node == "" || len(r.Without) == 0 || r.Reason == "" {
 		return "", fmt.Errorf("%w: specify the node, the voters to exclude, and a reason", ErrBadRequest)
 	}
-	return o.Region, checkRegion(o.Region)
+	return r.Region, checkRegion(r.Region)
 }
 
 // Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.

@@ -27,53 +27,53 @@ func (FailoverRequest) Verb() string { return "failover" }
 func (FailbackRequest) Verb() string { return "failback" }
 
 // Dry implements Operation.
-func (o DrainRegionRequest) Dry() bool { return o.DryRun }
+func (r DrainRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o RebuildRegionRequest) Dry() bool { return o.DryRun }
+func (r RebuildRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o AddRegionRequest) Dry() bool { return o.DryRun }
+func (r AddRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o RemoveRegionRequest) Dry() bool { return o.DryRun }
+func (r RemoveRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o FailoverRequest) Dry() bool { return o.DryRun }
+func (r FailoverRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
 func (r FailbackRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
-func (o DrainRegionRequest) In() (geo.Region, error) {
-	if slices.Contains(o.Without, o.Region) {
-		return "", fmt.Errorf("%w: --without cannot name %s, the region being drained", ErrBadRequest, o.Region)
+func (r DrainRegionRequest) In() (geo.Region, error) {
+	if slices.Contains(r.Without, r.Region) {
+		return "", fmt.Errorf("%w: --without cannot name %s, the region being drained", ErrBadRequest, r.Region)
 	}
-	return o.Region, checkRegion(o.Region)
+	return r.Region, checkRegion(r.Region)
 }
 
 // In implements Operation.
-func (o RebuildRegionRequest) In() (geo.Region, error) {
-	return DrainRegionRequest{Region: o.Region, Without: o.Without}.In()
+func (r RebuildRegionRequest) In() (geo.Region, error) {
+	return DrainRegionRequest{Region: r.Region, Without: r.Without}.In()
 }
 
 // In implements Operation. Any region except Region, which cannot vote yet, can run the operation.
-func (o AddRegionRequest) In() (geo.Region, error) { return "", checkRegion(o.Region) }
+func (r AddRegionRequest) In() (geo.Region, error) { return "", checkRegion(r.Region) }
 
 // In implements Operation. It returns By.
-func (o RemoveRegionRequest) In() (geo.Region, error) {
-	if slices.Contains(o.Without, o.Region) {
-		return "", fmt.Errorf("%w: %s is the region being removed; name other regions that need not catch up", ErrBadRequest, o.Region)
+func (r RemoveRegionRequest) In() (geo.Region, error) {
+	if slices.Contains(r.Without, r.Region) {
+		return "", fmt.Errorf("%w: %s is the region being removed; name other regions that need not catch up", ErrBadRequest, r.Region)
 	}
-	return o.By, cmp.Or(checkRegion(o.Region), checkRegion(o.By))
+	return r.By, cmp.Or(checkRegion(r.Region), checkRegion(r.By))
 }
 
 // In implements Operation. It returns To.
-func (o FailoverRequest) In() (geo.Region, error) {
-	if o.From == o.To {
-		return "", fmt.Errorf("%w: %s cannot fail over to itself; name another region", ErrBadRequest, o.From)
+func (r FailoverRequest) In() (geo.Region, error) {
+	if r.From == r.To {
+		return "", fmt.Errorf("%w: %s cannot fail over to itself; name another region", ErrBadRequest, r.From)
 	}
-	return o.To, cmp.Or(checkRegion(o.From), checkRegion(o.To))
+	return r.To, cmp.Or(checkRegion(r.From), checkRegion(r.To))
 }
 
 // In implements Operation.

@@ -45,7 +45,7 @@ func (RemoveLogRequest) Verb() string { return "log remove" }
 func (r RetireRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
-func (o RemoveLogRequest) Dry() bool { return o.DryRun }
+func (r RemoveLogRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
 func (r RetireRequest) In() (geo.Region, error) {
@@ -57,15 +57,15 @@ func (r RetireRequest) In() (geo.Region, error) {
 }
 
 // In implements Operation.
-func (o RemoveLogRequest) In() (geo.Region, error) {
-	_, err := geo.ParseLogName(o.Log)
-	if log, wrong := geo.ParseCommitLog(o.Log); wrong == nil && !log.Control() {
+func (r RemoveLogRequest) In() (geo.Region, error) {
+	_, err := geo.ParseLogName(r.Log)
+	if log, wrong := geo.ParseCommitLog(r.Log); wrong == nil && !log.Control() {
 		err = nil
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w; write a log as ORDERS or ORDERS@us-east", ErrBadRequest, err)
 	}
-	return o.Region, cmp.Or(err, checkRegion(o.Region))
+	return r.Region, cmp.Or(err, checkRegion(r.Region))
 }
 
 // Retirer is an optional Operator interface for retiring and removing logs.

@@ -46,12 +46,12 @@ type authTransport struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (p authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if p.login.User != "" {
-		r.SetBasicAuth(p.login.User, p.login.Password)
+	if t.login.User != "" {
+		r.SetBasicAuth(t.login.User, t.login.Password)
 	}
-	if secret := p.login.secret(); secret != nil {
+	if secret := t.login.secret(); secret != nil {
 		var body []byte
 		if r.GetBody != nil {
 			again, err := r.GetBody()
@@ -64,5 +64,5 @@ func (p authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		r.Header.Set(api.NodeHeader, api.Signature(secret, r.Method, r.URL.RequestURI(), r.Header.Get(api.UserHeader), body))
 	}
-	return p.Transport.RoundTrip(r)
+	return t.Transport.RoundTrip(r)
 }

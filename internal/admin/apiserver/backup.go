@@ -71,13 +71,13 @@ type streamingWriter struct {
 	begun bool
 }
 
-func (a *streamingWriter) Write(p []byte) (int, error) {
-	if !a.begun {
-		a.begun = true
-		a.w.Header().Set("Content-Type", "application/octet-stream")
+func (s *streamingWriter) Write(p []byte) (int, error) {
+	if !s.begun {
+		s.begun = true
+		s.w.Header().Set("Content-Type", "application/octet-stream")
 	}
-	http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(2 * api.WriteTimeout))
-	return a.w.Write(p)
+	http.NewResponseController(s.w).SetWriteDeadline(time.Now().Add(2 * api.WriteTimeout))
+	return s.w.Write(p)
 }
 
 func backupDone(_ api.Operator, _ context.Context, op api.BackupDoneRequest, _ api.Report) (api.Outcome, error) {

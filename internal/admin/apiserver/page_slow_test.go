@@ -41,11 +41,11 @@ type activeNode struct {
 	began time.Time
 }
 
-func (b *activeNode) Local() api.Status {
-	s := b.node.Local()
+func (a *activeNode) Local() api.Status {
+	s := a.node.Local()
 	s.At, s.Logs, s.Links = time.Now(), append([]api.Log{}, s.Logs...), append([]api.Link{}, s.Links...)
 	rate := map[geo.Region]float64{"us-east": 1410, "eu-west": 620, "ap-south": 95}
-	since := time.Since(b.began).Seconds()
+	since := time.Since(a.began).Seconds()
 	for i := range s.Logs {
 		s.Logs[i].Last += geo.Offset(rate[s.Region] * since)
 	}

@@ -33,7 +33,7 @@ func newTestUsers(t *testing.T, refuse bool, roles map[string]users.Role) *testU
 	return s
 }
 
-func (s *testUsers) list(t *testing.T, refuse bool, roles map[string]users.Role) {
+func (tu *testUsers) list(t *testing.T, refuse bool, roles map[string]users.Role) {
 	t.Helper()
 	var all []users.User
 	for name, role := range roles {
@@ -47,12 +47,12 @@ func (s *testUsers) list(t *testing.T, refuse bool, roles map[string]users.Role)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Store(directory)
+	tu.Store(directory)
 }
 
 // configure makes a server use the file and a shared node secret.
-func (s *testUsers) configure(cfg *Config) {
-	cfg.Users, cfg.Secret = s.Load, []byte("of the deployment")
+func (tu *testUsers) configure(cfg *Config) {
+	cfg.Users, cfg.Secret = tu.Load, []byte("of the deployment")
 }
 
 var allRoles = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}

@@ -24,7 +24,7 @@ type unlistedCallers struct {
 }
 
 // record remembers the sender of r. refused is why it was rejected, or nil.
-func (s *unlistedCallers) record(r *http.Request, refused error) {
+func (c *unlistedCallers) record(r *http.Request, refused error) {
 	v := api.UnlistedClient{Address: hostOf(r.RemoteAddr), Client: "admin API"}
 	v.User, _, _ = r.BasicAuth()
 	v.User = v.User[:min(len(v.User), 64)]
@@ -35,31 +35,31 @@ func (s *unlistedCallers) record(r *http.Request, refused error) {
 		v.Reason = "unknown user or wrong password"
 	}
 	now := time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.last == nil {
-		s.last = map[api.UnlistedClient]time.Time{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[api.UnlistedClient]time.Time{}
 	}
-	if len(s.last) >= maxUnlisted {
-		maps.DeleteFunc(s.last, func(_ api.UnlistedClient, at time.Time) bool { return now.Sub(at) > time.Hour })
+	if len(c.last) >= maxUnlisted {
+		maps.DeleteFunc(c.last, func(_ api.UnlistedClient, at time.Time) bool { return now.Sub(at) > time.Hour })
 	}
-	if _, known := s.last[v]; known || len(s.last) < maxUnlisted {
-		s.last[v] = now
+	if _, known := c.last[v]; known || len(c.last) < maxUnlisted {
+		c.last[v] = now
 	}
 }
 
 // with adds the API callers to the broker's unlisted clients. It returns nil if there is no users file.
-func (s *unlistedCallers) with(node []api.Unlisted, now time.Time) []api.Unlisted {
+func (c *unlistedCallers) with(node []api.Unlisted, now time.Time) []api.Unlisted {
 	if len(node) == 0 {
 		return nil
 	}
 	node = slices.Clone(node)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.last, func(_ api.UnlistedClient, at time.Time) bool { return now.Sub(at) > unlistedRetention })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.last, func(_ api.UnlistedClient, at time.Time) bool { return now.Sub(at) > unlistedRetention })
 	u := &node[0]
 	u.Came, u.Refused = slices.Clone(u.Came), slices.Clone(u.Refused)
-	for v, at := range s.last {
+	for v, at := range c.last {
 		to := &u.Came
 		if v.Reason != "" {
 			to = &u.Refused

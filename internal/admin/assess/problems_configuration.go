@@ -89,9 +89,9 @@ func logPresence(s *api.Status, log string, regions *settingValues) *settingValu
 
 // configurationProblems reports the settings on which nodes disagree.
 func configurationProblems(s *api.Status) (all []api.Problem) {
-	for _, values := range collectSettings(s) {
-		if len(values.values) > 1 {
-			all = append(all, values.problem())
+	for _, field := range collectSettings(s) {
+		if len(field.values) > 1 {
+			all = append(all, field.problem())
 		}
 	}
 	if more := len(all) - maxDifferences; more > 1 {

@@ -75,30 +75,30 @@ type linkTable struct {
 	height  int
 }
 
-func (b *linkTable) show(links []admin.Link) {
+func (t *linkTable) show(links []admin.Link) {
 	var lines []string
 	for _, l := range links {
 		name := fmt.Sprintf("%s → %s", l.Stream, l.To)
-		rate := l.Entries - min(b.entries[name], l.Entries)
-		b.entries[name] = l.Entries
+		rate := l.Entries - min(t.entries[name], l.Entries)
+		t.entries[name] = l.Entries
 		line := fmt.Sprintf("%-28s %-10s at %-10d lag %-8s %6d/s", name, l.State, l.Applied, lag(l), rate)
-		if b.options.Terminal {
+		if t.options.Terminal {
 			lines = append(lines, "\x1b[2K"+line)
 			continue
 		}
-		if summary := fmt.Sprint(l.State, l.Reason); b.shown[name] != summary {
-			b.shown[name] = summary
+		if summary := fmt.Sprint(l.State, l.Reason); t.shown[name] != summary {
+			t.shown[name] = summary
 			lines = append(lines, strings.TrimSpace(line+" "+l.Reason))
 		}
 	}
 	if len(lines) == 0 {
 		return
 	}
-	if b.height > 0 && b.options.Terminal {
-		fmt.Fprintf(b.options.Out, "\x1b[%dA", b.height)
+	if t.height > 0 && t.options.Terminal {
+		fmt.Fprintf(t.options.Out, "\x1b[%dA", t.height)
 	}
-	b.height = len(lines)
-	fmt.Fprintln(b.options.Out, strings.Join(lines, "\n"))
+	t.height = len(lines)
+	fmt.Fprintln(t.options.Out, strings.Join(lines, "\n"))
 }
 
 func lag(l admin.Link) string {

@@ -20,10 +20,10 @@ type specError string
 
 func invalid(format string, args ...any) error { return specError(fmt.Sprintf(format, args...)) }
 
-func (r specError) Error() string { return string(r) }
+func (e specError) Error() string { return string(e) }
 
 // Is matches ErrSpec.
-func (r specError) Is(target error) bool { return target == ErrSpec }
+func (e specError) Is(target error) bool { return target == ErrSpec }
 
 // Spec is the requested deployment.
 type Spec struct {
