@@ -72,7 +72,7 @@ also measures idle cost, memory, and publishing while nothing is replicated.`,
 	}
 	f.add(cmd, "`N` events in the origin")
 	f.addTopology(cmd, 0)
-	cmd.Flags().DurationVar(&f.delay, "delay", 80*time.Millisecond, "round-trip time (`RTT`) of the second series; 0 skips it")
+	cmd.Flags().DurationVar(&f.delay, "delay", 80*time.Millisecond, "round-trip time (`RTT`) of the second series, 0 skips it; with --brokers there is one series, without delay unless this flag is given")
 	cmd.Flags().IntVar(&f.mbit, "mbit", 0, "`BANDWIDTH` between the regions in Mbit/s; 0 is unlimited (brokers run as separate processes)")
 	return cmd
 }
@@ -116,7 +116,7 @@ func (f *benchFlags) add(cmd *cobra.Command, events string) {
 	cmd.Flags().StringVar(&f.Input, "input", "", "NDJSON `FILE` of events, optionally gzipped; repeated with variations if too short (default: synthetic events)")
 	cmd.Flags().IntVar(&f.Rounds, "rounds", 5, "`N` rounds of each side")
 	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for temporary data (default: the system's temporary directory)")
-	cmd.Flags().StringVar(&f.Profiles, "profile", "", "existing `DIR` for a CPU profile of every round")
+	cmd.Flags().StringVar(&f.Profiles, "profile", "", "existing `DIR` for a CPU profile of every round; refused if brokers run as separate processes, as with --brokers")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the results as one JSON object")
 }
 
