@@ -32,19 +32,19 @@ const (
 )
 
 // growth returns the next GC percentage, given the current one, the time between the last two collections, and the live
-// bytes.
+// bytes. It leaves a falling load to pacer.shrink, which does not wait for a collection.
 func growth(before int, interval time.Duration, live uint64) int {
 	switch {
 	case interval < busyGCInterval:
 		before *= 2
 	case interval > idleGCInterval:
-		before /= 2
+		return minGrowth
 	}
 	limit := maxGrowth
 	if live > 0 {
 		limit = min(limit, int(maxHeadroom*100/live))
 	}
-	return max(min(before, max(limit, defaultGrowth)), minGrowth)
+	return min(before, max(limit, defaultGrowth))
 }
 
 // Start starts the pacer, unless GOGC is set. It runs until the process exits.
