@@ -6,13 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/copies"
 )
 
 func newBroker(a *app) *cobra.Command {

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/tool/carotation"
-
 	"geomq/admin"
 	"geomq/geo/certs"
+	"geomq/internal/tool/carotation"
 )
 
 // caReplacement is one run of geomq cert --replace-ca.

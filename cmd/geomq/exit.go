@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/internal/tool/carotation"
-
 	"github.com/spf13/pflag"
 
 	"geomq/admin"
+	"geomq/internal/tool/carotation"
 )
 
 // Exit codes, documented in doc.go.

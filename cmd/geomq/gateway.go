@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"geomq/internal/base/logwriter"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
@@ -20,6 +18,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
 	"geomq/internal/admin/gatewayhttp"
+	"geomq/internal/base/logwriter"
 	"geomq/internal/base/sys"
 )
 

@@ -4,13 +4,12 @@ import (
 	"context"
 	"strings"
 
-	"geomq/internal/tool/ledgers"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/ledgers"
 )
 
 func newLedger(a *app) *cobra.Command {

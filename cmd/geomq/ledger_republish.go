@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"geomq/internal/tool/ledgers"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
+	"geomq/internal/tool/ledgers"
 )
 
 // maxRepublish limits the records that one command reads from a ledger.

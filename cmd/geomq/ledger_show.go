@@ -5,12 +5,11 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"geomq/internal/tool/ledgers"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/ledgers"
 )
 
 const maxShownBody = 4 << 10

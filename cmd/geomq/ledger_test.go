@@ -7,10 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/internal/tool/ledgers"
-
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/tool/ledgers"
 )
 
 func withCancel(t *testing.T) (context.Context, context.CancelFunc) {

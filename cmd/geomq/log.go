@@ -5,12 +5,11 @@ import (
 	"slices"
 	"strconv"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/copies"
 )
 
 func newLog(a *app) *cobra.Command {

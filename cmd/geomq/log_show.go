@@ -6,13 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/copies"
 )
 
 func newLogShow(a *app) *cobra.Command {

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/internal/tool/copies"
-
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/copies"
 )
 
 // masterTable shows the master and slaves of each queue in regions with several brokers. It covers only origin logs;

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo/states"
+	"geomq/internal/tool/copies"
 )
 
 func newRegion(a *app) *cobra.Command {

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"geomq/geo"
-
 	"geomq/admin"
+	"geomq/geo"
 )
 
 const (

@@ -9,11 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/base/logwriter"
-
 	"github.com/spf13/cobra"
 
 	"geomq/configs"
+	"geomq/internal/base/logwriter"
 )
 
 // serveFunc runs one node until ctx is cancelled, and applies each configuration from reloads. It calls ready with the

@@ -8,14 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/internal/base/schedule"
+	"geomq/internal/tool/copies"
 )
 
 type traceFlags struct {

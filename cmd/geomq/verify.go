@@ -7,13 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/tool/copies"
-
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/copies"
 	"geomq/mirror/verify"
 )
 

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/tool/copies"
-
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/copies"
 	"geomq/mirror/verify"
 )
 

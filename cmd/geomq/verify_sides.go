@@ -6,10 +6,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"geomq/internal/tool/copies"
-
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/copies"
 )
 
 const (

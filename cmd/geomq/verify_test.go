@@ -6,11 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/tool/copies"
-
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/tool/copies"
 )
 
 func TestVerifyEqualHolders(t *testing.T) {

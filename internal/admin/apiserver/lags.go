@@ -7,9 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/admin/assess"
-
 	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 )
 
 const (

@@ -5,10 +5,9 @@ import (
 	"net/http"
 	"sync"
 
-	"geomq/internal/admin/api"
-
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 )
 

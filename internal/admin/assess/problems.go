@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/geo/states"
-
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/mirror"
 )

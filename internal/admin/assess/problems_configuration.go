@@ -60,9 +60,9 @@ func collectSettings(s *api.Status) (all []*settingValues) {
 			known[k].add(setting.Value, c)
 		}
 	}
-	for _, values := range all {
-		if log, ok := strings.CutSuffix(values.Field, "].regions"); ok {
-			all = append(all, logPresence(s, log+"]", values))
+	for _, v := range all {
+		if log, ok := strings.CutSuffix(v.Field, "].regions"); ok {
+			all = append(all, logPresence(s, log+"]", v))
 		}
 	}
 	return all
