@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -52,23 +51,13 @@ func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 
 func (l *CommitLog) storedExtent(ctx context.Context) (geo.Extent, error) {
 	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
-		return l.extentOf(info), nil
+		return l.stream().ExtentOf(info), nil
 	}
 	info, err := l.broker.seenLog(ctx, l.id)
 	if err != nil {
 		return geo.Extent{}, err
 	}
-	return l.extentOf(info), nil
-}
-
-func (l *CommitLog) extentOf(info *server.StreamInfo) geo.Extent {
-	return l.broker.blocks.WithFront(l.id, streams.Extent(info))
-}
-
-// end returns the newest offset.
-func (l *CommitLog) end(ctx context.Context) (geo.Offset, error) {
-	have, err := l.Extent(ctx)
-	return have.Last, err
+	return l.stream().ExtentOf(info), nil
 }
 
 // Leader returns the name of the server that leads the stream, or "" if there is none.
@@ -105,7 +94,7 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	if err := epochs.Validate(); err != nil {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)
 	}
-	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+	err := l.stream().Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		known := streams.Extent(info).Epochs
 		if !epochs.Extends(known) {
 			return info.Config, fmt.Errorf("%w: %v does not extend %v", geo.ErrEpochs, epochs, known)
@@ -149,32 +138,4 @@ func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress 
 		}
 	}
 	return l.TrimSeals(ctx, first)
-}
-
-// change applies edit to the stream's configuration and durably stores the result if it differs. Changes by one Broker
-// are serialized.
-func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
-	defer l.broker.configs.Lock(l.id.Stream())()
-	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // a private copy, which edit may modify
-	if err != nil {
-		return lookupError(l.id, err)
-	}
-	before := info.Config
-	before.Metadata = maps.Clone(info.Config.Metadata)
-	next, err := edit(info)
-	if err != nil {
-		return err
-	}
-	if _, unsaved := l.broker.unsaved.Load(l.id); !unsaved && maps.Equal(before.Metadata, next.Metadata) && streams.Same(&before, &next) {
-		return nil
-	}
-	l.broker.unsaved.Store(l.id, true)
-	if err := l.broker.api.UpdateStream(ctx, next); err != nil {
-		return err
-	}
-	if err := l.broker.api.SyncConfiguration(l.id.Stream()); err != nil {
-		return err
-	}
-	l.broker.unsaved.Delete(l.id)
-	return nil
 }

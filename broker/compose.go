@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -28,38 +29,82 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	b := l.broker
 	id := l.id
 	home := info.Config.Placement
-	query := func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, id) }
+	stream := l.stream()
 	openSeals := func(ctx context.Context, copies int) error { return b.openSeals(ctx, id, copies, home) }
-	written := &storage.Ingest{
-		ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret, Info: query, End: l.end, Change: l.change,
-	}
+	written := &storage.Ingest{Stream: stream, ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret}
 	l.placementLog = cluster.NewPlacement(cluster.PlacementConfig{
-		ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home, Change: l.change,
+		Stream: stream, ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
 	})
-	l.metadataLog = streams.MetadataOf(id, streams.MetadataStream{
-		Info:   query,
-		Seen:   func(ctx context.Context) (*server.StreamInfo, error) { return b.seenLog(ctx, id) },
-		Change: l.change,
-	})
-	l.groupConsumers = consumers.Of(id, b.api, b.members, l.end)
+	l.metadataLog = streams.MetadataOf(id, stream)
+	l.groupConsumers = consumers.Of(id, b.api, b.members, stream.End)
 	l.sealLog = storage.SealsOf(id, b.api, b.sealToken(id), func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
-		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: l.end,
+		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: stream.End,
 		Unreadable: func(offset geo.Offset) { b.blocks.Suspect(id.Stream(), offset) },
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
-			info, err := b.info(ctx, id)
+			info, err := stream.Info(ctx)
 			if err != nil {
 				return nil, err
 			}
 			return streams.Escaped(&info.Config)
 		},
 	}
-	l.holeLog = storage.NewHoles(storage.HolesConfig{ID: id, API: b.api, Info: query, Extent: l.Extent, ExtentOf: l.extentOf, Flush: l.Flush, Reading: l.reading})
+	l.holeLog = storage.NewHoles(storage.HolesConfig{Stream: stream, ID: id, API: b.api, Reading: l.reading})
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,
 		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, Plain: b.cfg.Plain,
 	}
+}
+
+// logStream implements streams.Stream, so that those methods are not part of CommitLog's API.
+type logStream struct{ *CommitLog }
+
+func (l *CommitLog) stream() logStream { return logStream{l} }
+
+func (l logStream) Info(ctx context.Context) (*server.StreamInfo, error) {
+	return l.broker.info(ctx, l.id)
+}
+
+func (l logStream) Seen(ctx context.Context) (*server.StreamInfo, error) {
+	return l.broker.seenLog(ctx, l.id)
+}
+
+func (l logStream) ExtentOf(info *server.StreamInfo) geo.Extent {
+	return l.broker.blocks.WithFront(l.id, streams.Extent(info))
+}
+
+func (l logStream) End(ctx context.Context) (geo.Offset, error) {
+	have, err := l.Extent(ctx)
+	return have.Last, err
+}
+
+// Change applies edit to the stream's configuration and durably stores the result if it differs. Changes by one Broker
+// are serialized.
+func (l logStream) Change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
+	defer l.broker.configs.Lock(l.id.Stream())()
+	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // a private copy, which edit may modify
+	if err != nil {
+		return lookupError(l.id, err)
+	}
+	before := info.Config
+	before.Metadata = maps.Clone(info.Config.Metadata)
+	next, err := edit(info)
+	if err != nil {
+		return err
+	}
+	if _, unsaved := l.broker.unsaved.Load(l.id); !unsaved && maps.Equal(before.Metadata, next.Metadata) && streams.Same(&before, &next) {
+		return nil
+	}
+	l.broker.unsaved.Store(l.id, true)
+	if err := l.broker.api.UpdateStream(ctx, next); err != nil {
+		return err
+	}
+	if err := l.broker.api.SyncConfiguration(l.id.Stream()); err != nil {
+		return err
+	}
+	l.broker.unsaved.Delete(l.id)
+	return nil
 }

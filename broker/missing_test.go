@@ -1,12 +1,9 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
-
-	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -45,11 +42,7 @@ func TestDeletedEntriesStayDeleted(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		byReading := storage.NewHoles(storage.HolesConfig{
-			ExtentOf: streams.Extent,
-			ID:       l.id, API: b.api, Reading: l.reading, Scan: true,
-			Info: func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, l.id) },
-		})
+		byReading := storage.NewHoles(storage.HolesConfig{Stream: l.stream(), ID: l.id, API: b.api, Reading: l.reading, Scan: true})
 		sameExtent(t, l, 3, 100, 91)
 		sameEntries(t, readTo(t, l, 1, 97), without(all, gone...))
 		for _, c := range []struct {

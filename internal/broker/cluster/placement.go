@@ -10,6 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
 )
 
 // ErrCopies is returned by Move for a replicated log.
@@ -17,6 +18,7 @@ var ErrCopies = errors.New("not possible for a log with several copies")
 
 // PlacementConfig identifies the log and its dependencies.
 type PlacementConfig struct {
+	streams.Stream
 	ID geo.CommitLog
 	// Broker is the name of the broker that API queries.
 	Broker string
@@ -26,7 +28,6 @@ type PlacementConfig struct {
 	// Replicas returns the desired number of copies.
 	Replicas  func() int
 	Placement *server.Placement
-	Change    func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
 	// OpenSeals sets the number of copies of the log's seals.
 	OpenSeals func(ctx context.Context, copies int) error
 }

@@ -21,6 +21,52 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
+// plainStream is the stream of orders on a plain server. It has only the methods that an Appender uses.
+type plainStream struct {
+	streams.Stream
+	conn *nats.Conn
+}
+
+func (s plainStream) ask(ctx context.Context, endpoint string, request any) (*server.StreamInfo, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := s.conn.RequestWithContext(ctx, jsapi.Prefix+endpoint+orders.Stream(), body)
+	if err != nil {
+		return nil, err
+	}
+	var resp server.JSApiStreamInfoResponse
+	if err := json.Unmarshal(answer.Data, &resp); err != nil || resp.Error == nil {
+		return resp.StreamInfo, err
+	}
+	return nil, resp.Error
+}
+
+func (s plainStream) Info(ctx context.Context) (*server.StreamInfo, error) {
+	return s.ask(ctx, "STREAM.INFO.", nil)
+}
+
+func (s plainStream) End(ctx context.Context) (geo.Offset, error) {
+	now, err := s.Info(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return geo.Offset(now.State.LastSeq), nil
+}
+
+func (s plainStream) Change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
+	now, err := s.Info(ctx)
+	if err != nil {
+		return err
+	}
+	next, err := edit(now)
+	if err == nil {
+		_, err = s.ask(ctx, "STREAM.UPDATE.", next)
+	}
+	return err
+}
+
 // targetOf returns an empty replica on a plain server, written over connections.
 func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 	t.Helper()
@@ -35,46 +81,13 @@ func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 		t.Fatal(err)
 	}
 	t.Cleanup(conn.Close)
-	ask := func(ctx context.Context, endpoint string, request any) (*server.StreamInfo, error) {
-		body, err := json.Marshal(request)
-		if err != nil {
-			return nil, err
-		}
-		answer, err := conn.RequestWithContext(ctx, jsapi.Prefix+endpoint+orders.Stream(), body)
-		if err != nil {
-			return nil, err
-		}
-		var resp server.JSApiStreamInfoResponse
-		if err := json.Unmarshal(answer.Data, &resp); err != nil || resp.Error == nil {
-			return resp.StreamInfo, err
-		}
-		return nil, resp.Error
-	}
-	info := func(ctx context.Context) (*server.StreamInfo, error) { return ask(ctx, "STREAM.INFO.", nil) }
-	if _, err := ask(t.Context(), "STREAM.CREATE.", streams.OfReplica(streams.ReplicaConfig{ID: orders}, []byte("secret"))); err != nil {
+	stream := plainStream{conn: conn}
+	if _, err := stream.ask(t.Context(), "STREAM.CREATE.", streams.OfReplica(streams.ReplicaConfig{ID: orders}, []byte("secret"))); err != nil {
 		t.Fatal(err)
 	}
 	return &AppendTarget{
 		Ingest: &Ingest{
-			ID: orders, Replica: true, API: jsapi.New(jsapi.Config{Conn: conn, Standalone: true}), Secret: []byte("secret"), Info: info,
-			End: func(ctx context.Context) (geo.Offset, error) {
-				now, err := info(ctx)
-				if err != nil {
-					return 0, err
-				}
-				return geo.Offset(now.State.LastSeq), nil
-			},
-			Change: func(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
-				now, err := info(ctx)
-				if err != nil {
-					return err
-				}
-				next, err := edit(now)
-				if err == nil {
-					_, err = ask(ctx, "STREAM.UPDATE.", next)
-				}
-				return err
-			},
+			ID: orders, Replica: true, API: jsapi.New(jsapi.Config{Conn: conn, Standalone: true}), Secret: []byte("secret"), Stream: stream,
 		},
 		Dial: func(ctx context.Context, name string) (*wire.Conn, error) {
 			return wire.Dial(ctx, wire.Config{Name: name, Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() }})

@@ -16,15 +16,9 @@ const scanWindow = 8 << 20
 
 // HolesConfig identifies the log and its dependencies.
 type HolesConfig struct {
-	ID  geo.CommitLog
-	API *jsapi.Client
-	// Info queries the stream's leader. Extent uses local state where possible.
-	Info   func(context.Context) (*server.StreamInfo, error)
-	Extent func(context.Context) (geo.Extent, error)
-	// ExtentOf returns the extent for a result of Info. It may begin before the stream.
-	ExtentOf func(*server.StreamInfo) geo.Extent
-	// Flush syncs the stream's acknowledged entries to disk.
-	Flush   func(context.Context) error
+	streams.Stream
+	ID      geo.CommitLog
+	API     *jsapi.Client
 	Reading ReadSource
 	// Scan makes Missing read all entries instead of asking for the gaps.
 	Scan bool

@@ -27,15 +27,11 @@ const (
 
 // Ingest is a CommitLog that Appenders write.
 type Ingest struct {
+	streams.Stream
 	ID      geo.CommitLog
 	Replica bool
 	API     *jsapi.Client
 	Secret  []byte // subjects are derived from it
-	Info    func(context.Context) (*server.StreamInfo, error)
-	// End returns the stream's newest visible offset.
-	End func(context.Context) (geo.Offset, error)
-	// Change durably updates the stream's configuration.
-	Change func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
 }
 
 // Prefix returns the log's current ingest prefix.

@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"context"
 	"errors"
 	"maps"
 
@@ -47,18 +46,11 @@ var ErrMetadata = errors.New("invalid stream metadata")
 // Metadata reads and writes a CommitLog's metadata.
 type Metadata struct {
 	id     geo.CommitLog
-	stream MetadataStream
+	stream Stream
 }
 
-// MetadataStream gives access to a log's stream. Change must be durable when it returns.
-type MetadataStream struct {
-	// Info queries the leader. Seen uses local state where possible.
-	Info, Seen func(context.Context) (*server.StreamInfo, error)
-	Change     func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
-}
-
-// MetadataOf returns the Metadata for id.
-func MetadataOf(id geo.CommitLog, stream MetadataStream) Metadata { return Metadata{id, stream} }
+// MetadataOf returns the Metadata of a log.
+func MetadataOf(id geo.CommitLog, stream Stream) Metadata { return Metadata{id, stream} }
 
 // WithMetadata returns a copy of cfg with one metadata value set, or removed if value is empty.
 func WithMetadata(cfg server.StreamConfig, key, value string) server.StreamConfig {
