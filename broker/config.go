@@ -66,6 +66,9 @@ type Config struct {
 	// Confirmer, if not nil, returns the Confirmer of a log that this region writes, or nil. It must return the same one for
 	// as long as the log's stream exists, and may be called before Open returns.
 	Confirmer func(geo.CommitLog) Confirmer
+	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
+	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
+	Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
 	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must

@@ -262,7 +262,7 @@ func (b *Broker) enableGroupCommit(id geo.CommitLog) {
 	if b.cfg.clustered() || id.Control() {
 		return
 	}
-	if err := storage.EnableGroupCommit(b.server(), id); err != nil {
+	if err := storage.EnableGroupCommit(b.server(), id, b.cfg.Reserved); err != nil {
 		b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "err", err)
 	}
 }

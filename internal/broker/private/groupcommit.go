@@ -49,6 +49,7 @@ type committer struct {
 	maxStore        int64
 	usedStore       *int64 // atomic
 	policy          *Policy
+	reservation     Reservation // nil if the stream may use any offset
 	original, queue *inboundQueue
 	stopped         <-chan struct{}
 	acks            Sender
@@ -74,8 +75,9 @@ type committer struct {
 }
 
 // EnableGroupCommit makes a stream of a standalone server share one write among concurrent messages, until the stream
-// stops. The account must have no storage limit. It is idempotent. After an error each message is written separately.
-func EnableGroupCommit(s *server.Server, account, name string) error {
+// stops. The account must have no storage limit. It is idempotent. reservation may be nil.
+// After an error each message is written separately.
+func EnableGroupCommit(s *server.Server, account, name string, reservation Reservation) error {
 	stream, err := StreamOf(s, account, name)
 	if err != nil {
 		return err
@@ -88,7 +90,7 @@ func EnableGroupCommit(s *server.Server, account, name string) error {
 	if limits == nil || s.JetStreamIsClustered() {
 		return errors.New("the server is not a running standalone server")
 	}
-	c := &committer{maxStore: limits.MaxStore, original: original, recent: newRecentIDs()}
+	c := &committer{maxStore: limits.MaxStore, original: original, recent: newRecentIDs(), reservation: reservation}
 	if c.Writer, err = WriterOf(s, account, name); err != nil {
 		return err
 	}
@@ -150,6 +152,10 @@ func (c *committer) run() {
 			}
 		}
 		for rest := messages; len(rest) > 0; {
+			if !c.awaitReservation(rest[0]) {
+				rest = rest[1:] // without a reply, as if it had arrived after the fence
+				continue
+			}
 			n := c.commit(rest[:min(len(rest), maxCommit)])
 			if n == 0 {
 				c.storeOne(rest[0])

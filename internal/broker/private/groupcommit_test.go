@@ -31,7 +31,7 @@ func newSyncedStream(t *testing.T, cfg jetstream.StreamConfig, groupCommit bool)
 	cfg.Name, cfg.Subjects = stream, []string{"events.>"}
 	_, err := s.js.UpdateStream(t.Context(), cfg)
 	for i := 0; groupCommit && i < 2 && err == nil; i++ { // it is idempotent
-		err = EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream)
+		err = EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream, nil)
 	}
 	if err == nil {
 		s.Stream, err = StreamOf(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream)

@@ -22,7 +22,7 @@ func TestSampledLatencyIncludesStall(t *testing.T) {
 				}
 			}
 			if groupCommit {
-				if err := EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream); err != nil {
+				if err := EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream, nil); err != nil {
 					t.Fatal(err)
 				}
 			}

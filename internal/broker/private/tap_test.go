@@ -22,7 +22,7 @@ func TestTapAppliesVerdicts(t *testing.T) {
 				t.Fatalf("%v: update tap.go", err)
 			}
 			if groupCommit {
-				if err := EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream); err != nil {
+				if err := EnableGroupCommit(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream, nil); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"strings"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/streams"
 )
 
 // The server stores producers' messages itself. The functions in this file change how it does that for one log.
@@ -31,9 +34,22 @@ func InstallTap(s *server.Server, id geo.CommitLog, newTap func() Tap) error {
 	return tap.Install(stream)
 }
 
+// Reserved reports whether a producer's message may have the offset next. See broker.Config.Reserved.
+type Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
+
 // EnableGroupCommit lets the waiting messages of a standalone server's log share a write, and an fsync if it is synced.
-func EnableGroupCommit(s *server.Server, id geo.CommitLog) error {
-	return private.EnableGroupCommit(s, datadir.AppAccount, id.Stream())
+// If reserved is not nil, it limits the offsets of producers' messages.
+func EnableGroupCommit(s *server.Server, id geo.CommitLog, reserved Reserved) error {
+	if reserved == nil {
+		return private.EnableGroupCommit(s, datadir.AppAccount, id.Stream(), nil)
+	}
+	return private.EnableGroupCommit(s, datadir.AppAccount, id.Stream(), func(subject string, next geo.Offset) (bool, <-chan struct{}) {
+		// A fence, recovery and a slave's link write through an Appender, at offsets that an earlier master has used.
+		if strings.HasPrefix(subject, streams.IngestStart) {
+			return true, nil
+		}
+		return reserved(id, next)
+	})
 }
 
 // DiscardQueued drops the publishes that a log has received but not begun to store.

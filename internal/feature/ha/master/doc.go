@@ -43,8 +43,8 @@
 // reservation plus 10,000 offsets. Estimating the used offsets from the elapsed time would be wrong whenever the
 // configured peak rate is.
 //
-// A master that is cut off just as a log first exceeds about 15,000 messages per second can write beyond its
-// reservation before its lease ends. Its entries then overlap the next epoch, and its link halts until it is repaired.
+// The broker asks Reserved before each write. If a master is cut off during a burst and uses up its reservation, further
+// messages wait, and are dropped without a reply when the lease ends.
 //
 // # Leases
 //

@@ -147,8 +147,8 @@ func (m *Member) blocked() {
 	}
 }
 
-// discardQueued drops the publishes that wait to be stored. While the disk is stalled they pile up, and storing them
-// later would use offsets beyond this term's reservation, which belong to the next master.
+// discardQueued drops the publishes that wait to be stored. While the disk is stalled they pile up. Storing them
+// later would acknowledge messages that the next master does not have.
 func (m *Member) discardQueued() {
 	for _, l := range m.all() {
 		if l.ID.Control() {

@@ -29,6 +29,7 @@ type term struct {
 	wanted    map[string]vote.Position // requested reservations, by log
 	requested bool                     // all logs have requested one
 	granted   map[string]vote.Position // reservations stored by a majority
+	exhausted map[string]geo.Offset    // the offset for which a producer waits, by log
 	serves    bool                     // the election has reported a valid lease
 	changed   chan struct{}            // closed when granted or serves changes
 }
@@ -43,6 +44,7 @@ func (t *term) begin(opening vote.Opening) {
 	t.plans = map[string]vote.Plan{}
 	t.wanted = map[string]vote.Position{}
 	t.granted = nil
+	t.exhausted = map[string]geo.Offset{}
 	for _, plan := range opening.Plans {
 		t.plans[plan.Log] = plan
 		t.epoch = plan.Table.Latest().Number
@@ -163,6 +165,23 @@ func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs,
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// Reserved implements logs.Role. A message that needs an offset beyond the reservation waits for raise to extend it.
+// Once the term has ended, no reservation can follow.
+func (t *term) Reserved(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{}) {
+	stream := id.Stream()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	granted, limited := t.granted[stream]
+	if !limited || next <= granted.Offset {
+		return true, nil // a log admits producers only after Reserve, so one without a reservation does not need any
+	}
+	if !t.serves {
+		return false, nil
+	}
+	t.exhausted[stream] = next
+	return false, t.changed
 }
 
 // want requests a larger reservation for a log.

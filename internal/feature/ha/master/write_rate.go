@@ -4,15 +4,15 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/vote"
 )
 
 // A new epoch starts after every offset that the previous master may have used. A master may use the offsets that a
 // majority of the voters has reserved: minReserve beyond a log's end, or reserveDuration at the log's peak rate. It
 // reserves more when half is used.
 //
-// A master that is cut off just as a burst begins cannot reserve more, and keeps writing until its lease ends. Half of
-// minReserve and vote.MinMargin must then last for leaseLength, which they do at about 15,000 entries per second. The
-// reserve is not larger because its unused part becomes a hole, which older releases take time to skip.
+// If a burst uses up the reservation before the voters have extended it, producers wait. The reserve is not larger
+// because its unused part becomes a hole, which older releases take time to skip.
 const (
 	minReserve      = 50_000
 	reserveDuration = 4 * time.Second
@@ -34,10 +34,30 @@ func (r *writeRate) observe(last geo.Offset, now time.Time) geo.Offset {
 	return max(minReserve, geo.Offset(r.peak*reserveDuration.Seconds()))
 }
 
-// raise extends the reservations of open logs.
+// takeExhausted returns the reservations for which producers wait. A log that is being closed has no tail monitor, but
+// its fence waits behind those producers, so it must be extended too.
+func (t *term) takeExhausted() (positions []vote.Position) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for stream, next := range t.exhausted {
+		position, requested := t.wanted[stream]
+		if !requested {
+			position = t.granted[stream]
+		}
+		position.Offset = next + minReserve
+		positions = append(positions, position)
+	}
+	clear(t.exhausted)
+	return positions
+}
+
+// raise extends the reservations that are half used.
 func (t *term) raise() {
 	if serves, _ := t.now(); !serves {
 		return
+	}
+	for _, position := range t.takeExhausted() {
+		t.want(position)
 	}
 	for _, l := range t.own.all() {
 		if !l.IsOrigin() || !l.Opened() {
