@@ -98,7 +98,7 @@ stopped.` + operationHelp,
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION` (required)")
-	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the next healthy one)")
+	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the healthy one that holds the most of its logs)")
 	cmd.Flags().BoolVar(&op.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
 	cmd.Flags().BoolVar(&op.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
 	a.completeFlag(cmd, "from", &f.connectionFlags, regionNames)
@@ -106,7 +106,7 @@ stopped.` + operationHelp,
 	return cmd
 }
 
-// nextRegion returns the first healthy region after from, in the configured order.
+// nextRegion returns the first healthy region in the failover order of from.
 func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
 	var regions []admin.Region
 	var names []geo.Region
@@ -119,9 +119,16 @@ func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
 	if at < 0 {
 		return "", &usageError{admin.NoRegion(from, names)}
 	}
-	for i := 1; i < len(regions); i++ {
-		if r := regions[(at+i)%len(regions)]; r.Standing.State == states.Up && r.State == admin.RegionUp {
-			return r.Name, nil
+	order := regions[at].FailoverOrder
+	if len(order) == 0 { // a witness or an older node has responded, and does not know which regions hold which logs
+		order = states.Placement{}.FailoverOrder(from, names)
+	}
+	for _, candidate := range order {
+		healthy := slices.ContainsFunc(regions, func(r admin.Region) bool {
+			return r.Name == candidate.Region && r.Standing.State == states.Up && r.State == admin.RegionUp
+		})
+		if healthy {
+			return candidate.Region, nil
 		}
 	}
 	return "", errors.Join(errNothingDone, usagef("no other region is healthy; see geomq region ls"))
