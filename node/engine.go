@@ -115,15 +115,12 @@ func (s supervisor) restartBroker(ctx context.Context, why error) {
 // awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a
 // failed engine cannot serve reads either. It returns false if ctx is cancelled.
 func (s supervisor) awaitFreeSpace(ctx context.Context) bool {
-	for began := time.Now(); ; {
+	began := time.Now()
+	sys.Poll(ctx, diskspace.CheckInterval, func() bool {
 		s.disk.UpdateGate(s.gate)
-		if s.disk.Refusal() == "" || time.Since(began) > freeSpaceTimeout {
-			return ctx.Err() == nil
-		}
-		if !sys.Sleep(ctx, diskspace.CheckInterval) {
-			return false
-		}
-	}
+		return s.disk.Refusal() == "" || time.Since(began) > freeSpaceTimeout
+	})
+	return ctx.Err() == nil
 }
 
 // hasSuccessor reports whether other brokers can take over this node's logs.

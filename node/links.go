@@ -208,10 +208,8 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 // serveFetches serves the filtered fetches of group members until ctx is cancelled.
 func (n *Node) serveFetches(ctx context.Context) error {
 	// Until this broker can deliver messages, the requests go to the others.
-	for !n.shared.Broker.CanDeliver() {
-		if !sys.Sleep(ctx, 100*time.Millisecond) {
-			return nil
-		}
+	if !sys.Poll(ctx, 100*time.Millisecond, n.shared.Broker.CanDeliver) {
+		return nil
 	}
 	const maxQueued = 4096
 	return logs.ReceiveRequests(ctx, n.shared.Broker.Conn(), broker.FetchSubject, maxQueued, n.shared.Broker.Fetch)

@@ -59,7 +59,7 @@ func (r *relay) run(ctx context.Context) {
 			r.log.Logger.Info("broadcast stopped", "next_offset", r.next)
 		}
 	}()
-	backoff := minBackoff
+	backoff := sys.Backoff{Min: minBackoff, Max: maxBackoff}
 	failingSince := time.Now()
 	warned := false
 	for {
@@ -69,7 +69,7 @@ func (r *relay) run(ctx context.Context) {
 		}
 		r.reportSkipped()
 		if opened {
-			backoff = minBackoff
+			backoff.Reset()
 			failingSince = time.Now()
 			warned = false
 		}
@@ -80,8 +80,7 @@ func (r *relay) run(ctx context.Context) {
 			r.log.Logger.Warn("cannot broadcast to core subscribers, retrying", "error", err)
 			warned = true
 		}
-		sys.Sleep(ctx, backoff)
-		backoff = min(2*backoff, maxBackoff)
+		sys.Sleep(ctx, backoff.Next())
 	}
 }
 

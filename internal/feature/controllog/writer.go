@@ -51,7 +51,7 @@ type Writer struct {
 	waiting []queued   // dequeued but not yet written
 	known   geo.Offset // latest and offsets are complete up to here
 
-	urgentReady chan struct{} // signals that urgent may have records
+	urgentReady sys.Signal // signals that urgent may have records
 
 	mu      sync.Mutex // guards the fields below against goroutines other than Run
 	latest  control.Latest
@@ -71,7 +71,7 @@ type queued struct {
 
 // NewWriter returns a Writer that reports write failures to log.
 func NewWriter(log *slog.Logger) *Writer {
-	return &Writer{log: log, queue: make(chan queued, maxQueued), urgentReady: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
+	return &Writer{log: log, queue: make(chan queued, maxQueued), urgentReady: sys.NewSignal(), offsets: map[string]geo.Offset{}}
 }
 
 // Put queues a record without blocking. The returned channel is closed when the record is written.
@@ -92,10 +92,7 @@ func (w *Writer) PutReliable(r control.Record, permit func(control.Record, geo.O
 	w.mu.Lock()
 	w.urgent = append(w.urgent, q)
 	w.mu.Unlock()
-	select {
-	case w.urgentReady <- struct{}{}:
-	default:
-	}
+	w.urgentReady.Notify()
 	return q.written
 }
 
@@ -150,11 +147,8 @@ func (w *Writer) current(key string) (control.Record, geo.Offset) {
 // Run writes records to held until ctx is cancelled. The next call writes any remaining records first. Only the leader
 // rewrites records that are about to expire.
 func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) bool) {
-	for w.catchUp(ctx, held) != nil {
-		sys.Sleep(ctx, time.Second)
-		if ctx.Err() != nil {
-			return
-		}
+	if !sys.Poll(ctx, time.Second, func() bool { return w.catchUp(ctx, held) == nil }) {
+		return
 	}
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()

@@ -58,7 +58,7 @@ func New(deps Deps) *Scheduler { return &Scheduler{Deps: deps} }
 func (s *Scheduler) Work(ctx context.Context, log *logs.Log) {
 	name, is := log.Config.Awaited()
 	for is && ctx.Err() == nil {
-		w := &logWorker{Log: log, scheduler: s, name: name, loaded: make(chan struct{}), progress: make(chan struct{})}
+		w := &logWorker{Log: log, scheduler: s, name: name, loaded: make(chan struct{})}
 		s.change(func(workers []*logWorker) []*logWorker { return append(workers, w) })
 		w.run(ctx)
 		s.change(func(workers []*logWorker) []*logWorker {

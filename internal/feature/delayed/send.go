@@ -243,16 +243,16 @@ func (s *sender) message(ctx context.Context, p machine.Position) (*nats.Msg, er
 
 // mustRecord writes a record, and retries until it succeeds. During shutdown it makes one last attempt.
 func (s *sender) mustRecord(ctx context.Context, r machine.Record) {
-	for len(r.Messages) > 0 {
-		_, err := s.write(context.WithoutCancel(ctx), r)
-		if err == nil {
-			return
-		}
-		s.reportError(err)
-		if !sys.Sleep(ctx, retryDelay) {
-			return
-		}
+	if len(r.Messages) == 0 {
+		return
 	}
+	sys.Poll(ctx, retryDelay, func() bool {
+		_, err := s.write(context.WithoutCancel(ctx), r)
+		if err != nil {
+			s.reportError(err)
+		}
+		return err == nil
+	})
 }
 
 // deadLetter stores a message as a dead letter.

@@ -60,7 +60,7 @@ func (s *sender) run(ctx context.Context) {
 				s.release(ctx)
 			}
 		}
-		progress := s.progressed()
+		progress := s.progress.Receive()
 		if tasks := s.due(); len(tasks) > 0 {
 			s.execute(ctx, tasks)
 			continue

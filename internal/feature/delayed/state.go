@@ -45,7 +45,7 @@ func (w *logWorker) apply(ctx context.Context, r machine.Record) (geo.Offset, er
 func (w *logWorker) await(ctx context.Context, condition func(*machine.Machine) bool) bool {
 	for {
 		w.mu.Lock()
-		met, progress := condition(&w.machine), w.progress
+		met, progress := condition(&w.machine), w.progress.Receive()
 		w.mu.Unlock()
 		if met {
 			return true
@@ -129,13 +129,6 @@ func (w *logWorker) known(region geo.Region) geo.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Read(region)
-}
-
-// progressed returns a channel that is closed when the machine has read more.
-func (w *logWorker) progressed() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.progress
 }
 
 func (w *logWorker) waits(p machine.Position) bool {

@@ -36,7 +36,7 @@ type logWorker struct {
 
 	mu          sync.Mutex // guards the fields below
 	machine     machine.Machine
-	progress    chan struct{} // closed and replaced whenever the machine has read entries
+	progress    sys.Notifier // notified whenever the machine has read entries
 	failure     failureState
 	unconfirmed int          // drops that were answered with 504 for lack of a quorum
 	missing     []geo.Region // the regions that the last of them lacked
@@ -180,8 +180,7 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 			asks = slices.AppendSeq(asks, r.Positions())
 		}
 	}
-	close(w.progress)
-	w.progress = make(chan struct{})
+	w.progress.Notify()
 	w.mu.Unlock()
 	for _, p := range asks {
 		// If too many requests are in flight, the producer is not asked now. The transaction then stays open, and its

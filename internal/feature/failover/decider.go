@@ -244,20 +244,15 @@ func (d *decider) want(ctx context.Context, w *intent) (states.Decision, error) 
 func (d *decider) awaitVote(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, voteReadyTimeout)
 	defer cancel()
-	for {
+	sys.Poll(ctx, 50*time.Millisecond, func() bool {
 		d.mu.Lock()
 		votes := d.poll != nil
 		d.mu.Unlock()
 		if votes {
-			return
+			return true
 		}
-		if d.ctrl.Role.SharesStreams() && !d.ctrl.leads(ctx) {
-			return // only the leader of the control log votes
-		}
-		if !sys.Sleep(ctx, 50*time.Millisecond) {
-			return
-		}
-	}
+		return d.ctrl.Role.SharesStreams() && !d.ctrl.leads(ctx) // only the leader of the control log votes
+	})
 }
 
 // drop discards an intent, and withdraws its claim if it is still in progress.

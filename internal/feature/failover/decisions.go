@@ -7,6 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/base/sys"
 )
 
 // Decisions holds the region states that this node knows. In the zero value nothing is decided, so every region serves
@@ -14,23 +15,21 @@ import (
 type Decisions struct {
 	mu      sync.Mutex // guards the fields below
 	table   states.Table
-	changed chan struct{} // closed on the next change
+	changed sys.Notifier // notified when table is replaced
 }
 
 // Now returns an immutable table, and a channel that is closed when it is replaced.
 func (d *Decisions) Now() (states.Table, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.changed == nil {
-		d.changed = make(chan struct{})
-	}
-	return d.table, d.changed
+	return d.table, d.changed.Receive()
 }
 
 // Of returns the state of one region.
 func (d *Decisions) Of(region geo.Region) states.Decision {
-	table, _ := d.Now()
-	return table.Of(region)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.table.Of(region)
 }
 
 // Apply stores a decision unless a later one is known.
@@ -60,8 +59,5 @@ func (d *Decisions) retain(regions []geo.Region) {
 // replace requires mu to be held.
 func (d *Decisions) replace(next states.Table) {
 	d.table = next
-	if d.changed != nil {
-		close(d.changed)
-		d.changed = nil
-	}
+	d.changed.Notify()
 }

@@ -164,17 +164,11 @@ func (c *Controller) readAll(ctx context.Context, region geo.Region) bool {
 	if err != nil || there.Problem != "" || !there.Exists {
 		return false
 	}
-	for {
+	return sys.Poll(ctx, lifecycle.PollInterval/4, func() bool {
 		c.mu.Lock()
-		read := c.read[region]
-		c.mu.Unlock()
-		if read >= there.Extent.Last {
-			return true
-		}
-		if !sys.Sleep(ctx, lifecycle.PollInterval/4) {
-			return false
-		}
-	}
+		defer c.mu.Unlock()
+		return c.read[region] >= there.Extent.Last
+	})
 }
 
 // SyncDecisions reads the decisions of the voters that answer. A read that fails proves nothing, so SyncDecisions then blocks until this node's

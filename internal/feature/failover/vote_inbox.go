@@ -3,18 +3,19 @@ package failover
 import (
 	"sync"
 
+	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 )
 
 // inbox is an unbounded event queue with one reader.
 type inbox struct {
-	ready chan struct{} // signals that there may be events
+	ready sys.Signal // signals that there may be events
 
 	mu     sync.Mutex // guards events
 	events []vote.Event
 }
 
-func newInbox() inbox { return inbox{ready: make(chan struct{}, 1)} }
+func newInbox() inbox { return inbox{ready: sys.NewSignal()} }
 
 func (i *inbox) put(e vote.Event) {
 	i.mu.Lock()
@@ -22,10 +23,7 @@ func (i *inbox) put(e vote.Event) {
 		i.events = append(i.events, e)
 	}
 	i.mu.Unlock()
-	select {
-	case i.ready <- struct{}{}:
-	default:
-	}
+	i.ready.Notify()
 }
 
 // holds reports whether an identical heartbeat is queued, so that they do not pile up.

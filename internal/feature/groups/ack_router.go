@@ -9,6 +9,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo/group"
+	"geomq/internal/base/sys"
 )
 
 // A member may reply to a message in another region than the one that has it pending, because a gateway has moved the
@@ -47,7 +48,7 @@ type ackQueue struct {
 type ackRouter struct {
 	log      *groupLog
 	observer *broker.AckObserver // used by the log's worker only
-	wake     chan struct{}       // signals that there may be replies to forward
+	wake     sys.Signal          // signals that there may be replies to forward
 
 	mu     sync.Mutex           // guards queues
 	queues map[string]*ackQueue // keyed by group
@@ -56,7 +57,7 @@ type ackRouter struct {
 func newAckRouter(log *groupLog) *ackRouter {
 	return &ackRouter{
 		log: log, observer: broker.NewAckObserver(log.Store.Broker.Conn(), log.ID.Stream()),
-		wake: make(chan struct{}, 1), queues: map[string]*ackQueue{},
+		wake: sys.NewSignal(), queues: map[string]*ackQueue{},
 	}
 }
 
@@ -100,7 +101,7 @@ func (r *ackRouter) share(name string) (Share, bool) {
 func (r *ackRouter) addLocal(name string, ack group.Ack, confirm func()) {
 	if share, ok := r.share(name); ok {
 		r.add(name, ackQueue{life: share.Life, turn: share.Turn, acks: []queuedAck{{Ack: ack, confirm: confirm}}})
-		signal(r.wake)
+		r.wake.Notify()
 	}
 }
 
@@ -111,7 +112,7 @@ func (r *ackRouter) addForwarded(f *ForwardedAcks) {
 		more.acks = append(more.acks, queuedAck{Ack: ack})
 	}
 	r.add(f.Group, more)
-	signal(r.wake)
+	r.wake.Notify()
 }
 
 func (r *ackRouter) add(name string, more ackQueue) {

@@ -304,10 +304,8 @@ func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group
 			note += "; its pause ends"
 		}
 		err := s.Do(ctx, fmt.Sprintf("convert the consumer of %s in %s", d.Stream, d.Region), 1, note, func(ctx context.Context, _ func(uint64)) error {
-			for !converted(d) {
-				if !sys.Sleep(ctx, lifecycle.PollInterval) {
-					return fmt.Errorf("%w: the group is recorded, and %s converts the consumer as soon as it can (geomq group show %s)", api.ErrNotReady, d.Region, g.Name)
-				}
+			if !sys.Poll(ctx, lifecycle.PollInterval, func() bool { return converted(d) }) {
+				return fmt.Errorf("%w: the group is recorded, and %s converts the consumer as soon as it can (geomq group show %s)", api.ErrNotReady, d.Region, g.Name)
 			}
 			return nil
 		})

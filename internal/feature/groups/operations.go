@@ -200,10 +200,9 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 	name := "create its consumers in " + string(o.Config.Region)
 	return s.Do(ctx, name, uint64(len(on)), "other regions create theirs when they receive the definition", func(ctx context.Context, done func(uint64)) error {
 		for i, log := range on {
-			for !o.hasConsumer(ctx, log, g.Name) {
-				if !sys.Sleep(ctx, o.consumerPollInterval()) {
-					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", api.ErrNotReady, log.ID, g.Name)
-				}
+			exists := func() bool { return o.hasConsumer(ctx, log, g.Name) }
+			if !sys.Poll(ctx, o.consumerPollInterval(), exists) {
+				return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", api.ErrNotReady, log.ID, g.Name)
 			}
 			done(uint64(i + 1))
 		}

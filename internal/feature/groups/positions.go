@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/sys"
 )
 
 // PositionKey identifies one part of a group.
@@ -69,8 +70,8 @@ type Positions struct {
 	byName      []*group.Definition                       // sorted by name; copy on write
 	shares      map[string]map[group.Part]*versionedShare // keyed by group
 	changes     uint64
-	changed     chan struct{} // closed when a definition or an assignment changes
-	dirty       chan struct{} // signals changes to send
+	changed     sys.Notifier // notified when a definition or an assignment changes
+	dirty       sys.Signal   // signals changes to send
 
 	carriers map[geo.Region]bool // the Carries of each region's latest update
 
@@ -87,7 +88,7 @@ type Positions struct {
 func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
-		changed: make(chan struct{}), dirty: make(chan struct{}, 1), records: map[string]records{}, unsaved: map[string]bool{},
+		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
 		carriers: map[geo.Region]bool{},
 	}
 }
@@ -127,16 +128,8 @@ func compareNames(d, e *group.Definition) int { return strings.Compare(d.Name, e
 
 // announce requires mu to be held.
 func (pos *Positions) announce() {
-	close(pos.changed)
-	pos.changed = make(chan struct{})
-	pos.markDirty()
-}
-
-func (pos *Positions) markDirty() {
-	select {
-	case pos.dirty <- struct{}{}:
-	default:
-	}
+	pos.changed.Notify()
+	pos.dirty.Notify()
 }
 
 // Definitions returns all definitions sorted by name, including deleted ones that have not expired. The caller must not modify them. The
@@ -144,7 +137,7 @@ func (pos *Positions) markDirty() {
 func (pos *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	return pos.byName, pos.changed
+	return pos.byName, pos.changed.Receive()
 }
 
 // Definition returns the named definition, or nil.
@@ -238,7 +231,7 @@ func (pos *Positions) merge(s Share, own bool) {
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
 		pos.announce()
 	}
-	pos.markDirty()
+	pos.dirty.Notify()
 }
 
 // with returns regions with region added or removed.

@@ -67,7 +67,7 @@ func (pos *Positions) note(name string, id recordID, r record) (current bool) {
 	pos.records[name][id] = r
 	if r.definition != nil {
 		pos.unsaved[name] = true
-		pos.markDirty()
+		pos.dirty.Notify()
 		if r.definition.Deleted {
 			pos.deletions++
 		}

@@ -112,16 +112,16 @@ func (c *Coordinator) syncTargets() (targets []geo.Region, changed <-chan struct
 // positions are stale.
 func (c *Coordinator) Run(ctx context.Context) {
 	initial, _ := c.syncTargets()
-	answered := map[geo.Region]chan struct{}{}
+	answered := map[geo.Region]sys.Signal{}
 	for _, target := range initial {
-		answered[target] = make(chan struct{}, 1)
+		answered[target] = sys.NewSignal()
 	}
-	var wakers sync.Map // a chan struct{} for each target
+	var wakers sync.Map // a sys.Signal for each target
 	var syncing sync.WaitGroup
 	defer syncing.Wait()
 	syncing.Go(func() {
 		sys.Supervise(ctx, c.syncTargets, func(ctx context.Context, target geo.Region) {
-			wake := make(chan struct{}, 1)
+			wake := sys.NewSignal()
 			wakers.Store(target, wake)
 			defer wakers.Delete(target)
 			c.syncWith(ctx, target, answered[target], wake)
@@ -146,7 +146,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 		case <-c.Positions.Dirty():
 		}
 		for _, wake := range wakers.Range {
-			signal(wake.(chan struct{}))
+			wake.(sys.Signal).Notify()
 		}
 		if sys.Sleep(ctx, syncInterval) {
 			c.save()
@@ -155,22 +155,14 @@ func (c *Coordinator) Run(ctx context.Context) {
 }
 
 // syncWith exchanges positions with one target until ctx is cancelled. It signals answered once it has fetched them.
-func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered chan<- struct{}, wake <-chan struct{}) {
+func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered sys.Signal, wake <-chan struct{}) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	sending.Go(func() {
 		c.Role.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
 	})
 	c.fetchPositions(ctx, target)
-	signal(answered)
-}
-
-// signal sends on a channel, unless that would block.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
+	answered.Notify()
 }
 
 func (c *Coordinator) save() { c.saveWith(c.Positions.Save) }

@@ -257,10 +257,9 @@ func (t Tombstones) awaitControlLogs(ctx context.Context) error {
 		return err
 	}
 	for region, end := range ends {
-		for t.readCut()[region].Offset < end {
-			if !sys.Sleep(ctx, createPollInterval) {
-				return fmt.Errorf("read the control log of %s through offset %d: %w", region, end, context.Cause(ctx))
-			}
+		hasRead := func() bool { return t.readCut()[region].Offset >= end }
+		if !sys.Poll(ctx, createPollInterval, hasRead) {
+			return fmt.Errorf("read the control log of %s through offset %d: %w", region, end, context.Cause(ctx))
 		}
 	}
 	return nil

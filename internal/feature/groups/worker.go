@@ -81,7 +81,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		if slices.ContainsFunc(w.on, w.inTransition) {
 			quick = time.After(quickInterval)
 		}
-		signal(w.acks.wake) // an assignment may have changed
+		w.acks.wake.Notify() // an assignment may have changed
 		select {
 		case <-changed:
 			sys.Sleep(ctx, batchDelay)

@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -54,7 +55,7 @@ type Node interface {
 // Manager reconciles the buckets in a node's region with their definitions.
 type Manager struct {
 	Deps
-	changed   chan struct{} // signals a new definition
+	changed   sys.Signal // signals a new definition
 	forwarder *forwarder
 	cleaned   map[geo.Bucket]uint64  // owned by Run: the definition number whose previous logs have been removed
 	checked   map[geo.Bucket]checked // owned by Run
@@ -65,7 +66,7 @@ type Manager struct {
 
 // New returns a Manager. The broker must be running.
 func New(deps Deps) *Manager {
-	mgr := &Manager{Deps: deps, changed: make(chan struct{}, 1), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
+	mgr := &Manager{Deps: deps, changed: sys.NewSignal(), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
 	mgr.forwarder = &forwarder{manager: mgr, slots: make(chan struct{}, maxInFlight), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
 	return mgr
 }
@@ -86,10 +87,7 @@ func (mgr *Manager) define(d Definition) {
 		return
 	}
 	mgr.Node.Start(d.Bucket, mgr.logOf(d), d.Log())
-	select {
-	case mgr.changed <- struct{}{}:
-	default:
-	}
+	mgr.changed.Notify()
 }
 
 // Run reconciles the buckets until ctx is cancelled.

@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -70,7 +71,7 @@ type purgeState struct {
 type PendingPurges struct {
 	mu      sync.Mutex                               // guards the fields below
 	byLog   map[geo.CommitLog]map[string]*purgeState // keyed by log and purge ID
-	changed chan struct{}                            // closed by the next Read
+	changed sys.Notifier                             // notified by Read
 }
 
 // Read processes a control log record of the kind PurgeRequested or PurgeApplied.
@@ -98,10 +99,7 @@ func (p *PendingPurges) Read(from geo.Region, r control.Record) error {
 	} else {
 		state.acks[from] = ack
 	}
-	if p.changed != nil {
-		close(p.changed)
-		p.changed = nil
-	}
+	p.changed.Notify()
 	return nil
 }
 
@@ -117,16 +115,6 @@ func (p *PendingPurges) state(log geo.CommitLog, id string) *purgeState {
 		p.byLog[log][id] = &purgeState{acks: map[geo.Region]purgeAck{}}
 	}
 	return p.byLog[log][id]
-}
-
-// watch returns a channel that is closed when the next record is read.
-func (p *PendingPurges) watch() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.changed == nil {
-		p.changed = make(chan struct{})
-	}
-	return p.changed
 }
 
 // open returns the purges of a log, oldest first, that a copy must still apply if it has the origin's deletions up to

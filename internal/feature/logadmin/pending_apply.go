@@ -39,7 +39,7 @@ func (a PurgeApplier) Work(ctx context.Context, log *logs.Log) {
 	c := newPurgedCopy(a.Service, log)
 	lastLogged := ""
 	for delay := minPurgeInterval; ctx.Err() == nil; delay = min(2*delay, maxPurgeInterval) {
-		changed := a.Pending.watch()
+		changed := a.Pending.changed.Receive()
 		more, err := c.apply(ctx)
 		if more && err != nil && ctx.Err() == nil && err.Error() != lastLogged {
 			lastLogged = err.Error()

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -61,7 +62,7 @@ type RetiredNode interface {
 type RetiredLogs struct {
 	RetiredDeps
 
-	wake chan struct{}
+	wake sys.Signal
 
 	// Owned by Run.
 	paused  map[geo.CommitLog]bool   // its consumers are paused
@@ -71,7 +72,7 @@ type RetiredLogs struct {
 
 // NewRetiredLogs returns a RetiredLogs. The broker must be running.
 func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
-	return &RetiredLogs{RetiredDeps: deps, wake: make(chan struct{}, 1), paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}, purged: map[geo.CommitLog]*purgedCopy{}}
+	return &RetiredLogs{RetiredDeps: deps, wake: sys.NewSignal(), paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}, purged: map[geo.CommitLog]*purgedCopy{}}
 }
 
 // Run maintains retired logs until ctx is cancelled.
@@ -112,12 +113,7 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 }
 
 // Wake makes Run look for retired logs at once, after the configuration has changed.
-func (r *RetiredLogs) Wake() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *RetiredLogs) Wake() { r.wake.Notify() }
 
 // isNewError records err and reports whether it differs from the previous one.
 func (r *RetiredLogs) isNewError(id geo.CommitLog, err error) bool {

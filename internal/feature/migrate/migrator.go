@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
@@ -55,7 +56,7 @@ type migration struct {
 	migrator *Migrator
 	log      *logs.Log
 	// signal wakes Work after an operation has changed the state.
-	signal chan struct{}
+	signal sys.Signal
 	// changing serialises state changes.
 	changing sync.Mutex
 	// consumer is the name of the last consumer that read the stream. Only Work uses it.
@@ -72,7 +73,7 @@ func (m *Migrator) of(log *logs.Log) *migration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.migrations[log.ID] == nil {
-		m.migrations[log.ID] = &migration{migrator: m, log: log, signal: make(chan struct{}, 1)}
+		m.migrations[log.ID] = &migration{migrator: m, log: log, signal: sys.NewSignal()}
 	}
 	return m.migrations[log.ID]
 }
@@ -81,7 +82,8 @@ func (m *Migrator) of(log *logs.Log) *migration {
 func (m *Migrator) Work(ctx context.Context, log *logs.Log) {
 	t := m.of(log)
 	defer t.show(nil)
-	for backoff := minBackoff; ctx.Err() == nil; {
+	backoff := sys.Backoff{Min: minBackoff, Max: maxBackoff}
+	for ctx.Err() == nil {
 		s, err := t.state(ctx)
 		if err == nil && !s.active() {
 			t.show(nil)
@@ -95,19 +97,18 @@ func (m *Migrator) Work(ctx context.Context, log *logs.Log) {
 			began := time.Now()
 			err = t.runPhase(ctx, s)
 			if time.Since(began) > maxBackoff {
-				backoff = minBackoff
+				backoff.Reset()
 			}
 		}
 		if err == nil || ctx.Err() != nil {
-			backoff = minBackoff
+			backoff.Reset()
 			continue
 		}
 		t.fail(s, err)
 		select {
 		case <-t.signal:
-			backoff = minBackoff
-		case <-time.After(backoff):
-			backoff = min(2*backoff, maxBackoff)
+			backoff.Reset()
+		case <-time.After(backoff.Next()):
 		case <-ctx.Done():
 		}
 	}
@@ -339,10 +340,7 @@ func (mig *migration) wake() {
 	mig.mu.Lock()
 	defer mig.mu.Unlock()
 	mig.stuck = nil
-	select {
-	case mig.signal <- struct{}{}:
-	default:
-	}
+	mig.signal.Notify()
 }
 
 func (mig *migration) accessNow() *api.Access {

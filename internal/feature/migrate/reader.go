@@ -15,6 +15,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/base/sys"
 )
 
 // window limits the bytes that are read but not yet written.
@@ -23,7 +24,7 @@ const window = 8 << 20
 // reader reads a source in order. It never retries: after an error, a new reader starts at the end of the log.
 type reader struct {
 	messages jetstream.MessagesContext
-	arrived  chan struct{} // signals new entries or an error
+	arrived  sys.Signal // signals new entries or an error
 	reading  sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
@@ -70,7 +71,7 @@ func (s *source) read(ctx context.Context, from geo.Offset, consumerName *string
 	if err != nil {
 		return nil, fmt.Errorf("read stream %s: %w", s.stream, err)
 	}
-	r := &reader{messages: messages, arrived: make(chan struct{}, 1), pending: consumer.CachedInfo().NumPending}
+	r := &reader{messages: messages, arrived: sys.NewSignal(), pending: consumer.CachedInfo().NumPending}
 	r.notFull = sync.NewCond(&r.mu)
 	r.reading.Go(r.receive)
 	return r, nil
@@ -113,7 +114,7 @@ func (r *reader) put(e entry.Entry, pending uint64) bool {
 	r.entries = append(r.entries, e)
 	r.bytes += e.Size()
 	r.pending = pending
-	r.notify()
+	r.arrived.Notify()
 	return r.err == nil
 }
 
@@ -124,14 +125,7 @@ func (r *reader) fail(err error) {
 		r.err = err
 	}
 	r.notFull.Broadcast()
-	r.notify()
-}
-
-func (r *reader) notify() {
-	select {
-	case r.arrived <- struct{}{}:
-	default:
-	}
+	r.arrived.Notify()
 }
 
 // next returns the buffered entries and the source's remaining backlog. It blocks for up to timeout if there are none.

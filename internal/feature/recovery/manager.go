@@ -5,6 +5,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -83,7 +84,7 @@ func New(deps Deps) *Manager { return &Manager{deps} }
 
 // Origin returns the recovery handle for a log.
 func (m *Manager) Origin(log *logs.Log, queue Queue) *Origin {
-	return &Origin{Log: log, manager: m, queue: queue, reopen: make(chan struct{}, 1)}
+	return &Origin{Log: log, manager: m, queue: queue, reopen: sys.NewSignal()}
 }
 
 // Confirmations is the state of the logs with the option confirm.

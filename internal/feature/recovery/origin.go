@@ -33,7 +33,7 @@ type Origin struct {
 	Tail           checkpoint.Tail // cached extent
 	AddedAtRuntime atomic.Bool     // the queue was added while the node was running and is not open yet
 	needsRecovery  atomic.Bool     // the open log must be recovered again
-	reopen         chan struct{}   // signals that Reopen has set needsRecovery
+	reopen         sys.Signal      // signals that Reopen has set needsRecovery
 	shared         atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
 	deleting       sync.Mutex      // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
@@ -84,10 +84,7 @@ func (origin *Origin) Reopen(reason string) error {
 		return err
 	}
 	origin.needsRecovery.Store(true)
-	select {
-	case origin.reopen <- struct{}{}:
-	default:
-	}
+	origin.reopen.Notify()
 	return nil
 }
 
@@ -168,8 +165,7 @@ func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		for origin.manager.Role.Writes(leading, origin.Log) && sys.Sleep(leading, handoverDelay/5) {
-		}
+		sys.Poll(leading, handoverDelay/5, func() bool { return !origin.manager.Role.Writes(leading, origin.Log) })
 	})
 	return origin.openLog(leading, fresh)
 }
@@ -252,7 +248,8 @@ func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, err
 // create retries until the stream exists, creating it on broker home if necessary. A conflict is retried too, since an
 // operator may fix it.
 func (origin *Origin) create(ctx context.Context, home string) bool {
-	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	backoff := sys.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	for {
 		cfg, err := origin.manager.Workers.OriginConfig(origin.Log) // each time, since the configuration may change
 		if err != nil {
 			return false // the worker is stopping
@@ -270,7 +267,7 @@ func (origin *Origin) create(ctx context.Context, home string) bool {
 		if origin.queue.BrokerDown() {
 			origin.fail(origin.queue.Admit())
 		}
-		if !sys.Sleep(ctx, pause) {
+		if !sys.Sleep(ctx, backoff.Next()) {
 			return false
 		}
 	}

@@ -76,16 +76,14 @@ func (u Unloaded) problem(id geo.CommitLog, region geo.Region) error {
 // awaitLoadable blocks while the log's stream is on disk but cannot be loaded, because it must not be replaced. It
 // returns false if ctx is cancelled.
 func (origin *Origin) awaitLoadable(ctx context.Context) bool {
-	for {
+	sys.Poll(ctx, unloadedPollInterval, func() bool {
 		problem := origin.manager.Unloaded.problem(origin.ID, origin.Region)
-		if problem == nil {
-			return ctx.Err() == nil
+		if problem != nil {
+			origin.fail(problem)
 		}
-		origin.fail(problem)
-		if !sys.Sleep(ctx, unloadedPollInterval) {
-			return false
-		}
-	}
+		return problem == nil
+	})
+	return ctx.Err() == nil
 }
 
 // Creatable refuses to create a replica in place of one that cannot be loaded. A repair operation removes the old one

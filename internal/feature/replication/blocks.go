@@ -324,6 +324,8 @@ func (c scrubRepairer) Replace(ctx context.Context, entries []entry.Entry) bool 
 // is held too.
 func (c *Copy) AwaitBlocks(ctx context.Context) {
 	files, err := c.manager.Broker.BlockFiles(c.ID)
-	for err == nil && files.Holding() && sys.Sleep(ctx, 20*time.Millisecond) {
+	if err != nil {
+		return
 	}
+	sys.Poll(ctx, 20*time.Millisecond, func() bool { return !files.Holding() })
 }

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -22,7 +23,7 @@ import (
 type overrideSet struct {
 	mu        sync.Mutex // guards the fields below
 	overrides map[string][]override
-	changed   chan struct{} // closed by the next change
+	changed   sys.Notifier // notified by put and Retune
 }
 
 // override is the payload of a control.LinkPaused record, or one element of a control.LinkSet record, newest first.
@@ -68,23 +69,11 @@ func (s *overrideSet) put(key string, overrides []override) {
 		s.overrides = map[string][]override{}
 	}
 	s.overrides[key] = overrides
-	s.notify()
-}
-
-// notify wakes all watchers. The caller holds mu.
-func (s *overrideSet) notify() {
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
-	}
+	s.changed.Notify()
 }
 
 // Retune makes the links pick up a changed configuration.
-func (tn *Tuning) Retune() {
-	tn.overrides.mu.Lock()
-	defer tn.overrides.mu.Unlock()
-	tn.overrides.notify()
-}
+func (tn *Tuning) Retune() { tn.overrides.changed.Notify() }
 
 // at returns the unexpired overrides of a record.
 func (s *overrideSet) at(key string) []override {
@@ -116,13 +105,10 @@ func effective(overrides []override) []override {
 func (s *overrideSet) about(log *logs.Log, kind control.Kind) (overrides []override, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.changed == nil {
-		s.changed = make(chan struct{})
-	}
 	if log.ID.Control() || log.IsOwn() {
-		return nil, s.changed
+		return nil, s.changed.Receive()
 	}
-	return slices.Concat(s.overrides[overrideKey(kind, log.ID.Origin, log.ID.Log)], s.overrides[overrideKey(kind, log.ID.Origin, "")]), s.changed
+	return slices.Concat(s.overrides[overrideKey(kind, log.ID.Origin, log.ID.Log)], s.overrides[overrideKey(kind, log.ID.Origin, "")]), s.changed.Receive()
 }
 
 // affectedLogs returns the logs that an operation applies to.

@@ -196,12 +196,11 @@ func (a groupAdmin) delete(ctx context.Context, consumers string) *remoting.Comm
 	// In a cluster, another node may have made the change. The deletion of the dead-letter topic that follows must see it.
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	for {
+	sys.Poll(wait, 10*time.Millisecond, func() bool {
 		left, _ := a.of(ctx, consumers) // the commits are loaded
-		if len(left) == 0 || !sys.Sleep(wait, 10*time.Millisecond) {
-			return success(nil)
-		}
-	}
+		return len(left) == 0
+	})
+	return success(nil)
 }
 
 // flushCommits waits until the changed commits are on disk.

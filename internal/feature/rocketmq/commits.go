@@ -86,12 +86,10 @@ func NewCommits(region geo.Region, node string, logs ControlLogs, log *slog.Logg
 
 // load reads the stored records. Until then a missing offset would make a consumer start at the end of its queue.
 func (c *Commits) load(ctx context.Context) {
-	for c.logs.Read(ctx, c.Read) != nil { // the broker may have no leader yet
-		if !sys.Sleep(ctx, 250*time.Millisecond) {
-			return
-		}
+	read := func() bool { return c.logs.Read(ctx, c.Read) == nil } // the broker may have no leader yet
+	if sys.Poll(ctx, 250*time.Millisecond, read) {
+		close(c.loaded)
 	}
-	close(c.loaded)
 }
 
 // Run writes new commits and prunes old ones until ctx is cancelled. A node without a listener needs it for its replicas.

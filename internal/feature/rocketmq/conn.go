@@ -21,6 +21,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/base/sys"
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
@@ -53,7 +54,7 @@ type conn struct {
 	closed  bool
 	// halfClosed is set once a shutdown has ended the responses. The client's last requests are still read.
 	halfClosed bool
-	wake       chan struct{}
+	wake       sys.Signal
 }
 
 // request is a request in progress. It must be finished exactly once.
@@ -100,7 +101,7 @@ func (s *Server) serve(ctx context.Context, socket net.Conn) {
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = socket.Close() })
 	c := &conn{
-		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, tcp: socket.(*net.TCPConn), opened: time.Now(), wake: make(chan struct{}, 1),
+		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, tcp: socket.(*net.TCPConn), opened: time.Now(), wake: sys.NewSignal(),
 		local: socket.LocalAddr().(*net.TCPAddr).AddrPort(), remote: socket.RemoteAddr().(*net.TCPAddr).AddrPort(),
 	}
 	c.producer.conn = c
@@ -344,7 +345,7 @@ func (c *conn) write(command *remoting.Command) {
 		c.unsent = command.Append(c.unsent)
 		c.server.unsent.Add(int64(len(c.unsent) - before))
 	}
-	signal(c.wake)
+	c.wake.Notify()
 }
 
 // congested reports whether no more messages should be queued for the client.
@@ -376,7 +377,7 @@ func (c *conn) flush() {
 		_ = c.socket.SetWriteDeadline(time.Now().Add(frameTimeout))
 		if _, err := c.socket.Write(buffer); err != nil {
 			failed = true
-			signal(c.wake)
+			c.wake.Notify()
 		}
 		c.server.unsent.Add(-int64(len(buffer)))
 		c.mu.Lock()

@@ -67,7 +67,7 @@ func (m *member) configure(ctx context.Context, ordered bool, create *jetstream.
 	defer m.mu.Unlock()
 	m.settings = &groupSettings{ordered: isOrdered(consumer), deadLetters: cfg.MaxDeliver > 0}
 	m.ordered, m.ackWait = m.settings.ordered, slices.Min(append(cfg.BackOff, cfg.AckWait))
-	signal(m.verifyNow)
+	m.verifyNow.Notify()
 	return *m.settings, nil
 }
 

@@ -35,7 +35,7 @@ type member struct {
 	users   int // guarded by session.mu
 	stop    context.CancelFunc
 	// fetchNow and verifyNow wake the goroutines of fetch and verify.
-	fetchNow, verifyNow chan struct{}
+	fetchNow, verifyNow sys.Signal
 
 	loading sync.Mutex // serializes configure
 
@@ -88,7 +88,7 @@ func startMember(s *session, key memberKey) *member {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{
 		session: s, key: key, stop: cancel, parts: map[string]*part{}, ackWait: ackWait,
-		fetchNow: make(chan struct{}, 1), verifyNow: make(chan struct{}, 1), arrived: make(chan struct{}),
+		fetchNow: sys.NewSignal(), verifyNow: sys.NewSignal(), arrived: make(chan struct{}),
 	}
 	s.server.tasks.Go(func() { m.fetch(ctx) })
 	s.server.tasks.Go(func() { m.verify(ctx) })
@@ -98,13 +98,6 @@ func startMember(s *session, key memberKey) *member {
 		}
 	})
 	return m
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // fetch pulls messages until ctx is cancelled, and then releases those that nobody has taken.
@@ -188,7 +181,7 @@ func (m *member) receive(d *delivery, more bool) {
 		m.ready, m.readyBytes = m.ready+1, m.readyBytes+l.message.size()
 	}
 	if m.ordered && !p.exclusive {
-		signal(m.verifyNow)
+		m.verifyNow.Notify()
 	}
 	if !more {
 		m.notify()
@@ -207,7 +200,7 @@ func (m *member) take(t taker, queue, queues, limit int) (messages []taken, arri
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.askedAt = time.Now()
-	signal(m.fetchNow)
+	m.fetchNow.Notify()
 	size := 0
 	for _, p := range m.parts { // in random order, so that no part starves
 		if m.ordered && (!p.exclusive || p.queue%queues != queue%queues || !p.claim(t, m.parts)) {
@@ -313,7 +306,7 @@ func (m *member) remove(l *lease, acknowledged bool) {
 		m.session.server.failures.forget(l)
 	} else {
 		p.exclusive = false
-		signal(m.verifyNow)
+		m.verifyNow.Notify()
 	}
 	if len(p.leases) == len(p.ready) {
 		p.free(time.Now())
@@ -352,7 +345,7 @@ func (m *member) maintain(now time.Time, stopping bool) {
 				m.dequeue(p)
 			}
 			m.end(replyRelease, unwanted)
-			signal(m.fetchNow)
+			m.fetchNow.Notify()
 		}
 		for _, l := range p.leases {
 			if now.Sub(l.renewed) > m.ackWait/3 {
@@ -371,7 +364,8 @@ func (m *member) verify(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for delay := 5 * time.Millisecond; ; delay = min(2*delay, 250*time.Millisecond) {
+		backoff := sys.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+		for {
 			m.mu.Lock()
 			blocked := slices.DeleteFunc(slices.Collect(maps.Values(m.parts)), func(p *part) bool { return !m.ordered || p.exclusive || len(p.ready) == 0 })
 			m.mu.Unlock()
@@ -380,7 +374,7 @@ func (m *member) verify(ctx context.Context) {
 				checks.Go(func() { m.verifyPart(ctx, p) })
 			}
 			checks.Wait()
-			if len(blocked) == 0 || !sys.Sleep(ctx, delay) {
+			if len(blocked) == 0 || !sys.Sleep(ctx, backoff.Next()) {
 				break
 			}
 		}

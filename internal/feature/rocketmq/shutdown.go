@@ -43,7 +43,7 @@ func (s *Server) Shutdown(ctx context.Context) {
 	s.updateRoutes()
 	moving, cancel := withReserve(ctx, commitGrace+closeTimeout)
 	defer cancel()
-	await(moving, s.clientsHaveMoved)
+	sys.Poll(moving, shutdownPoll, s.clientsHaveMoved)
 
 	s.stage.Store(finishing)
 	s.wakePulls()
@@ -51,7 +51,7 @@ func (s *Server) Shutdown(ctx context.Context) {
 	defer cancel()
 	committing, cancel = context.WithTimeout(committing, commitGrace)
 	defer cancel()
-	await(committing, func() bool { return !slices.ContainsFunc(s.activeConns(), (*conn).hasUncommitted) })
+	sys.Poll(committing, shutdownPoll, func() bool { return !slices.ContainsFunc(s.activeConns(), (*conn).hasUncommitted) })
 
 	s.stage.Store(closing)
 	s.wakePulls()
@@ -74,12 +74,6 @@ func withReserve(ctx context.Context, reserve time.Duration) (context.Context, c
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, deadline.Add(-reserve))
-}
-
-// await blocks until done returns true or ctx ends.
-func await(ctx context.Context, done func() bool) {
-	for !done() && sys.Sleep(ctx, shutdownPoll) {
-	}
 }
 
 // clientsHaveMoved reports whether no client has an outdated route to this listener, or has nowhere to move.
@@ -144,13 +138,13 @@ func (s *Server) closeConns(ctx context.Context) {
 	// The rest of the time is for returning messages.
 	ctx, cancel := withReserve(ctx, closeTimeout/4)
 	defer cancel()
-	await(ctx, func() bool {
+	sys.Poll(ctx, shutdownPoll, func() bool {
 		conns = slices.DeleteFunc(conns, (*conn).closeWriteIfIdle)
 		return len(conns) == 0
 	})
 	ctx, cancel = context.WithTimeout(ctx, closeTimeout/4)
 	defer cancel()
-	await(ctx, func() bool { return len(s.activeConns()) == 0 })
+	sys.Poll(ctx, shutdownPoll, func() bool { return len(s.activeConns()) == 0 })
 }
 
 // closeWriteIfIdle ends the stream of responses once all have been written, and reports whether it has.

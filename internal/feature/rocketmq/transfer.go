@@ -221,6 +221,6 @@ func (m *member) adopt(transferred transferredLease, owner taker) *lease {
 	}
 	p.leases[l.offset] = l
 	p.ownership = ownership{owner: owner}
-	signal(m.verifyNow)
+	m.verifyNow.Notify()
 	return l
 }

@@ -40,7 +40,7 @@ type Registry struct {
 	node   Node
 
 	loaded  chan struct{} // closed once the stored control logs have been read
-	needLog chan struct{} // see Wake
+	needLog sys.Signal    // see Wake
 
 	mu       sync.Mutex // guards the fields below
 	ordered  map[geo.LogName]bool
@@ -58,7 +58,7 @@ type orderID struct {
 // NewRegistry returns an empty Registry.
 func NewRegistry(shared *service.Shared, node Node) *Registry {
 	return &Registry{
-		shared: shared, node: node, loaded: make(chan struct{}), needLog: make(chan struct{}, 1),
+		shared: shared, node: node, loaded: make(chan struct{}), needLog: sys.NewSignal(),
 		ordered: map[geo.LogName]bool{}, segments: map[orderID][]sequence.Segment{}, starts: map[nodeID]start{}, writes: map[geo.LogName]<-chan struct{}{},
 	}
 }
@@ -98,10 +98,9 @@ func (reg *Registry) OrderLogs() (all []configs.Log) {
 
 // Run reads the stored control logs, and then starts the order logs that become necessary, until ctx is cancelled.
 func (reg *Registry) Run(ctx context.Context) {
-	for reg.node.ReadControlLogs(ctx, reg.Read) != nil { // the broker may have no leader yet
-		if !sys.Sleep(ctx, retryInterval) {
-			return
-		}
+	read := func() bool { return reg.node.ReadControlLogs(ctx, reg.Read) == nil } // the broker may have no leader yet
+	if !sys.Poll(ctx, retryInterval, read) {
+		return
 	}
 	close(reg.loaded)
 	for {
@@ -122,12 +121,7 @@ func (reg *Registry) Run(ctx context.Context) {
 }
 
 // Wake makes Run check for order logs to start. Call it when Node.Sources has grown without a reload.
-func (reg *Registry) Wake() {
-	select {
-	case reg.needLog <- struct{}{}:
-	default:
-	}
-}
+func (reg *Registry) Wake() { reg.needLog.Notify() }
 
 // Read applies a record of any region's control log, with First set. Records may arrive repeatedly and in any order.
 func (reg *Registry) Read(r control.Record) {

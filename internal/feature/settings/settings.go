@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/scrub"
@@ -39,7 +40,7 @@ type File struct {
 	file     *configs.Config // the running configuration
 	now      *configs.Config // file with membership changes
 	since    time.Time       // time of the last change
-	changed  chan struct{}   // closed when now changes
+	changed  sys.Notifier    // notified when now changes
 	refused  string          // why the last reload was rejected
 	pending  []string        // changed fields that need a restart
 	next     *configs.Config // the newest usable file; nil before the first reload
@@ -52,7 +53,7 @@ type File struct {
 // New returns a File with the node's initial configuration.
 func New(deps Deps, file *configs.Config) *File {
 	now := deps.Membership.With(file)
-	return &File{Deps: deps, file: file, now: now, applied: now, since: time.Now(), changed: make(chan struct{})}
+	return &File{Deps: deps, file: file, now: now, applied: now, since: time.Now()}
 }
 
 // Inherit takes over the reload state from before an in-process restart.
@@ -77,13 +78,14 @@ func (f *File) Running() *configs.Config {
 func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.now, f.changed
+	return f.now, f.changed.Receive()
 }
 
 // Current returns the same configuration as Now.
 func (f *File) Current() *configs.Config {
-	now, _ := f.Now()
-	return now
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now
 }
 
 // Reload applies cfg, or reports err and changes nothing. Fields that need a restart are named in the log, an event and
@@ -148,8 +150,7 @@ func (f *File) publish() {
 	f.now = f.Membership.With(f.file)
 	f.since = time.Now()
 	f.agreed = nil
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Notify()
 }
 
 func (f *File) event(text string) {

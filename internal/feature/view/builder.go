@@ -117,7 +117,7 @@ type batch struct {
 }
 
 func (b *Builder) merge(ctx context.Context) error {
-	m := &merger{Builder: b, epochs: map[geo.CommitLog]geo.Epochs{}, applied: newWatermark(), horizon: dedupe.NewHorizon(dedupe.HorizonConfig{})}
+	m := &merger{Builder: b, epochs: map[geo.CommitLog]geo.Epochs{}, applied: &watermark{}, horizon: dedupe.NewHorizon(dedupe.HorizonConfig{})}
 	if err := m.begin(ctx); err != nil {
 		return err
 	}

@@ -115,9 +115,8 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 		return hasSpace && m.Role.Writes(ctx, view)
 	}
 	for ctx.Err() == nil {
-		if !may() {
-			sys.Sleep(ctx, time.Second)
-			continue
+		if !sys.Poll(ctx, time.Second, may) {
+			return
 		}
 		working, stop := context.WithCancel(ctx)
 		b := m.builder(view, log)
@@ -127,8 +126,7 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 			b.Run(working)
 		}()
 		view.Leads.Store(true)
-		for may() && slices.Equal(m.sources(log.Name), b.Logs) && sys.Sleep(ctx, time.Second) {
-		}
+		sys.Poll(ctx, time.Second, func() bool { return !may() || !slices.Equal(m.sources(log.Name), b.Logs) })
 		view.Leads.Store(false)
 		stop()
 		<-done

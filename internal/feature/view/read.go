@@ -61,17 +61,14 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 type watermark struct {
 	mu      sync.Mutex // guards the fields below
 	at      geo.Offset
-	changed chan struct{} // closed when at changes
+	changed sys.Notifier // notified when at changes
 }
-
-func newWatermark() *watermark { return &watermark{changed: make(chan struct{})} }
 
 func (w *watermark) set(at geo.Offset) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.at = at
-	close(w.changed)
-	w.changed = make(chan struct{})
+	w.changed.Notify()
 }
 
 func (w *watermark) reached(at geo.Offset) bool {
@@ -84,7 +81,7 @@ func (w *watermark) reached(at geo.Offset) bool {
 func (w *watermark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
 	for {
 		w.mu.Lock()
-		done, changed := w.at >= at, w.changed
+		done, changed := w.at >= at, w.changed.Receive()
 		w.mu.Unlock()
 		if done {
 			return true

@@ -10,6 +10,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 )
 
 // Config configures a Monitor.
@@ -38,13 +39,13 @@ type Monitor struct {
 	mu      sync.Mutex // guards the fields below
 	limits  configs.Disk
 	disk    api.Disk
-	what    resource      // the resource that disk describes
-	changed chan struct{} // closed and replaced at every change of state
+	what    resource     // the resource that disk describes
+	changed sys.Notifier // notified at every change of state
 }
 
 // New returns a Monitor that allows everything until its first Check.
 func New(cfg Config) *Monitor {
-	s := &Monitor{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
+	s := &Monitor{cfg: cfg, limits: cfg.Limits}
 	s.watcher = newWatcher(watcherConfig{
 		Dir: cfg.Dir, Log: cfg.Log, Measure: s.measure,
 		Thresholds: thresholds(cfg.Limits),
@@ -101,8 +102,7 @@ func (m *Monitor) set(now api.Disk, what resource) (before api.DiskState) {
 	now.StopReplicas, now.FenceOrigins = m.limits.StopReplicas, m.limits.FenceOrigins
 	if before != now.State {
 		now.Since = time.Now()
-		close(m.changed)
-		m.changed = make(chan struct{})
+		m.changed.Notify()
 	}
 	m.disk, m.what = now, what
 	return before
@@ -119,7 +119,7 @@ func (m *Monitor) Now() api.Disk {
 func (m *Monitor) CanReplicate() (bool, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.disk.State == "" || m.disk.State == api.DiskOK, m.changed
+	return m.disk.State == "" || m.disk.State == api.DiskOK, m.changed.Receive()
 }
 
 // AwaitLow blocks until replication must stop or ctx is cancelled.

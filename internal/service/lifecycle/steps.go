@@ -31,16 +31,15 @@ func (s Steps) Plan(name string, total uint64, note string) {
 
 // Retry runs idempotent work, and repeats it while the region's records have no leader.
 func (s Steps) Retry(ctx context.Context, name string, work func(context.Context) error) error {
-	for began := time.Now(); ; {
-		err := work(ctx)
-		if err == nil || !broker.Temporary(err) || time.Since(began) > electionTimeout {
-			return err
+	began := time.Now()
+	retryable := func(err error) bool {
+		if !broker.Temporary(err) || time.Since(began) > electionTimeout {
+			return false
 		}
 		s.Report(api.Step{Name: name, State: api.StepRunning, Note: "the region's brokers are electing a leader: retrying"})
-		if !sys.Sleep(ctx, time.Second/2) {
-			return err
-		}
+		return true
 	}
+	return sys.Retry(ctx, sys.Backoff{Min: time.Second / 2}, retryable, func() error { return work(ctx) })
 }
 
 // Do executes a step. In a dry run it only announces it.
@@ -66,10 +65,8 @@ func NewSteps(report api.Report, dry bool) Steps { return Steps{report, dry} }
 
 // Until polls until done returns true. It fails only if ctx is cancelled.
 func Until(ctx context.Context, done func() bool) error {
-	for !done() {
-		if !sys.Sleep(ctx, PollInterval) {
-			return context.Cause(ctx)
-		}
+	if !sys.Poll(ctx, PollInterval, done) {
+		return context.Cause(ctx)
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package logs
 import (
 	"cmp"
 	"sync"
+
+	"geomq/internal/base/sys"
 )
 
 // GateReason is a cause for blocking producers.
@@ -20,8 +22,8 @@ const (
 
 // Gate blocks publishing to all logs of a region, or to one log.
 type Gate struct {
-	region  *Gate         // nil for the region's gate
-	changed chan struct{} // signals that a reason was added or removed
+	region  *Gate      // nil for the region's gate
+	changed sys.Signal // signals that a reason was added or removed
 	// ignoresDrain is set for a log that the region keeps writing while it is drained.
 	ignoresDrain bool
 
@@ -30,7 +32,7 @@ type Gate struct {
 }
 
 // NewGate returns an open gate for a region.
-func NewGate() *Gate { return &Gate{changed: make(chan struct{}, 1)} }
+func NewGate() *Gate { return &Gate{changed: sys.NewSignal()} }
 
 // Log returns a gate for one log, which is also closed while the region's gate is.
 func (g *Gate) Log() *Gate { return &Gate{region: g, changed: g.changed} }
@@ -81,9 +83,4 @@ func (g *Gate) first(ignoreDrain bool) string {
 func (g *Gate) Changed() <-chan struct{} { return g.changed }
 
 // Notify signals Changed, for example after a log has been opened.
-func (g *Gate) Notify() {
-	select {
-	case g.changed <- struct{}{}:
-	default:
-	}
-}
+func (g *Gate) Notify() { g.changed.Notify() }

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
 	"geomq/mirror"
 )
@@ -41,12 +42,11 @@ type Log struct {
 	Master atomic.Bool // this node is the elected master and writes the log
 	Leads  atomic.Bool // whether this node is the log's leader; may be stale
 
-	mu     sync.Mutex // guards the fields below
-	stream *broker.CommitLog
-	state  State
-	// current is nil until Reconfigure is called. reconfigured is closed by its next call.
-	current      *configs.Log
-	reconfigured chan struct{}
+	mu           sync.Mutex // guards the fields below
+	stream       *broker.CommitLog
+	state        State
+	current      *configs.Log // nil until Reconfigure is called
+	reconfigured sys.Notifier
 }
 
 // State is a node's view of a log, as shown in its status.
@@ -108,21 +108,11 @@ func (l *Log) Reconfigure(config configs.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.current = &config
-	if l.reconfigured != nil {
-		close(l.reconfigured)
-		l.reconfigured = nil
-	}
+	l.reconfigured.Notify()
 }
 
 // Reconfigured returns a channel that is closed by the next call of Reconfigure.
-func (l *Log) Reconfigured() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.reconfigured == nil {
-		l.reconfigured = make(chan struct{})
-	}
-	return l.reconfigured
-}
+func (l *Log) Reconfigured() <-chan struct{} { return l.reconfigured.Receive() }
 
 // Current returns the log's current settings, which must not be modified.
 func (l *Log) Current() *configs.Log {

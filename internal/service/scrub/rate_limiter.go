@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // DefaultRate is the default rate of a RateLimiter in bytes per second.
@@ -58,15 +60,10 @@ func (l *RateLimiter) spend(ctx context.Context, bytes int) error {
 	l.mu.Lock()
 	wait := l.take(time.Now(), bytes)
 	l.mu.Unlock()
-	if wait <= 0 {
+	if wait <= 0 || !sys.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
-	select {
-	case <-time.After(wait):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return nil
 }
 
 // budget is the pure core of a RateLimiter.

@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/base/sys"
 	"geomq/mirror"
 )
 
@@ -67,7 +68,7 @@ type Scrubber struct {
 	retried       time.Time
 
 	failures failures
-	recheck  chan struct{}
+	recheck  sys.Signal
 
 	mu     sync.Mutex // guards status
 	status Status
@@ -86,7 +87,7 @@ func New(cfg Config) *Scrubber {
 	served.Held = cfg.Overlay.Serve(cfg.Held)
 	return &Scrubber{
 		cfg: cfg, reader: mirror.NewBlockReader(stored), served: mirror.NewBlockReader(served),
-		rounds: rounds{every: cfg.Every}, recheck: make(chan struct{}, 1),
+		rounds: rounds{every: cfg.Every}, recheck: sys.NewSignal(),
 	}
 }
 
@@ -112,12 +113,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 }
 
 // Recheck makes Run verify the failed blocks again without delay, because the local copy was repaired.
-func (s *Scrubber) Recheck() {
-	select {
-	case s.recheck <- struct{}{}:
-	default:
-	}
-}
+func (s *Scrubber) Recheck() { s.recheck.Notify() }
 
 // step reads a few blocks and returns the delay before the next step.
 func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/internal/base/lease"
+	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/checkpoint"
 )
@@ -54,8 +55,8 @@ type Election struct {
 	deferred []vote.Event  // events of the owner that wait for writes to be empty, in order
 	failed   bool          // the last write failed
 	peers    map[vote.PeerID]*peer
-	changed  chan struct{} // closed when the result of Master changes
-	expiry   *time.Timer   // fires when this party's lease ends
+	changed  sys.Notifier // notified when the result of Master changes
+	expiry   *time.Timer  // fires when this party's lease ends
 }
 
 // newElection restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
@@ -70,7 +71,7 @@ func newElection(cfg electionConfig) (*Election, error) {
 	if cfg.Do == nil {
 		cfg.Do = func(vote.Action) {}
 	}
-	e := &Election{cfg: cfg, started: cfg.Clock.Now(), incarnation: uint64(time.Now().UnixMicro()), peers: map[vote.PeerID]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
+	e := &Election{cfg: cfg, started: cfg.Clock.Now(), incarnation: uint64(time.Now().UnixMicro()), peers: map[vote.PeerID]*peer{}, expiry: time.NewTimer(0)}
 	var err error
 	if e.memory, err = readStorage(cfg.File, cfg.Restored); err != nil {
 		return nil, err
@@ -178,7 +179,7 @@ func (e *Election) step(event vote.Event) {
 			e.writes = append(e.writes, a)
 		case vote.SendRequest:
 			e.peer(a.To).ask = &a.Request
-			e.peer(a.To).poke()
+			e.peer(a.To).wake.Notify()
 		case vote.SendGrant:
 			e.peer(a.To).grant = &a.Grant
 		case vote.Extend, vote.Fence:
@@ -186,7 +187,7 @@ func (e *Election) step(event vote.Event) {
 				e.expiry.Reset(extend.Until - e.cfg.Clock.Now() + time.Microsecond)
 			}
 			e.cfg.Do(action)
-			e.notify()
+			e.changed.Notify()
 		default:
 			e.cfg.Do(action)
 		}
@@ -219,7 +220,7 @@ func (e *Election) write() {
 		e.writes, e.failed = e.writes[1:], false
 		e.cfg.Log.Debug("persisted an election record", "target", e.cfg.Target, "what", next.Record.String())
 		for _, p := range e.peers {
-			p.poke()
+			p.wake.Notify()
 		}
 		e.step(vote.Written{ID: next.ID})
 		for len(e.writes) == 0 && len(e.deferred) > 0 {
@@ -275,14 +276,14 @@ func (e *Election) Master() (master vote.PeerID, until time.Time, changed <-chan
 	defer e.mu.Unlock()
 	now := time.Now()
 	if left := e.machine.LeaseLeft(e.cfg.Clock.Now()); left > 0 {
-		return e.cfg.Self, now.Add(left), e.changed
+		return e.cfg.Self, now.Add(left), e.changed.Receive()
 	}
 	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
 		if u := e.peers[p].serves; u.After(now) && u.After(until) {
 			master, until = p, u
 		}
 	}
-	return master, until, e.changed
+	return master, until, e.changed.Receive()
 }
 
 // Blocked reports whether the master has announced that it rejects producers.
@@ -337,10 +338,4 @@ func (e *Election) Problems() (problems []string) {
 		}
 	}
 	return problems
-}
-
-// notify requires mu to be held.
-func (e *Election) notify() {
-	close(e.changed)
-	e.changed = make(chan struct{})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 )
 
@@ -34,7 +35,7 @@ type message struct {
 
 // peer is the known state of another party and the pending output for it. It is guarded by Election.mu.
 type peer struct {
-	wake     chan struct{} // signals pending output
+	wake     sys.Signal // signals pending output
 	ask      *vote.LeaseRequest
 	grant    *vote.Grant
 	lastSeen time.Time
@@ -46,14 +47,7 @@ type peer struct {
 	problem  string
 }
 
-func newPeer() *peer { return &peer{wake: make(chan struct{}, 1)} }
-
-func (p *peer) poke() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func newPeer() *peer { return &peer{wake: sys.NewSignal()} }
 
 // peer returns the state of p, which is created on demand. mu must be held.
 func (e *Election) peer(p vote.PeerID) *peer {
@@ -120,7 +114,7 @@ func (e *Election) ask(ctx context.Context, to vote.PeerID, began time.Time) {
 		if w.Serves > 0 {
 			p.serves = began.Add(w.Serves)
 		}
-		e.notify()
+		e.changed.Notify()
 	}
 	e.receive(w, records)
 }
@@ -176,7 +170,7 @@ func (e *Election) receive(w message, records []vote.Record) {
 	p.blocked = w.Blocked
 	if w.Serves == 0 && !p.serves.IsZero() { // it has resigned
 		p.serves = time.Time{}
-		e.notify()
+		e.changed.Notify()
 	}
 	e.collect(w.From, records)
 	e.step(vote.Heartbeat{From: w.From})

@@ -51,7 +51,7 @@ func New(deps Deps) (*Member, error) {
 	own := &ownLogs{shared: s, known: map[geo.CommitLog]*ownLog{}}
 	t := &term{shared: s, own: own, changed: make(chan struct{})}
 	p := &Member{
-		shared: s, term: t, notes: &notes{shared: s, term: t}, roles: &roles{begun: make(chan struct{})},
+		shared: s, term: t, notes: &notes{shared: s, term: t}, roles: &roles{},
 		claim: &claim{shared: s, own: own, term: t}, ownLogs: own, actions: make(chan vote.Action, 1024),
 	}
 	var err error

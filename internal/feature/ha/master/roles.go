@@ -18,9 +18,9 @@ const answerRetryDelay = 500 * time.Millisecond
 
 // roles sequences the periods in which the node is master or slave.
 type roles struct {
-	mu    sync.Mutex // guards the fields below
-	now   *role      // nil between roles
-	begun chan struct{}
+	mu    sync.Mutex   // guards the fields below
+	now   *role        // nil between roles
+	begun sys.Notifier // notified when a role begins
 }
 
 // role is one such period.
@@ -37,8 +37,7 @@ func (r *roles) begin(ctx context.Context, master bool) *role {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.now = next
-	close(r.begun)
-	r.begun = make(chan struct{})
+	r.begun.Notify()
 	return next
 }
 
@@ -85,7 +84,7 @@ func (r *roles) enter() (now *role, begun <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.now == nil || r.now.ctx.Err() != nil {
-		return nil, r.begun
+		return nil, r.begun.Receive()
 	}
 	r.now.work.Add(1)
 	return r.now, nil
@@ -132,16 +131,13 @@ func (m *Member) begin(ctx context.Context, master bool) {
 
 // answer starts serving the links of other regions.
 func (m *Member) answer(ctx context.Context) {
-	for {
-		if err := m.ServeLinks(ctx); err == nil {
-			return
-		} else if ctx.Err() == nil {
+	sys.Poll(ctx, answerRetryDelay, func() bool {
+		err := m.ServeLinks(ctx)
+		if err != nil && ctx.Err() == nil {
 			m.Log.Error("other regions cannot reach this master, retrying", "error", err)
 		}
-		if !sys.Sleep(ctx, answerRetryDelay) {
-			return
-		}
-	}
+		return err == nil
+	})
 }
 
 // Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
