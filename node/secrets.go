@@ -4,10 +4,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 
 	"geomq/configs"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
 )
 
@@ -49,14 +50,13 @@ func brokerSecrets(cfg *configs.Config) (storageSecret []byte, keys [][]byte, er
 // loadOrCreateSecret reads the secret at path. If the file does not exist, it creates it with initial.
 func loadOrCreateSecret(path string, initial []byte) ([]byte, error) {
 	text, err := checkpoint.Load(path)
-	if err != nil {
-		return nil, err
-	}
-	if text == nil {
-		if _, err := os.Stat(path); err == nil { // a new secret would not match the existing streams
-			return nil, errors.New("the file is corrupt")
-		}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return initial, checkpoint.Save(path, []byte(hex.EncodeToString(initial)))
+	case errors.Is(err, sys.ErrCorrupt): // a new secret would not match the existing streams
+		return nil, errors.New("the file is corrupt")
+	case err != nil:
+		return nil, err
 	}
 	return hex.DecodeString(string(text))
 }

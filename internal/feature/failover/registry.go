@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/states"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
 )
 
@@ -44,7 +45,10 @@ type stored struct {
 func OpenRegistry(file *configs.Config) (*Registry, error) {
 	reg := &Registry{file: file, path: filepath.Join(file.Data, fileName), contacted: make(chan struct{}), applied: map[geo.Region]map[geo.Region]uint64{}}
 	body, err := checkpoint.Load(reg.path)
-	if err == nil && body != nil {
+	if sys.IsMissingOrCorrupt(err) {
+		return reg, nil
+	}
+	if err == nil {
 		err = json.Unmarshal(body, &reg.stored)
 	}
 	if err != nil {

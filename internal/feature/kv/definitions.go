@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -38,11 +37,8 @@ func NewDefinitions(config func() *configs.Config, log *slog.Logger) *Definition
 // Load reads the definitions of the previous run. An unreadable file, as after a power failure, is ignored because the
 // control logs have the same information.
 func (defs *Definitions) Load() {
-	text, err := os.ReadFile(filepath.Join(defs.config().Data, file))
 	var all []Definition
-	if err == nil {
-		err = json.Unmarshal(text, &all)
-	}
+	err := sys.LoadJSON(filepath.Join(defs.config().Data, file), &all)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		defs.log.Warn("could not load bucket definitions; using control logs only", "error", err)
 	}

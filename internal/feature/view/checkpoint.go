@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -77,11 +76,8 @@ func (m *merger) trails() map[geo.CommitLog]dedupe.Trail {
 // readCheckpoints returns nil if the file is missing or corrupt. The state can be rebuilt from the logs and the view.
 func (b *Builder) readCheckpoints() []checkpoint {
 	var points []checkpoint
-	text, err := os.ReadFile(b.CheckpointFile)
-	if err == nil {
-		err = json.Unmarshal(text, &points)
-	}
-	if err != nil && !os.IsNotExist(err) {
+	err := sys.LoadJSON(b.CheckpointFile, &points)
+	if ignoreNotExist(err) != nil {
 		b.Logger.Warn("could not read the checkpoints of the merged view, reading the logs instead", "error", err)
 		return nil
 	}

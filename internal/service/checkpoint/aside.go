@@ -36,7 +36,7 @@ func PlanAside(dir, name string) error {
 // SetAside executes the move that PlanAside scheduled, if any. After a crash, the next call continues it. It must be
 // called before Open, while no node runs in dir.
 func SetAside(dir string) error {
-	name, err := read(filepath.Join(dir, asideFile))
+	name, err := Load(filepath.Join(dir, asideFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

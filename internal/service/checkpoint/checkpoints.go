@@ -62,10 +62,10 @@ type stored struct {
 func decodeCheckpoint(body []byte) (stored, error) {
 	var s stored
 	if err := json.Unmarshal(body, &s); err != nil {
-		return stored{}, fmt.Errorf("%w: %w", errCorrupt, err)
+		return stored{}, fmt.Errorf("%w: %w", sys.ErrCorrupt, err)
 	}
 	if s.Stream == "" || s.Ceiling < s.Seen || s.Ceiling > 2*maxOffset {
-		return stored{}, errCorrupt
+		return stored{}, sys.ErrCorrupt
 	}
 	return s, nil
 }
@@ -120,14 +120,14 @@ func (c *Checkpoints) open() error {
 }
 
 func (c *Checkpoints) load(name string) error {
-	body, err := read(filepath.Join(c.dir, name))
+	body, err := Load(filepath.Join(c.dir, name))
 	var s stored
 	if err == nil {
 		s, err = decodeCheckpoint(body)
 	}
 	misnamed := err == nil && fileName(s.Stream) != name
 	switch {
-	case errors.Is(err, errCorrupt) || misnamed:
+	case errors.Is(err, sys.ErrCorrupt) || misnamed:
 		c.corrupt = append(c.corrupt, name)
 	case err != nil:
 		return err

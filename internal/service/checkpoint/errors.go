@@ -2,11 +2,7 @@ package checkpoint
 
 import "errors"
 
-// errCorrupt indicates that a file is not what was written. It is never returned to callers: the file is treated as
-// missing.
-var errCorrupt = errors.New("damaged")
-
-func isCorrupt(err error) bool { return errors.Is(err, errCorrupt) }
+var errChecksum = errors.New("its checksum does not match")
 
 // ErrOwner indicates that a node was started in another region's data directory, so either the configuration or the
 // mounted disk is wrong.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -27,27 +26,13 @@ func Seal(body []byte) []byte {
 func Unseal(data []byte) ([]byte, error) {
 	const prefix = 9
 	if len(data) < prefix {
-		return nil, errCorrupt
+		return nil, errChecksum
 	}
 	body := data[prefix:]
 	if !bytes.Equal(data[:prefix], Seal(body)[:prefix]) {
-		return nil, errCorrupt
+		return nil, errChecksum
 	}
 	return body, nil
-}
-
-// read returns the body of a checksummed file, or fs.ErrNotExist.
-func read(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxFile))
-	if err != nil {
-		return nil, err
-	}
-	return Unseal(data)
 }
 
 // FsyncTree syncs everything below dir to disk: files first, then their directories. Files that disappear meanwhile are
@@ -92,11 +77,14 @@ func ignoreNotExist(err error) error {
 // log.
 func Save(path string, body []byte) error { return sys.ReplaceFileDurably(path, Seal(body)) }
 
-// Load returns what Save wrote, or nil if the file is missing or corrupt.
-func Load(path string) ([]byte, error) {
-	body, err := read(path)
-	if errors.Is(err, fs.ErrNotExist) || isCorrupt(err) {
-		return nil, nil
+// Load returns what Save wrote. Its errors are those of sys.LoadFile.
+func Load(path string) (body []byte, err error) {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxFile {
+		return nil, fmt.Errorf("%s is %w: it has %d bytes", path, sys.ErrCorrupt, info.Size())
 	}
+	err = sys.LoadFile(path, func(data []byte) (err error) {
+		body, err = Unseal(data)
+		return err
+	})
 	return body, err
 }

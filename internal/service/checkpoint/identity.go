@@ -28,7 +28,7 @@ func (i identity) copied(now identity, sameBoot bool) bool {
 
 // identify returns the identity of the file at path, creating the file if it is missing or corrupt.
 func identify(path string) (identity, error) {
-	body, err := read(path)
+	body, err := Load(path)
 	if err != nil {
 		body = []byte(rand.Text())
 		if err := Save(path, body); err != nil {

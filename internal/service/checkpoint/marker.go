@@ -3,15 +3,15 @@ package checkpoint
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // Previous describes how the last run in the directory ended, according to its marker.
@@ -87,7 +87,7 @@ type record struct {
 func decodeRecord(body []byte) (record, error) {
 	var r record
 	if err := json.Unmarshal(body, &r); err != nil {
-		return record{}, fmt.Errorf("%w: %w", errCorrupt, err)
+		return record{}, fmt.Errorf("%w: %w", sys.ErrCorrupt, err)
 	}
 	return r, nil
 }
@@ -150,14 +150,15 @@ func (m *Marker) open(bootID string) error {
 
 // read returns the record of the last run. A corrupt file is treated as missing; an I/O error is returned.
 func (m *Marker) read() (record, error) {
-	body, err := read(m.path())
+	body, err := Load(m.path())
 	if err == nil {
 		var prev record
 		if prev, err = decodeRecord(body); err == nil {
 			return prev, nil
 		}
 	}
-	if m.previous.Missing = errors.Is(err, fs.ErrNotExist) || errors.Is(err, errCorrupt); m.previous.Missing {
+	m.previous.Missing = sys.IsMissingOrCorrupt(err)
+	if m.previous.Missing {
 		return record{}, nil
 	}
 	return record{}, err

@@ -246,7 +246,7 @@ func FuzzMarker(f *testing.F) {
 		if r, err := decodeRecord(body); err == nil {
 			r.clone().Settled["x"] = true
 		}
-		if _, err := Unseal(body); err != nil && !errors.Is(err, errCorrupt) {
+		if _, err := Unseal(body); err != nil && !errors.Is(err, errChecksum) {
 			t.Fatal(err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
 	"geomq/internal/service/checkpoint"
 )
@@ -25,8 +26,11 @@ const storageFormat = 1
 // readStorage returns an empty, incomplete state if the file is missing or corrupt, or if a record cannot be decoded.
 func readStorage(path string, restored bool) (storage, error) {
 	empty := storage{Format: storageFormat, last: map[vote.Kind]vote.Record{}}
-	body, ok, err := checkpoint.ReadSealed(path)
-	if err != nil || !ok || restored {
+	body, err := checkpoint.Load(path)
+	if sys.IsMissingOrCorrupt(err) {
+		return empty, nil
+	}
+	if err != nil || restored {
 		return empty, err
 	}
 	m := storage{last: map[vote.Kind]vote.Record{}}
