@@ -24,8 +24,6 @@ func (boottime) Now() time.Duration {
 	return now
 }
 
-func (boottime) CountsSuspension() bool { return true }
-
 func read() (time.Duration, syscall.Errno) {
 	var now syscall.Timespec
 	_, _, err := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockBoottime, uintptr(unsafe.Pointer(&now)), 0)

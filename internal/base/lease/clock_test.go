@@ -14,8 +14,11 @@ func TestBootClockAdvances(t *testing.T) {
 	if passed := c.Now() - before; passed < 20*time.Millisecond || passed > 10*time.Second {
 		t.Errorf("%v have passed", passed)
 	}
-	if runtime.GOOS == "linux" && !c.CountsSuspension() {
+	if _, fallback := c.(runtimeClock); fallback && runtime.GOOS == "linux" {
 		t.Error("there is no CLOCK_BOOTTIME on this Linux")
+	}
+	if n := testing.AllocsPerRun(100, func() { c.Now() }); n != 0 {
+		t.Errorf("a reading makes %v allocations", n)
 	}
 	for range 1000 {
 		now := c.Now()
@@ -23,16 +26,5 @@ func TestBootClockAdvances(t *testing.T) {
 			t.Fatalf("the clock went backwards from %v to %v", before, now)
 		}
 		before = now
-	}
-}
-
-func TestRuntimeAndManualClocks(t *testing.T) {
-	a := runtimeClock{time.Now()}
-	if a.CountsSuspension() || a.Now() < 0 {
-		t.Error("the runtime's clock")
-	}
-	var m ManualClock
-	if m.Advance(time.Second); m.Now() != time.Second || !m.CountsSuspension() {
-		t.Error("a manual clock")
 	}
 }

@@ -121,29 +121,6 @@ func TestRestartedVoterWaits(t *testing.T) {
 	}
 }
 
-// TestGuardExpiresDuringPause checks that expiry needs no goroutine to run.
-func TestGuardExpiresDuringPause(t *testing.T) {
-	var c ManualClock
-	g := NewGuard(&c)
-	if g.Valid() {
-		t.Error("valid before anything was granted")
-	}
-	g.Extend(2 * time.Second)
-	g.Extend(time.Second) // a late, older extension
-	c.Advance(1999 * time.Millisecond)
-	if !g.Valid() || g.Remaining() != time.Millisecond {
-		t.Errorf("the grant expired early, with %v remaining", g.Remaining())
-	}
-	c.Advance(30 * time.Second) // SIGSTOP
-	if g.Valid() || g.Remaining() != 0 {
-		t.Error("the lease is valid after the pause")
-	}
-	g.Extend(40 * time.Second)
-	if g.Fence(); g.Valid() {
-		t.Error("the lease is valid after Fence")
-	}
-}
-
 func TestInvalidOptions(t *testing.T) {
 	for _, bad := range []Options{{Length: -1}, {Drift: -0.1}, {Drift: 0.5}} {
 		if err := bad.Validate(); !errors.Is(err, ErrOptions) {
@@ -152,21 +129,5 @@ func TestInvalidOptions(t *testing.T) {
 	}
 	if (Options{}).Wait() != 0 || terms.Validate() != nil || terms.Wait() <= terms.Length {
 		t.Error("terms")
-	}
-}
-
-func TestValidDoesNotAllocate(t *testing.T) {
-	g := NewGuard(BootClock())
-	g.Extend(1 << 62)
-	if n := testing.AllocsPerRun(100, func() { g.Valid() }); n != 0 {
-		t.Errorf("%v allocations", n)
-	}
-}
-
-func BenchmarkValid(b *testing.B) {
-	g := NewGuard(BootClock())
-	g.Extend(1 << 62)
-	for b.Loop() {
-		g.Valid()
 	}
 }

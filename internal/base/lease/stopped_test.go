@@ -24,15 +24,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serveUntilLapsed polls its guard without renewing, and prints whether a long time passed between the last valid check
+// serveUntilLapsed polls the clock without renewing its lease, and prints whether a long time passed between the last valid check
 // and the first invalid one.
 func serveUntilLapsed() {
 	c := BootClock()
-	g := NewGuard(c)
-	g.Extend(c.Now() + 200*time.Millisecond)
+	until := c.Now() + 200*time.Millisecond
 	last, now := c.Now(), c.Now()
 	fmt.Println("serving")
-	for ; g.Valid(); now = c.Now() {
+	for ; c.Now() < until; now = c.Now() {
 		last = now
 	}
 	fmt.Println(c.Now()-last > 250*time.Millisecond)

@@ -43,7 +43,7 @@ type (
 		Plans []Plan
 		Note  Position
 	}
-	// Extend allows the master to serve until the given time on Step's clock; see lease.Guard.Extend. Positions are the
+	// Extend allows the master to serve until the given time on Step's clock. Positions are the
 	// tables that it may record and the offsets that it may use, which a majority has on disk. It must record missing
 	// epochs before it serves. If a log is shorter than they say the previous epoch was, because a crash lost a fetched
 	// tail, the master withdraws and claims again instead.
@@ -52,7 +52,7 @@ type (
 		Until     time.Duration
 		Positions []Position
 	}
-	// Fence stops serving at once, by lease.Guard.Fence and by fencing the logs. It cancels an Opening in progress. If
+	// Fence stops serving at once, and fences the logs. It cancels an Opening in progress. If
 	// the lease merely expired, an Extend may follow.
 	Fence struct {
 		Term Term

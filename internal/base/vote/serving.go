@@ -97,7 +97,7 @@ func (m *Machine) offsets() (positions []Position, ok bool) {
 	return positions, ok
 }
 
-// checkExpiry fences a master whose lease has expired. The Guard has already stopped it.
+// checkExpiry fences a master whose lease has expired.
 func (m *Machine) checkExpiry() {
 	if m.serving && m.now >= m.extended {
 		m.serving = false

@@ -81,7 +81,7 @@ type node struct {
 	asleep      bool
 	backlog     []Event
 	read        map[PeerID]int // read positions in the other control logs
-	until       time.Duration  // the Guard
+	until       time.Duration  // the end of the lease
 	positions   []Position
 	asked       geo.Offset // the last reserved offset
 	notes       *notes     // nil unless this process opened the term
@@ -180,7 +180,7 @@ func (w *world) node(name PeerID) *node {
 // clock returns the node's clock reading.
 func (n *node) clock() time.Duration { return n.zero + time.Duration(float64(n.w.now)*n.rate) }
 
-// valid models Guard.Valid.
+// valid reports whether the lease is held.
 func (n *node) valid() bool { return n.machine != nil && n.clock() < n.until }
 
 func (n *node) start() {

@@ -72,15 +72,6 @@ func start(h *handshake) *Conn {
 // MaxPayload returns the server's limit on headers plus body, in bytes. It is 0 or less if there is none.
 func (c *Conn) MaxPayload() int64 { return c.info.Load().MaxPayload }
 
-// ServerID returns the server's ID, which changes when it restarts.
-func (c *Conn) ServerID() string { return c.info.Load().ID }
-
-// ServerName returns the server's configured name.
-func (c *Conn) ServerName() string { return c.info.Load().Name }
-
-// LameDuck reports whether the server has announced its shutdown.
-func (c *Conn) LameDuck() bool { return c.info.Load().LameDuck }
-
 // Publish copies a message into the write buffer, and blocks while that is full. header is a complete block, which is
 // sent unchanged, or empty. ErrSubject and ErrMaxPayload affect only this message. Any other error is the reason why
 // the Conn was closed.

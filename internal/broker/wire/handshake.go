@@ -14,7 +14,6 @@ const version = "1.0.0"
 
 // serverInfo has the fields of INFO that this package uses.
 type serverInfo struct {
-	ID           string `json:"server_id"`
 	Name         string `json:"server_name"`
 	Headers      bool   `json:"headers"`
 	MaxPayload   int64  `json:"max_payload"`

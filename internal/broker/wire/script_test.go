@@ -163,12 +163,12 @@ func TestPublishBlocksOnFullBuffer(t *testing.T) {
 func TestLaterInfoIsApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{})
-		if c.LameDuck() || c.MaxPayload() != 1000 || c.ServerID() != "ID" || c.ServerName() != "script" {
+		if info := c.info.Load(); info.LameDuck || c.MaxPayload() != 1000 || info.Name != "script" {
 			t.Errorf("at first: %+v", c.info.Load())
 		}
 		p.send(`INFO {"max_payload":10,"ldm":true}` + "\r\n")
 		synctest.Wait()
-		if !c.LameDuck() || c.MaxPayload() != 10 || c.ServerID() != "ID" {
+		if info := c.info.Load(); !info.LameDuck || c.MaxPayload() != 10 || info.Name != "script" {
 			t.Errorf("afterwards: %+v", c.info.Load())
 		}
 		if err := c.Publish("a", "", nil, make([]byte, 11)); !errors.Is(err, ErrMaxPayload) {

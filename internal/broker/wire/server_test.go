@@ -148,8 +148,8 @@ func TestInProcessConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if c.ServerID() != s.ID() || c.ServerName() != "tested" || c.MaxPayload() != 1<<20 {
-		t.Errorf("id %q, name %q, max payload %d", c.ServerID(), c.ServerName(), c.MaxPayload())
+	if c.MaxPayload() != 1<<20 {
+		t.Errorf("max payload %d", c.MaxPayload())
 	}
 	shown, err := s.Connz(nil)
 	if err != nil || len(shown.Conns) != 1 || shown.Conns[0].Name != "link ORDERS@us-east" {

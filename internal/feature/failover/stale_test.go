@@ -16,8 +16,7 @@ import (
 
 type manualClock struct{ now time.Duration }
 
-func (c *manualClock) Now() time.Duration     { return c.now }
-func (c *manualClock) CountsSuspension() bool { return true }
+func (c *manualClock) Now() time.Duration { return c.now }
 
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {

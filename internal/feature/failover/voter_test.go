@@ -36,8 +36,7 @@ type party struct {
 }
 
 // Now implements lease.Clock.
-func (w *network) Now() time.Duration     { return time.Since(w.start) }
-func (w *network) CountsSuspension() bool { return true }
+func (w *network) Now() time.Duration { return time.Since(w.start) }
 
 func newNetwork(t *testing.T, names ...vote.PeerID) *network {
 	w := &network{t: t, start: time.Now(), parties: map[vote.PeerID]*party{}, cut: map[vote.PeerID]bool{}}

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -74,7 +73,6 @@ func decodeCheckpoint(body []byte) (stored, error) {
 type Checkpoints struct {
 	dir     string
 	flushed func(stream string) bool
-	corrupt []string
 
 	mu          sync.Mutex // guards checkpoints; never held while writing
 	checkpoints map[string]*slot
@@ -128,7 +126,7 @@ func (c *Checkpoints) load(name string) error {
 	misnamed := err == nil && fileName(s.Stream) != name
 	switch {
 	case errors.Is(err, sys.ErrCorrupt) || misnamed:
-		c.corrupt = append(c.corrupt, name)
+		// The log has no checkpoint until the next one replaces the file.
 	case err != nil:
 		return err
 	default:
@@ -138,10 +136,6 @@ func (c *Checkpoints) load(name string) error {
 }
 
 func fileName(stream string) string { return url.PathEscape(stream) + suffix }
-
-// Corrupt returns the files that were not valid checkpoints at open. They are treated as missing and eventually
-// rewritten.
-func (c *Checkpoints) Corrupt() []string { return slices.Clone(c.corrupt) }
 
 // Checkpoint returns a log's checkpoint and whether it has one.
 func (c *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {

@@ -56,9 +56,6 @@ type member struct {
 // Now implements lease.Clock in fake time.
 func (p *parties) Now() time.Duration { return time.Since(p.start) }
 
-// CountsSuspension implements lease.Clock.
-func (p *parties) CountsSuspension() bool { return true }
-
 func newParties(t *testing.T, voters ...vote.PeerID) *parties {
 	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.PeerID]*member{}, cut: map[[2]vote.PeerID]bool{}, options: electionOptions{
 		Voters: voters, Holders: []vote.PeerID{"us-east-1", "us-east-2"}, Logs: []string{theLog},
