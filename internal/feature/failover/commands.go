@@ -113,13 +113,12 @@ func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region)
 		}
 	}
 	for _, log := range ctrl.Workers.Logs() {
-		held, err := log.Lookup(ctx)
+		_, extent, err := lifecycle.Lookup(ctx, log)
 		if err != nil {
-			continue // unreadable here anyway
+			return fmt.Errorf("%w: could not check that other regions have all entries of %s: %w; see geomq status, and try again", api.ErrNotReady, log.ID, err)
 		}
-		extent, err := held.Extent(ctx)
-		if err != nil {
-			continue
+		if extent.Last == 0 {
+			continue // this region has no copy, or the copy has never had an entry
 		}
 		if log.NoOrigin() && extent.Entries == 0 {
 			continue

@@ -1,9 +1,14 @@
 package failover
 
 import (
+	"context"
+	"errors"
 	"testing"
 
+	"geomq/broker"
+	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
@@ -36,6 +41,34 @@ func TestAcceptsWrites(t *testing.T) {
 		if taking, err := acceptsWrites(t.Context(), l); err != nil || taking != (l.ID.Log == "OPEN") {
 			t.Errorf("%s accepts writes: %v, %v", l.ID, taking, err)
 		}
+	}
+}
+
+// A log that the broker does not report on may have entries that no other region has.
+func TestReplicationCheckSkipsOnlyMissingLogs(t *testing.T) {
+	b, err := broker.Open(t.Context(), broker.Config{
+		Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), Listen: "127.0.0.1:0", Secret: []byte("a secret that only this test uses"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.Close() })
+	log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}, Region: "us-east", Store: &logs.Store{Broker: b}}
+	cmds := (&Controller{Deps: Deps{
+		Shared:  &service.Shared{Config: &configs.Config{Region: "us-east"}, Records: &logs.Records{}},
+		Workers: fakeWorkers{logs: []*logs.Log{log}},
+	}}).Commands()
+	if err := cmds.checkReplicated(t.Context(), nil); err != nil {
+		t.Errorf("without a copy: %v", err)
+	}
+
+	if _, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: log.ID, Topics: []geo.Topic{"orders.>"}}); err != nil {
+		t.Fatal(err)
+	}
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := cmds.checkReplicated(cancelled, nil); !errors.Is(err, api.ErrNotReady) {
+		t.Errorf("after a failed lookup: got %v, want %v", err, api.ErrNotReady)
 	}
 }
 
