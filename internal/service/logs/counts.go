@@ -52,6 +52,7 @@ func (c *counts) Count(ctx context.Context, l *ledger.Ledger) {
 	}
 	sums, err := l.Summary(ctx)
 	if err != nil && !errors.Is(err, ledger.ErrRecord) {
+		c.Changed.Store(true) // otherwise the next call would not count a removal
 		return
 	}
 	counted := make(map[geo.CommitLog]ledger.Sum, len(sums))
