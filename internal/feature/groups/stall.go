@@ -1,12 +1,17 @@
 package groups
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/service/logs"
 )
 
 const (
@@ -90,4 +95,56 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 		blocked = "retried dead letters are waiting, but no member fetches from this stream"
 	}
 	return b, blocked
+}
+
+// reportProblem stores a consumer's reconciliation error, and logs it once.
+func (r reconciler) reportProblem(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if err == nil {
+		r.setProblem(r.g.Name, "")
+		r.state.refused = ""
+		return
+	}
+	r.listed, r.held = time.Time{}, logs.Stored{}
+	r.state.retry = time.Now().Add(time.Second)
+	missing := errors.Is(err, broker.ErrNoLog) // the log's own status explains that
+	if missing && r.g.IsRetry() {
+		return
+	}
+	if share := r.share(r.g); !r.g.Deleted && !missing {
+		backlog := Backlog{Lag: share.Lag, Unknown: "its consumer is unavailable", Stuck: r.reportStuck(err.Error())}
+		r.coord.Positions.Report(share.PositionKey, share.Progress, time.Since(r.state.members) < memberTimeout, backlog)
+	}
+	if text := err.Error(); text != r.state.refused {
+		r.state.refused = text
+		r.setProblem(r.g.Name, text)
+		r.Logger.Warn("could not reconcile a consumer group, retrying", "group", r.g.Name, "error", err)
+	}
+}
+
+// reportStuck returns why the group is stuck, given the reason for which it is blocked right now.
+// It records an event when the group becomes stuck and when it recovers.
+func (r reconciler) reportStuck(blocked string) string {
+	if r.share(r.g).Turn.Region == r.Region { // otherwise, as after a drain, another region redelivers these messages
+		blocked = cmp.Or(r.state.storeFailures.failure(), blocked)
+	}
+	stuck := r.state.stall.persistent(blocked, time.Now())
+	if stuck != "" {
+		stuck = fmt.Sprintf("group %s is stuck on %s in %s: %s", r.g.Name, r.ID, r.Region, stuck)
+	}
+	if r.g.Ephemeral() { // any reader can create one, so it must not raise an alarm
+		return stuck
+	}
+	refused := r.state.storeFailures.text(r.g.Name, r.ID)
+	was := r.setStuck(r.g.Name, stuck, refused)
+	stuck = cmp.Or(stuck, refused)
+	switch {
+	case stuck != "" && !was:
+		r.warn(control.GroupStuck, r.g.Name, stuck)
+	case stuck == "" && was:
+		r.warn(control.GroupStuck, r.g.Name, fmt.Sprintf("group %s is no longer stuck on %s in %s", r.g.Name, r.ID, r.Region))
+	}
+	return stuck
 }

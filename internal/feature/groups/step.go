@@ -143,6 +143,33 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 	return p, nil
 }
 
+// ensureConsumer creates the group's consumer, or updates its settings.
+func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, state *consumer) error {
+	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
+		return err
+	}
+	if g.Scope == group.Once {
+		if err := w.Store.Broker.HoldMembers(g.Name); err != nil {
+			return err
+		}
+	}
+	cfg := consumerConfig(g)
+	if cfg.MaxDeliver > 0 {
+		cfg.MaxDeliver += state.extra()
+	}
+	c, err := w.held.MakeConsumer(ctx, cfg)
+	if err == nil {
+		state.revision, w.consumers[g.Name] = g.Revision, c
+	}
+	return err
+}
+
+func consumerConfig(g *group.Definition) broker.ConsumerConfig {
+	return broker.ConsumerConfig{
+		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
+	}
+}
+
 // compare counts the messages that both this region and another one have processed since this region was declared down.
 func (w *logWorker) compare(g *group.Definition, p group.Progress, here group.Position) group.Progress {
 	next, twice := p.Compare(here)

@@ -1,10 +1,7 @@
 package groups
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -166,32 +163,10 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		if !due || time.Now().Before(state.retry) {
 			continue
 		}
-		w.problem(ctx, g, state, w.update(ctx, g, state))
+		r := reconciler{w, g, state}
+		r.reportProblem(ctx, r.update(ctx))
 	}
 	return any
-}
-
-// update reconciles one group, and records whether it has a consumer.
-func (w *logWorker) update(ctx context.Context, g *group.Definition, state *consumer) error {
-	if state.life != g.Life {
-		state.life = g.Life
-		state.members = time.Time{} // the members of a deleted group must not attract the work of its successor
-	}
-	if err := w.list(ctx); err != nil {
-		return err
-	}
-	err := w.reconcile(ctx, g, state)
-	// The client of a new ephemeral group may fetch only once, as soon as the consumer is reported. So the consumer is
-	// also started before that.
-	if err == nil && g.Ephemeral() && !w.isCreated(g.Name) {
-		err = w.reconcile(ctx, g, state)
-	}
-	if _, exists := w.consumers[g.Name]; exists && !g.Deleted {
-		w.setCreated(g)
-	} else {
-		w.setRemoved(g.Name)
-	}
-	return err
 }
 
 // forgetOthers drops the state of the groups that are no longer in w.on.
@@ -209,58 +184,6 @@ func (w *logWorker) forgetOthers() {
 		delete(w.consumers, name)
 		w.forgetGroup(name)
 	}
-}
-
-// problem stores a consumer's reconciliation error, and logs it once.
-func (w *logWorker) problem(ctx context.Context, g *group.Definition, state *consumer, err error) {
-	if ctx.Err() != nil {
-		return
-	}
-	if err == nil {
-		w.setProblem(g.Name, "")
-		state.refused = ""
-		return
-	}
-	w.listed, w.held = time.Time{}, logs.Stored{}
-	state.retry = time.Now().Add(time.Second)
-	missing := errors.Is(err, broker.ErrNoLog) // the log's own status explains that
-	if missing && g.IsRetry() {
-		return
-	}
-	if share := w.share(g); !g.Deleted && !missing {
-		backlog := Backlog{Lag: share.Lag, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
-		w.coord.Positions.Report(share.PositionKey, share.Progress, time.Since(state.members) < memberTimeout, backlog)
-	}
-	if text := err.Error(); text != state.refused {
-		state.refused = text
-		w.setProblem(g.Name, text)
-		w.Logger.Warn("could not reconcile a consumer group, retrying", "group", g.Name, "error", err)
-	}
-}
-
-// reportStuck returns why the group is stuck, given the reason for which it is blocked right now.
-// It records an event when the group becomes stuck and when it recovers.
-func (w *logWorker) reportStuck(g *group.Definition, state *consumer, blocked string) string {
-	if w.share(g).Turn.Region == w.Region { // otherwise, as after a drain, another region redelivers these messages
-		blocked = cmp.Or(state.storeFailures.failure(), blocked)
-	}
-	stuck := state.stall.persistent(blocked, time.Now())
-	if stuck != "" {
-		stuck = fmt.Sprintf("group %s is stuck on %s in %s: %s", g.Name, w.ID, w.Region, stuck)
-	}
-	if g.Ephemeral() { // any reader can create one, so it must not raise an alarm
-		return stuck
-	}
-	refused := state.storeFailures.text(g.Name, w.ID)
-	was := w.setStuck(g.Name, stuck, refused)
-	stuck = cmp.Or(stuck, refused)
-	switch {
-	case stuck != "" && !was:
-		w.warn(control.GroupStuck, g.Name, stuck)
-	case stuck == "" && was:
-		w.warn(control.GroupStuck, g.Name, fmt.Sprintf("group %s is no longer stuck on %s in %s", g.Name, w.ID, w.Region))
-	}
-	return stuck
 }
 
 // warn logs text and records it as an event about a group.
@@ -304,191 +227,6 @@ func (w *logWorker) list(ctx context.Context) error {
 	w.consumers = consumers
 	w.listed = time.Now()
 	return nil
-}
-
-// consumerInfo returns the broker's state of a group's consumer.
-func (w *logWorker) consumerInfo(ctx context.Context, name string, state *consumer) (c broker.Consumer, exists bool, err error) {
-	if state.moved {
-		c, err = w.held.Consumer(ctx, name)
-		switch {
-		case err == nil:
-			w.consumers[name] = c
-		case errors.Is(err, broker.ErrNoConsumer):
-			delete(w.consumers, name)
-		default:
-			return c, false, err
-		}
-		state.moved = false
-	}
-	c, exists = w.consumers[name]
-	return c, exists, nil
-}
-
-// reconcile examines one group's consumer and executes its next step.
-func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *consumer) error {
-	c, exists, err := w.consumerInfo(ctx, g.Name, state)
-	if err != nil {
-		return err
-	}
-	state.watchdog.stop() // the position must not be newer than the state that is read below
-	if g.Deleted {
-		w.setStuck(g.Name, "", "")
-		w.acks.observer.Unwatch(g.Name)
-		if exists {
-			state.moved = true
-			return w.held.RemoveConsumer(ctx, g.Name)
-		}
-		state.revision = g.Revision
-		return nil
-	}
-	// An ephemeral group was deleted and created again before this worker saw its tombstone. Replacing the old consumer
-	// is quicker than pausing and resetting it.
-	if g.Ephemeral() && c.Marks.Life != 0 && c.Marks.Life < g.Life {
-		if err := w.held.RemoveConsumer(ctx, g.Name); err != nil {
-			return err
-		}
-		return w.ensureConsumer(ctx, g, state)
-	}
-	if busy, err := (conversion{w}).adopt(ctx, g, state, exists); busy {
-		return err
-	}
-	if exists && c.Shut && !c.Paused {
-		state.moved = true
-		return w.held.PauseConsumer(ctx, g.Name) // pause it fully, and continue from that state
-	}
-	if exists && state.revision != g.Revision {
-		if err := w.ensureConsumer(ctx, g, state); err != nil {
-			return err
-		}
-	}
-	if err := w.read(state, c, exists); err != nil {
-		return err
-	}
-	state.pruneCancelled()
-	turn := w.share(g).Turn
-	assigned := turn.Region == w.Region && turn.Number == c.Marks.Turn
-	if assigned {
-		w.probeExhausted(g, state, c)
-		w.storeDeadLetters(ctx, g, state)
-	} else { // another consumer has taken over the messages, and they may have been acknowledged there
-		state.storeFailures = nil
-	}
-	elsewhere := g.Scope == group.Once && w.hasMembersElsewhere(g)
-	if g.Scope == group.Once && w.coord.Workers.LinkPaused(w.Log) && elsewhere {
-		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
-	} else {
-		state.noteMembers(g, c, assigned, elsewhere)
-	}
-	if !c.Paused {
-		state.pausedSince = time.Time{}
-	} else if state.pausedSince.IsZero() {
-		state.pausedSince = time.Now()
-	}
-	if err := w.refreshEnd(ctx, g); err != nil {
-		return err
-	}
-	if err := locateStart(ctx, w, g, state); err != nil {
-		return err
-	}
-	state.informed = w.hasSynced(g)
-	share, view := w.view(g, state, c, exists)
-	state.watchdog.start(w.held, w.coord.Positions, share.PositionKey, &view)
-	if err := (pendingMessages{w, g, state}).route(ctx, &view); err != nil && view.Worker == view.Self { // a handover must not depend on it
-		return err
-	}
-	if err := (strict{w, g, &state.order}).enforce(ctx, &view); err != nil {
-		return err
-	}
-	if !view.Waits {
-		state.blockedAt = time.Time{}
-	} else if state.blockedAt.IsZero() {
-		state.blockedAt = time.Now()
-	}
-	view.Waits = view.Waits || g.Paused(time.Now()) || !share.Began(g.Start(share.Part)).Exact()
-	if share.Turn.Region == view.Self && !g.Ephemeral() {
-		view.Progress.Expiry, err = state.expiry.check(ctx, w, g, state, share, view.Here)
-		if err != nil && view.Worker == view.Self { // a handover must not depend on this check
-			return fmt.Errorf("check for expired messages: %w", err)
-		}
-	}
-	next, err := w.step(ctx, g, state, view)
-	if err != nil {
-		return err
-	}
-	view.Progress = next
-	backlog, blocked := countBacklog(w, g, state, c, view)
-	backlog.Stuck = w.reportStuck(g, state, blocked)
-	w.coord.Positions.Report(share.PositionKey, next, time.Since(state.members) < memberTimeout, backlog)
-	return nil
-}
-
-// hasMembersElsewhere reports whether another region has members of g and could take over the work.
-func (w *logWorker) hasMembersElsewhere(g *group.Definition) bool {
-	table, _ := w.coord.Regions.States()
-	return slices.ContainsFunc(w.share(g).Members, func(r geo.Region) bool { return r != w.Region && table.Of(r).StandIn == r })
-}
-
-// refreshEnd rereads the log's end if the log is assigned here and the group's position is beyond it.
-func (w *logWorker) refreshEnd(ctx context.Context, g *group.Definition) error {
-	share := w.share(g)
-	if share.Turn.Region != w.coord.Config.Region || share.Done.Floor() <= w.end || time.Since(w.ended) < roundInterval {
-		return nil
-	}
-	extent, err := w.held.Extent(ctx)
-	w.end, w.ended = max(w.end, extent.Last), time.Now()
-	return err
-}
-
-// ensureConsumer creates the group's consumer, or updates its settings.
-func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, state *consumer) error {
-	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
-		return err
-	}
-	if g.Scope == group.Once {
-		if err := w.Store.Broker.HoldMembers(g.Name); err != nil {
-			return err
-		}
-	}
-	cfg := consumerConfig(g)
-	if cfg.MaxDeliver > 0 {
-		cfg.MaxDeliver += state.extra()
-	}
-	c, err := w.held.MakeConsumer(ctx, cfg)
-	if err == nil {
-		state.revision, w.consumers[g.Name] = g.Revision, c
-	}
-	return err
-}
-
-func consumerConfig(g *group.Definition) broker.ConsumerConfig {
-	return broker.ConsumerConfig{
-		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
-	}
-}
-
-// read loads the consumer's acknowledgements if they have changed.
-func (w *logWorker) read(state *consumer, c broker.Consumer, exists bool) error {
-	if !exists {
-		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}
-		return nil
-	}
-	if c.Paused && state.quiescent() {
-		return nil
-	}
-	stamp := w.held.AckedStamp(c.Name)
-	if stamp == state.stamp {
-		return nil
-	}
-	acked, err := w.held.Acked(c.Name)
-	if err == nil {
-		if state.stamp != (broker.Stamp{}) {
-			w.activeAt = time.Now()
-		}
-		state.stamp = stamp
-		state.acked = acked
-		w.end = max(w.end, acked.Last)
-	}
-	return err
 }
 
 // share returns the group's state on the log.
