@@ -12,6 +12,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/vote"
+	"geomq/internal/service/ledger"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -106,16 +107,25 @@ func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
 // checkReplicated returns an error if the region's disks hold entries that no other region has. A drain ensures that
 // for the tails of its own logs.
 func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region) error {
-	ctrl, region := cmds.ctrl, cmds.ctrl.Config.Region
-	for id, sum := range ctrl.Records.Counts.Counted() {
+	region := cmds.ctrl.Config.Region
+	sums, err := cmds.ctrl.Records.Ledger.Summary(ctx)
+	if err != nil && !errors.Is(err, ledger.ErrRecord) { // a corrupt record cannot be republished
+		return fmt.Errorf("%w: could not read the ledger of %s: %w; see geomq status, and try again", api.ErrNotReady, region, err)
+	}
+	for _, sum := range sums {
 		if open := sum.Entries - sum.Republished; open > 0 {
-			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, id, id, region)
+			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, sum.Log, sum.Log, region)
 		}
 	}
-	for _, log := range ctrl.Workers.Logs() {
+	return cmds.checkLogs(ctx, without)
+}
+
+// checkLogs is the part of checkReplicated that compares the region's copies with those of the other regions.
+func (cmds *Commands) checkLogs(ctx context.Context, without []geo.Region) error {
+	for _, log := range cmds.ctrl.Workers.Logs() {
 		_, extent, err := lifecycle.Lookup(ctx, log)
 		if err != nil {
-			return fmt.Errorf("%w: could not check that other regions have all entries of %s: %w; see geomq status, and try again", api.ErrNotReady, log.ID, err)
+			return fmt.Errorf("%w: could not check that other regions have all entries of %s: %w; try again, or see docs/operating.md, replacing a disk", api.ErrNotReady, log.ID, err)
 		}
 		if extent.Last == 0 {
 			continue // this region has no copy, or the copy has never had an entry

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/service"
+	"geomq/internal/service/ledger"
 	"geomq/internal/service/logs"
 )
 
@@ -45,7 +48,7 @@ func TestAcceptsWrites(t *testing.T) {
 }
 
 // A log that the broker does not report on may have entries that no other region has.
-func TestReplicationCheckSkipsOnlyMissingLogs(t *testing.T) {
+func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 	b, err := broker.Open(t.Context(), broker.Config{
 		Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), Listen: "127.0.0.1:0", Secret: []byte("a secret that only this test uses"),
 	})
@@ -54,8 +57,12 @@ func TestReplicationCheckSkipsOnlyMissingLogs(t *testing.T) {
 	}
 	t.Cleanup(func() { b.Close() })
 	log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}, Region: "us-east", Store: &logs.Store{Broker: b}}
+	records, err := logs.OpenRecords(t.Context(), b, "us-east", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
 	cmds := (&Controller{Deps: Deps{
-		Shared:  &service.Shared{Config: &configs.Config{Region: "us-east"}, Records: &logs.Records{}},
+		Shared:  &service.Shared{Config: &configs.Config{Region: "us-east"}, Records: records},
 		Workers: fakeWorkers{logs: []*logs.Log{log}},
 	}}).Commands()
 	if err := cmds.checkReplicated(t.Context(), nil); err != nil {
@@ -67,8 +74,17 @@ func TestReplicationCheckSkipsOnlyMissingLogs(t *testing.T) {
 	}
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := cmds.checkReplicated(cancelled, nil); !errors.Is(err, api.ErrNotReady) {
+	if err := cmds.checkLogs(cancelled, nil); !errors.Is(err, api.ErrNotReady) {
 		t.Errorf("after a failed lookup: got %v, want %v", err, api.ErrNotReady)
+	}
+
+	// No status request has counted this entry yet.
+	orphan := ledger.Record{Log: log.ID, Epoch: 1, Entry: entry.Entry{Offset: 1, Subject: []byte("orders.created")}, At: time.Now()}
+	if err := records.Ledger.Put(t.Context(), orphan); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmds.checkReplicated(t.Context(), nil); !errors.Is(err, api.ErrRefused) {
+		t.Errorf("with an entry in the ledger: got %v, want %v", err, api.ErrRefused)
 	}
 }
 
