@@ -28,6 +28,8 @@ type session struct {
 	in    io.Writer
 	lines chan string
 	count int
+	// regions are those of the last geomq dev that the session has started.
+	regions []region
 }
 
 func openSession(t *testing.T) *session {

@@ -41,18 +41,17 @@ func (s *session) tour(t *testing.T, document string, least int) {
 	if len(blocks) < least {
 		t.Fatalf("there are only %d console blocks", len(blocks))
 	}
-	var regions []region
 	for _, b := range blocks {
 		for _, step := range steps(b) {
 			if strings.HasPrefix(step.command, "go build") {
 				continue
 			}
 			if program, ok := strings.CutPrefix(step.command, "go run "); ok {
-				step.command = s.inModule(t, document, program, regions)
+				step.command = s.inModule(t, document, program)
 			}
 			s.checkStep(t, step)
 			if start := starts.FindStringSubmatch(step.command); start != nil {
-				regions = s.follow(t, start[1])
+				s.regions = s.follow(t, start[1])
 			}
 		}
 	}
@@ -76,13 +75,13 @@ func (s *session) checkStep(t *testing.T, step step) {
 
 // inModule writes the document's Go program for file, or else its first one, with the regions' ports substituted. It
 // returns the command that runs it.
-func (s *session) inModule(t *testing.T, document, file string, regions []region) string {
+func (s *session) inModule(t *testing.T, document, file string) string {
 	t.Helper()
 	programs := blocksIn(document, "go")
 	named := slices.IndexFunc(programs, func(b block) bool { return b.lines[0] == "// "+file })
 	program := programs[max(named, 0)].text()
 	for i, port := range []string{"4222", "4223", "4224"} {
-		program = strings.ReplaceAll(program, "nats://127.0.0.1:"+port, regions[i].NATS)
+		program = strings.ReplaceAll(program, "nats://127.0.0.1:"+port, s.regions[i].NATS)
 	}
 	path := filepath.Join(s.dir, file)
 	if err := os.WriteFile(path, []byte(program), 0o644); err != nil {

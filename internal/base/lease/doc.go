@@ -17,19 +17,12 @@
 // Options.Drift is the only assumption about hardware: a clock with a larger rate error breaks the lease. Quartz drifts
 // by up to 0.01%, NTP slewing adds 0.05%, and live migration of a virtual machine briefly adds more. 1% is ample.
 //
-// # Guard
+// # Pauses
 //
-// Code that serves under a lease calls Guard.Valid, which is one atomic load and one clock reading (1.4 µs in a
-// sandbox that intercepts system calls, and much less without). Once false, it stays false until Extend. It depends on
-// no goroutine, so a process that was stopped for 30 s sees the expiry on its first call.
-//
-// A process can be paused for any time between Valid and the action that depends on it. Where possible, check after the
-// action and before acknowledging it.
-//
-// The broker acknowledges NATS publishes without consulting the Guard. A process that resumes with publishes in its
-// socket buffers stores and acknowledges them until it is fenced, which takes one tick of the caller plus the fence
-// update. These entries lie beyond the end that the process had promised, in an older epoch, and are moved to the
-// ledger. Their number is bounded by the socket buffers plus what arrives during that time.
+// A process can be paused for any time between a check of its lease and the action that depends on it. The broker
+// therefore does not check the lease for each publish. A master that resumes with publishes in its socket buffers stores
+// and acknowledges them until it is fenced, or has used up its reserved offsets. These entries lie beyond the end that
+// it had promised, in an older epoch, and are moved to the ledger.
 //
 // # Clocks
 //
@@ -37,16 +30,15 @@
 //
 // Readings never decrease, and are meaningless on another machine or after a reboot. Time during which the process was
 // stopped (SIGSTOP, a debugger, a frozen cgroup) is counted. On Linux, which has CLOCK_BOOTTIME, so is system suspend.
-// Elsewhere the standard library offers no such clock, and CountsSuspension returns false. A node that holds leases
-// there reports this in its status, and must not be suspended.
+// Elsewhere the standard library offers no such clock, so a node that holds leases there must not be suspended.
 //
 // No guest clock can count a pause or snapshot restore that the hypervisor hides. Linux's kvmclock and Hyper-V's clock
 // do count pauses. With other clocks, a lease can outlive its term by the length of the pause.
 //
 // # Concurrency
 //
-// Holder and Granter are pure, take the time as an argument, and are not safe for concurrent use. Guard and the clocks are
-// safe for concurrent use. Tests use ManualClock.
+// Holder and Granter are pure, take the time as an argument, and are not safe for concurrent use. The clock is
+// safe for concurrent use.
 //
 // # References
 //

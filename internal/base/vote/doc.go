@@ -101,7 +101,7 @@
 //
 // The caller passes events to Step with a reading of lease.BootClock, and executes the actions in order. Records go to the
 // local control log, which is fsynced and compacted by Record.Key. Lease requests, grants and heartbeats are sent directly over
-// links, and may be lost. A master checks a lease.Guard before serving. The caller decides who claims and when; a claim
+// links, and may be lost. A master serves from Extend until Fence. The caller decides who claims and when; a claim
 // on a target with a healthy master just waits.
 //
 // A voter votes only for recently seen candidates, and gives its candidate ElectionTimeout to win. This prevents duelling
