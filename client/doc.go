@@ -23,7 +23,10 @@
 //	go mod edit -replace geomq=git.example.com/team/geomq.git@main
 //	go mod tidy
 //
-// For a local clone, use -replace geomq=../geomq. docs/security.md explains credentials.
+// For a local clone, use -replace geomq=../geomq.
+//
+// Credentials come from the URL, as in nats://billing:PASSWORD@us-east:4222, or from the options that [Login] returns.
+// docs/security.md explains users and teams.
 //
 // # Choosing an API
 //
@@ -111,6 +114,16 @@
 // nats.MaxPingsOutstanding in the Options). A Producer fails back to an earlier address 2 to 4 s after its region has
 // recovered, and a group member after 3 to 5 s. A member does not move within a region, or to a region that does not
 // have the group. Readers do not fail back.
+//
+// # Failback
+//
+// A Producer that has left its first address asks twice a second whether that region is healthy
+// (GEOMQ.API.WELL.us-east). It also asks its current region, because a returning region does not know its own state at
+// first. Producers thus fail back together with consumer groups, which strict order requires. If a healthy region still
+// refuses the topic, the Producer doubles its delay, up to 5 minutes.
+//
+// A fixed delay in the client would have to match failover.home_after, and a test message could be accepted by a
+// drained or returning region.
 //
 // # Testing
 //

@@ -11,7 +11,8 @@
 //     that drives decoding and encoding.
 //   - Validate does no I/O. Only Load reads files: the configuration and its secrets.
 //   - In any value, ${NAME} expands to an environment variable and ${file:PATH} to a file's content. The result is
-//     never parsed as YAML.
+//     never parsed as YAML. geomq config check uses the environment in which it runs. The users file has no such
+//     references.
 //   - Parse reads the output of Marshal back unchanged.
 //
 // # Structure

@@ -23,7 +23,8 @@
 //   - the other copy was removed by retention or was never processed;
 //   - the key is not a UUIDv7 and the copies were stored further apart than Spread;
 //   - a clock's skew is unknown, because no entry has arrived in real time yet or the clock was reset;
-//   - the keys of that time do not fit in memory, which Finding.Unsure reports.
+//   - the keys of that time do not fit in memory, which Finding.Unsure reports. The keys of one reader take at most
+//     80 MB.
 //
 // Which copy is fresh depends on the read order, so two regions may choose differently.
 // A reader cannot wait for an unreachable region, and an earlier copy can always arrive later.
@@ -32,8 +33,10 @@
 //
 // A producer may retry in another region, and the first copy may arrive hours later, when its region returns. A Horizon
 // treats a key as seen if it occurs at an offset that the reader has passed, and rereads the keys of that period when
-// it needs them. A reader that saves its offsets atomically with its results thus processes each key once. These
-// alternatives were rejected:
+// it needs them. A reader that saves its offsets atomically with its results thus processes each key once.
+//
+// A coarse index, which adds a few kilobytes per log to a saved position, maps the times of keys to ranges of offsets,
+// so a wrong clock only makes the search more expensive. These alternatives were rejected:
 //
 //   - A window of recent keys, as in JetStream, misses a copy that arrives two hours late.
 //   - A store of all keys on disk can be inconsistent with the logs after a crash.

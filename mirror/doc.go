@@ -27,7 +27,9 @@
 //
 // # Messages
 //
-// The table gives the kind of each message, its sender, and its size in bytes. codec.go has the encoding.
+// The table gives the kind of each message, its sender, and its size in bytes. A message consists of its kind, its body
+// and a CRC-32C. The first three kinds have JSON bodies, so that later versions can add fields. codec.go has the
+// encoding.
 //
 //	 1  Hello      sink    the log, the next offset, the replica's state  about 400
 //	 2  Welcome    source  first offset, compression, epochs              about 300
@@ -41,8 +43,9 @@
 //	10  Deletion   source  entries that an operator has deleted           49 + 24 per entry + reason
 //	11  StreamEnd  source  the live stream has ended                      13
 //
-// Credit is cumulative, so the next message replaces a lost one. Both sides use the highest protocol version that they
-// share, and ignore unknown JSON fields. Numbers and names must never be reused.
+// Frames, holes and deletions share one sequence, and a Beat carries their count, so the loss of even the last one is
+// detected. Credit is cumulative, so the next message replaces a lost one. Both sides use the highest protocol version
+// that they share, and ignore unknown JSON fields. Numbers and names must never be reused.
 //
 // # Frames and compression
 //
@@ -53,15 +56,20 @@
 //
 //	GEOMQ_EVENTS=events.json.gz go test -run SmallInLiveStream -v ./mirror
 //
+// A live stream takes about 1 MiB at the source and 0.6 MiB at the sink, and ends after 5 s without entries. A process
+// sends at most 32, and its further links send standalone frames until one ends.
+//
 // After 8 consecutive full frames the link has a backlog, and changes to a stream with a large window, which takes
 // about 3 MiB at the sink. The source compresses strongly only while it waits for credit and producers are not busy, so
-// the first 16 MiB of a backlog always use the fast level. Package shapes compares the levels.
+// the first 16 MiB of a backlog always use the fast level. A process has at most 8 strong encoders of about 10 MiB, and
+// 16 fast ones of about 5 MiB. An older sink receives only formats that it knows. Package shapes compares the levels.
 //
 // # Credit and admission
 //
-// A link on a long path may borrow up to three times its credit from the node's pool of 128 MiB. A larger fixed credit
-// would let hundreds of links hold gigabytes when a disk is slow. A push consumer at the source would be faster in a
-// microbenchmark, but the server would control the rate and disconnect a slow reader.
+// Unless its credit was set explicitly, a link on a long path may grow to three times its credit, from 16 to 48 MiB.
+// All links of a node share a pool of 128 MiB for that. A larger fixed credit would let hundreds of links hold
+// gigabytes when a disk is slow. A push consumer at the source would be faster in a microbenchmark, but the server
+// would control the rate and disconnect a slow reader.
 //
 // Admission starts with 8 handshakes at a time per holder, and the timeout of a handshake starts when it is admitted.
 // On a long path, 300 links therefore take up to seven times as long to open as one. Control logs and recovery never
@@ -69,10 +77,14 @@
 //
 // # Seals
 //
-// An entry's digest is the first 128 bits of a SHA-256. The hash is cryptographic because the digest also decides
-// whether a resent entry is the stored one. With blocks of 1,024 offsets, seals are small and one more request finds
-// the entry that differs. A running hash over the whole log would not locate a difference, and would have to be
-// recomputed after a crash or a trim. The newest entries, up to 1,023, have no seal yet.
+// An entry's digest is the first 128 bits of the SHA-256 of its offset, time, subject, headers and body. The hash is
+// cryptographic because the digest also decides whether a resent entry is the stored one. With blocks of 1,024 offsets,
+// seals are small and one more request finds the entry that differs. A running hash over the whole log would not locate
+// a difference, and would have to be recomputed after a crash or a trim. The newest entries, up to 1,023, have no seal
+// yet.
+//
+// In a seal, an offset between two epochs counts as zero, and a deleted entry with the digest in its record. An offset
+// that is missing without a reason stops the Sealer, because a seal would make the corruption permanent.
 //
 // # Lag
 //

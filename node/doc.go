@@ -1,8 +1,9 @@
 // Package node runs one geomq node. It wires an embedded broker, gossip, replication links and the admin API into one
 // process.
 //
-// The features are packages under internal/feature, which docs/ARCHITECTURE.md lists. Each declares the interfaces that
-// it needs, and imports neither this package nor another feature. This package connects them:
+// The features are packages under internal/feature, which docs/ARCHITECTURE.md lists. Each gets the services of the
+// node in a service.Shared, and declares interfaces for what it needs from other features. It imports neither this
+// package nor another feature. This package connects them:
 //
 //   - node.go: the Node and the tasks that Run starts
 //   - open.go: startup and shutdown order
@@ -24,4 +25,31 @@
 // Some changes, such as setting a data directory aside, cannot be made while a node runs. The operation records the
 // change, and the node restarts within its process, so a crash has the same result. Producers are refused for one or
 // two seconds. After a storage error only the broker restarts, with its gate closed.
+//
+// # Bounds on state
+//
+// Applications may create and delete consumers, messages and connections without end. A node keeps this much of them:
+//
+//   - Applications can create 1,000 groups. A group's consumers and metric labels are removed with it.
+//   - About 100 deleted groups stay in memory, in groups.json and in the control logs, and more while a region is down
+//     or runs an earlier release. groups.journal grows to the size of groups.json, or to 64 KiB.
+//   - A broker has up to 1,000 local consumers, and keeps 2,000 cursors for 15 minutes. It holds 10,000 waiting pull
+//     requests for virtual streams, and 10,000 for paused groups.
+//   - Memory holds the pending delayed messages, and the IDs of about 200,000 finished ones per region. Package delayed
+//     describes the retention of their log. Dead letters have the retention of their source.
+//   - Memory holds 10,000 events. The control logs hold the latest event of each key, up to 100,000 in a region's own
+//     log. Operations, removed dead letters and the events of former bucket logs expire after 30 days.
+//   - A node remembers its open connections and up to as many closed ones, 65,536 accepted and 65,536 refused
+//     passwords, 1,000 unlisted callers, 1,000 gateways, and 512 nodes that have left.
+//   - The RocketMQ listener has up to 4,096 connections, each with 1,024 subscriptions, 4,096 queues and 256 producer
+//     groups. It stores the offsets of 1,000 groups of pull consumers.
+//
+// These have no bound:
+//
+//   - A deleted bucket leaves one record, so that its revisions continue if the name is used again. Only operators
+//     create replicated buckets.
+//   - A deleted group of RocketMQ pull consumers leaves one record for each origin.
+//   - A purge that a removed origin has not applied takes 20 bytes for each deleted message in each region, until the
+//     origin is added again.
+//   - Each purge, deletion, epoch, accepted loss and operation on a region leaves one event, as an audit trail.
 package node

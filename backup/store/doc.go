@@ -10,6 +10,9 @@
 // Put is atomic, even across crashes, and replaces an existing object. For directories and buckets, the object is
 // durable when Put returns; a tar file is not durable until Close.
 //
+// A directory is created if its parent exists, and a tar file that is written must not exist yet. Their files are
+// readable only by their owner.
+//
 // All methods are safe for concurrent use. A tar file serializes calls to Put.
 //
 // # S3 settings

@@ -1,6 +1,7 @@
-// Orders is an order-processing example that survives the loss of a region. To run it against geomq dev:
+// Orders is an order-processing example that survives the loss of a region. To run it against geomq dev, enter this in
+// the repository's root:
 //
-//	orders nats://127.0.0.1:4222,nats://127.0.0.1:4223 orders.db 30000
+//	go run -C examples ./orders nats://127.0.0.1:4222,nats://127.0.0.1:4223 /tmp/orders.db 30000
 //
 // It places 30,000 orders (place.go), stores the orders of all regions in SQLite exactly once (store.go), and bills
 // them at an unreliable bank (bill.go). It prints its progress every second until it is stopped.

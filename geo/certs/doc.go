@@ -1,21 +1,38 @@
 // Package certs creates and loads the TLS certificates of nodes, gateways and tools.
 //
+// A node with a certificate uses TLS on every connection, even to its own broker. Passwords alone would encrypt
+// nothing, and a TLS proxy would add a hop and let links send their password to any server.
+//
 // # Reloading
 //
 // Certificates and CAs are read from PEM files and reloaded when the files change, so they can be replaced without a
 // restart. That affects only new connections. An [Identity] ignores a certificate that its peers would reject, and a CA
 // file that does not verify its own certificate, so that a truncated or wrong file does not cut the node off. Go's TLS
-// client has no hook for changing its CAs, so each dialer calls [Current] before it connects.
+// client has no hook for changing its CAs, so each dialer calls [Current] before it connects, and a broker passes the
+// CAs to nats-server for its routes.
+//
+// A new certificate must keep the hosts of the loaded one. geomq config check cannot verify that, because it sees only
+// the files.
 //
 // A [Replacement] moves a directory of certificates to a new CA. Certificates can be issued between its steps.
 //
 // # Regions
 //
 // A certificate may name a region with a URI such as geomq://us-east, and is then valid only for that region's nodes.
-// The region is not part of the subject, because external CAs have their own conventions for subjects. Nodes check it
-// when they connect to another node's broker or admin API, and when a link starts. In a cluster, only the broker to
-// which a link connects sees the link's certificate. Other messages between regions, such as votes, are authenticated
-// by the gossip key alone.
+// All nodes share the gossip key and could claim any region in gossip, so both ends of a link check the certificate of
+// the other. The region is not part of the subject, because external CAs have their own conventions for subjects. Nodes
+// check the region when they connect to another node's broker or admin API, and when a link starts. In a cluster, only
+// the broker to which a link connects sees the link's certificate. Other messages between regions, such as votes, are
+// authenticated by the gossip key alone.
+//
+// # Rejected peers
+//
+// A node records the event stranger.refused once an hour for each address and reason. The peer receives these errors:
+//
+//   - "unknown certificate authority", if its certificate is from another CA;
+//   - "expired certificate";
+//   - "is issued for a node of us-east, not of eu-west", if it has the certificate of another region;
+//   - none, if it has another gossip key. It just discovers no other nodes.
 //
 // # Enabling TLS
 //

@@ -41,8 +41,21 @@
 //
 // move.go lists the steps. The gateway remembers up to 4 MiB of subscriptions per client, and waits at most 2 s for the
 // replies to its requests. Core NATS messages that are published between the end of the old connection and the new
-// subscriptions do not reach the client. With TLS passthrough the gateway cannot see requests, so it waits for a moment
-// without traffic and then disconnects the client. These alternatives were rejected:
+// subscriptions do not reach the client.
+//
+// Some clients are disconnected instead:
+//
+//   - With TLS passthrough the gateway cannot see requests, so it waits for a moment without traffic.
+//   - The signature of an nkey is valid for only one connection.
+//   - A client in verbose mode would receive a +OK for each of the gateway's own commands.
+//   - JetStream cannot cancel a pull request, except on a virtual stream.
+//
+// After a disconnect, nats.go does not resend what it has just written, and waits 2 to 3 s if it has only one address.
+// With nats.js, an application learns of a lost publish only when it times out. A timeout of 1 s in js.publish
+// therefore fails over sooner, but causes more retries under overload.
+//
+// A publish is not held while its log changes its leader, because later publishes could overtake it. These alternatives
+// were also rejected:
 //
 //   - The gateway cannot resend lost publishes after a reconnect. The client may reconnect to another gateway, and
 //     nats.go fails its asynchronous publishes at any disconnect.
@@ -58,14 +71,20 @@
 //
 // A node fails /readyz until its own logs are open, which can take hours with an empty disk. The gateway then prefers
 // any backend that accepts publishes, even a remote one that is on probation or catching up. A single closed log moves
-// all clients, because a gateway routes connections and not topics.
+// all clients, because a gateway routes connections and not topics. Clients stay if gateway.elsewhere is false, or if a
+// listed backend has no admin address.
+//
+// Other regions are tried in the failover order. The option prefer overrides that only among regions that hold the same
+// logs. A gateway with a fixed list of backends knows neither the logs nor that order, and uses prefer and then the
+// round-trip time.
 //
 // Witnesses, and regions that have not been added yet, are not backends. A standalone gateway learns the failover order
 // when it polls a node, and reports its own address in that request, so that status and drills know it.
 //
 // A paused master may resume and acknowledge the messages in its socket buffers, so its clients must be disconnected
 // when its lease ends. The master reports the remaining time in /readyz, which the gateway requests two or three times
-// a second. The gateway counts from the start of its request, so it never overestimates the lease.
+// a second. The gateway counts from the start of its request, so it never overestimates the lease. A master that
+// answers probes keeps its clients even if /readyz is late, because it is running and blocks producers itself.
 //
 // # Throttling
 //

@@ -35,6 +35,10 @@
 //   - If a node returns with an old disk or a backup, it reads the Horizon from any control log and drops the deleted
 //     groups. A group that is changed there before that counts as created again.
 //   - If one region has lost the record of a group, the others still list the group, so it stays.
+//   - If a control log is created again and reuses offsets, its records are later than the time in the Horizon, so they
+//     are not expired.
+//   - A node may be downgraded to a release that ignores the Horizon. Before a region reports, it therefore copies a
+//     tombstone into its own control log if that still defines the group.
 //   - If a name is used again, the new group starts above the Horizon's revision, so no old position applies to it.
 //   - One tombstone stays for each dead-letter log, because nodes derive that log from the definitions.
 //
@@ -52,8 +56,9 @@
 // the assigned region uses its replica. While a region is draining, its failover region is not decided yet, so all
 // other logs wait for up to 2 s, and after that only while the draining region has a backlog.
 //
-// A consumer stops exactly at a recorded boundary, and pauses within 0.3 s of a decision. Duplicates are skipped only
-// before the oldest unacknowledged message.
+// Each log waits until the preceding one is finished, so members must fetch from all origins. If logs would wait for
+// each other, one proceeds. A consumer stops exactly at a recorded boundary, and pauses within 0.3 s of a decision.
+// Duplicates are skipped only before the oldest unacknowledged message.
 //
 // # Retention
 //

@@ -15,7 +15,8 @@
 // A region can be reachable but unable to work, so each report includes the node's fault, if it has one. A region is
 // impaired when all of its reports have had a fault for failover.down_after plus 5 s, which allows for an election. It
 // is then treated as unreachable: it is failed over, cannot be a failover region, and does not count towards a
-// majority. Package failover lists the faults.
+// majority. One report without a fault clears that state, so a slave or an isolated broker cannot fail its region.
+// Package failover lists the faults.
 //
 // A shared fault does not end everywhere at once, so a region that has just recovered waits equally long before it
 // counts another as failed. With two voters, failover.on_silence applies, because the reachable nodes may be a minority
@@ -25,8 +26,13 @@
 //
 // Only a region itself knows whether its logs are open and its replicas complete. It therefore claims its work back,
 // after failover.home_after of contact with a majority. If it soon fails again, that delay doubles, up to 16 times the
-// setting. A region that was drained, or failed over with --force, fails back automatically only if no other region is
-// serving.
+// setting. A drained region fails back after its next restart. Until then, or after a failover with --force, a region
+// fails back automatically only if no other region is serving.
+//
+// # Concurrent drains
+//
+// A region records its drain, reads the decisions of its failover region, and only then hands over. The last region to
+// begin a drain thus sees all others and is refused, so one region always remains.
 //
 // # Stale states
 //

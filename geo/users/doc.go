@@ -12,6 +12,11 @@
 // life of the process, across directories, and at most half of the CPUs verify at once. An unknown name takes as long
 // as a wrong password.
 //
+// A node reads the users file four times a second, and disconnects users who were removed or changed. An invalid or
+// empty file changes nothing, because a full disk leaves such files. A change applies after 250 ms without another,
+// because editors write in pieces. Nodes compare a digest of their users, which ignores comments and the order of
+// entries.
+//
 // # Teams
 //
 // Teams choose the names of their groups independently, so access is decided by the log that an object belongs to, and
@@ -23,10 +28,18 @@
 //
 // # Gateways
 //
-// A gateway that terminates TLS connects to the broker with its own certificate, and reports the subject of its client's
-// certificate in a [Forwarded] statement. A node's gateway signs the statement with a secret derived from the gossip key.
-// A standalone gateway runs beside applications and must not have that key. Its statement is unsigned, and any client
-// could send the same, so it never logs a user in and never lifts a restriction.
+// A gateway that terminates TLS connects to the broker with its own certificate, and reports the subject of its
+// client's certificate in a [Forwarded] statement. A node's gateway signs the subject and the connection's nonce with a
+// secret derived from the gossip key. A standalone gateway runs beside applications and must not have that key. Its
+// statement is unsigned, and any client could send the same, so it never logs a user in and never lifts a restriction.
+//
+// An unsigned statement can only restrict: a client without a password or an nkey is refused if its certificate belongs
+// to a user without all rights. Every such client is refused if the gateway's own certificate belongs to a user like
+// that. To admit unlisted clients, the gateway therefore needs a tls.backend_cert that is not in the users file.
+//
+// Certificate logins through a standalone gateway need TLS passthrough. A node's gateway does not pass TLS through,
+// because clients would see another host's certificate, and the gateway could neither slow publishers nor wait for
+// their acknowledgements.
 //
 // # Concurrency
 //

@@ -130,8 +130,8 @@
 // transactions. RocketMQ's Go client sends with default settings. A run fails unless it has 20 acknowledgements of each
 // kind.
 //
-// The lab first cuts and heals up to two paths. It then gives both paths of that region a one-way latency of 100 to 400
-// ms, and cuts or throttles some paths. Between 0.5 and 3.5 s later, it discards the data in flight, kills the region's
+// The lab first cuts and heals up to two paths. It then gives both paths of that region a one-way latency of 100 to
+// 400 ms, and cuts or throttles some paths. Between 0.5 and 3.5 s later, it discards the data in flight, kills the region's
 // nodes and deletes their disks. After the failover, both surviving regions must have every acknowledged message at its
 // offset. Every acknowledged delayed message and commit must be delivered, the other transactions must be committable
 // in a surviving region, and a group must have processed all of them.
@@ -149,6 +149,40 @@
 // To keep a run short, confirm.timeout is 1 s, link.heartbeat 500 ms and failover.down_after 2 s.
 // TestSlowDestroyedRegionLosesMessagesWithoutConfirm runs the scenario without the option, and passes only if the
 // checker reports a loss.
+//
+// # Planned operations
+//
+// TestSlowPlannedOperations observes the applications of the init mix from the start of each operation until 35 s after
+// its end:
+//
+//	test/rocketmq/java/install v5
+//	go test -tags slow,planned -timeout 45m -run TestSlowPlannedOperations -v ./test/chaos
+//
+// It uses nats.go behind gateways, and RocketMQ's Go and Java clients, all with default settings. Each client has an
+// application whose handlers take up to 2 s, one that defers messages by 5 s and by an hour, and one with ordered keys.
+// The applications do not retry failed publishes.
+//
+// A delivery pause lasts from the acknowledgement of a publish to the start of its first handler. A changed retry is a
+// delivery with a wrong count, or a retry that is early or more than 3 s late. The upgrade from the previous release
+// fails the test only if a message is lost.
+//
+// One run on two cores, at about 160 publishes per second, had these longest waits in seconds, as publish/delivery
+// pause:
+//
+//	                                           nats.go  RocketMQ Go  RocketMQ Java
+//	drain a region                             0.1/1.2  0.7/1.0      0.7/0.9
+//	fail back                                  0.1/1.3  0.1/2.0      0.2/2.7
+//	drill                                      0.2/2.5  0.7/3.0      0.6/2.2
+//	restart three brokers in turn              0.3/0.4  0.2/0.7      0.3/0.6
+//	drain, restart and fail back one broker    0.2/1.7  0.4/1.8      0.4/1.8
+//	reload with a new log                      0.2/0.6  0.4/0.6      0.5/1.1
+//	renew all certificates                     0.1/0.3  0.1/0.1      0.2/0.1
+//	replace the CA                             0.1/0.3  0.1/0.1      0.2/0.1
+//	add a region                               0.4/1.1  0.4/0.9      0.4/0.8
+//	remove a region                            0.5/1.5  0.9/1.3      1.1/2.2
+//
+// Five runs of all operations in turn, 6 s apart, had longest delivery pauses of 1.7 to 2.8 s, and no publish took more
+// than 1.0 s. If two operations overlap, an ordered group can wait for more than 3 s.
 //
 // # Failover times
 //

@@ -21,7 +21,8 @@ run: {}
 #    # 1, or at least 3, of which a majority must be up. A witness has 1.
 #    brokers: 3
 #    # The DNS name or IP address at which other regions reach each broker, in order. Omit it if all
-#    # regions are in this cluster.
+#    # regions are in this cluster. A name may appear in DNS up to five minutes after the pod starts.
+#    # After that, the node exits and is restarted.
 #    addresses: [us-east-1.example.com, us-east-2.example.com, us-east-3.example.com]
 
 # Creates a Service of type LoadBalancer for each address. A name is passed to external-dns, and an IP address to

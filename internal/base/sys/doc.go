@@ -1,5 +1,5 @@
 // Package sys provides operating system primitives: atomic file replacement, port reservation, CPU priority for
-// producers, a cancellable sleep, and a supervisor of tasks.
+// producers, a cancellable sleep, retries, wakeup signals, and a supervisor of tasks.
 //
 // # Files
 //
@@ -17,6 +17,15 @@
 //
 // Where loopback has only 127.0.0.1, as on macOS, a port in the range of ReserveAnyPort is reserved by a UDP socket on
 // a corresponding port above that range.
+//
+// # Retries and wakeups
+//
+// [Retry] repeats a call while its error is retryable, and returns the last error. Its [Backoff] doubles from Min to
+// Max, without jitter. [Poll] repeats a call until a condition holds, and returns false if its context is cancelled.
+// Both make the first call at once.
+//
+// A [Signal] wakes one goroutine, and merges the notifications that are pending. A [Notifier] wakes all goroutines that
+// are waiting, and remembers nothing.
 //
 // # Priority
 //

@@ -33,6 +33,14 @@
 // The gossip key can be rotated, but the secret subjects of streams cannot change with it. Their secret is therefore
 // stored in the data directory.
 //
+// The monitoring endpoint omits subscriptions and the configurations of stored streams, because they contain these
+// subjects.
+//
+// # Leaf nodes
+//
+// Leaf nodes use TLS whenever the node has a certificate, even with tls.optional. While a log is closed, a publish on a
+// leaf node times out instead of failing with "no responders".
+//
 // # Concurrency
 //
 // All methods are safe for concurrent use. A client that connects during [Authenticator.Set] is either checked against

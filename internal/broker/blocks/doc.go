@@ -37,18 +37,19 @@
 // The server truncates a file at its first invalid record, which would erase the intact entries behind it. The Manager
 // therefore checks a file before the server reads it: at a start, when the server warns of invalid record lengths, and
 // within a second if the newest file has shrunk or is gone. It copies a corrupt file to the directory "damaged", and
-// replaces the unreadable bytes with padding. The corrupt entries are then an ordinary hole, and the copy is removed
-// when no hole is left. A sector that the disk cannot read counts as zeros. A removed file that is still open is
-// written again.
+// replaces the unreadable bytes with padding. Only the entries in those bytes are lost. Their offsets are then an
+// ordinary hole, and the copy is removed when no hole is left. A sector that the disk cannot read counts as zeros. A
+// removed file that is still open is written again.
 //
 // A running server gives no warning if a file ends at the start of a record, or if only the offset of a record is
 // corrupt. It then truncates the file without a copy, and the entries behind the damage must come from another holder.
 // If that moves the end of the log backwards, the end is restored within a second. If a producer is faster, its message
 // is removed instead of acknowledged, and the broker restarts.
 //
-// With the option compress, the server compresses each full file with S2. One changed byte makes the rest of such a
-// file unreadable, and the server then does not load the stream. Before a start, a corrupt compressed file that the
-// server will read is therefore replaced by one with its readable entries.
+// With the option compress, the server compresses each full file with S2. Each region decides that for itself, and the
+// files stay readable if the option is turned off. One changed byte makes the rest of such a file unreadable, and the
+// server then does not load the stream. Before a start, a corrupt compressed file that the server will read is
+// therefore replaced by one with its readable entries.
 //
 // # Holes in a cluster
 //
@@ -82,8 +83,12 @@
 //
 // # Searching by subject
 //
-// In a log of 1 MB or more, each full file gets a summary of its subjects, by which [Copy.Search] skips files. A file
-// without a summary is read, and gets one then. Summaries are hints, and may be deleted.
+// In a log of 1 MB or more, each full file gets a summary, subjects/N.sum, with a 4-byte hash of each distinct subject.
+// [Copy.Search] skips the files without a matching hash. A file without a summary is read, and gets one then. The first
+// search in a log that an earlier release wrote therefore reads all files between the first and the last match.
+//
+// Summaries are hints, and may be deleted. If a search finds another number of entries than the index has, it reads the
+// skipped files too.
 //
 // # Concurrency
 //

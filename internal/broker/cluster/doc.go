@@ -39,6 +39,9 @@
 // quorum as waiting after 1.5 s, whereas JetStream reports it as the leader for 10 to 20 s. Longer timeouts would delay
 // every command. geomq cannot declare the broker dead to the server, because only a connection may have been lost.
 //
+// A client's list still takes 4 s, and omits the streams of a frozen broker. geomq subtracts those from the total, or
+// clients would request further pages without end.
+//
 // # Power failures
 //
 // JetStream lets a broker participate before geomq has inspected its data, so a broker that may have lost data starts
@@ -50,6 +53,9 @@
 //   - A broker that lost power cannot start empty, because if all lost power, their disks are the only copies.
 //   - The broker with the longest copy cannot be made the leader, because JetStream elects by its Raft log.
 //   - If every log that lost its quorum were unclean, restarting two processes together would copy everything.
+//
+// With mode multi-master, a queue has two subjects. A starting broker hides the one that was open and opens the queue
+// with the other, because a running server cannot change what it hides.
 //
 // There is a single copy until the others are rebuilt, and consumers that existed only on an absent broker are removed.
 // With flush async, entries that only one broker had on disk are lost if another becomes the leader. A single-copy

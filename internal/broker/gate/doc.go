@@ -13,14 +13,19 @@
 //
 // The server maps each subject to a queue by a hash of its key, so every client library works (spread.go). The subject
 // changes before delivery, so core subscribers receive nothing unless the log has the option broadcast. Message IDs are
-// tracked per queue, so a retry without a key may be stored twice. A client that traces its own message learns the
-// secret token of the mapping, and can then make JetStream publish into the wrong queue.
+// tracked per queue, so a retry without a key may be stored twice.
+//
+// The mapped subjects contain a secret token that depends on the number of queues and on the key, so a broker with an
+// outdated mapping reaches no queue instead of the wrong one. A client that traces its own message learns the token,
+// and can then make JetStream publish into the wrong queue.
 //
 // # Routing by header
 //
 // Mappings can select a queue only by subject. If a log's key is a header, each broker maps its clients' publishes to a
 // router, which republishes them unchanged to the key's queue. The queue's stream acknowledges to the producer. The
-// router replies only if the queue is closed, so a message lost with it was never acknowledged.
+// router replies only if the queue is closed, so a message lost with it was never acknowledged. The header's name is
+// case-sensitive. Messages without it are distributed by their Nats-Msg-Id, if they have one, so that retries are
+// deduplicated.
 //
 // Messages arrive on one connection and leave, in order, on another, because the server closes the inbound one if the
 // router is too slow. It is reopened after all its messages have been forwarded.

@@ -63,10 +63,12 @@
 // (groupcommit.go). Nothing waits for a batch to fill. A batch has at most 1,024 messages, whose timestamps are a
 // nanosecond apart. After a synced commit of 4 ms or more, the store stays unlocked for 10 µs per message, so that
 // readers keep up on a slow disk. If the write or the fsync fails, nothing of the batch is acknowledged, and the broker
-// restarts.
+// restarts. One stream takes at most 300,000 messages per second, because package checkpoint reserves offsets for that
+// rate.
 //
-// The message IDs of batches are kept as 128-bit hashes (recentids.go). A duplicate is passed to the server together
-// with a temporary record, and is answered as usual. After a restart, the server rebuilds its own records from the log.
+// The message IDs of batches are kept as 128-bit hashes (recentids.go), because the server's own records make each
+// garbage collection take seconds on a busy log. A duplicate is passed to the server together with a temporary record,
+// and is answered as usual. After a restart, the server rebuilds its own records from the log.
 //
 // The server stores these messages itself, in order, with one write each:
 //
@@ -86,8 +88,17 @@
 //
 // With flush sync, a replica syncs several entries at once (flusher.go), and the link reports none before it is on
 // disk. Slaves sync too, because one may become master, and a power failure could then lose messages that consumers
-// have seen. In a cluster, one log with flush sync makes all logs wait, because their Raft logs follow the server's
-// setting.
+// have seen.
+//
+// If one log has flush sync, the server syncs all. A standalone broker turns that off for the other logs (policy.go).
+// In a cluster, all logs wait, because their Raft logs follow the server's setting.
+//
+// # Syncing directories
+//
+// nats-server 2.15.3 does not sync the directory of a new block file. With flush sync, geomq therefore syncs it before
+// the acknowledgement, and stops the process if that fails (dirsync.go). A log's only copy has this from its first
+// message. The copies in a cluster, and clients' own streams, have it from about 50 ms after the broker creates or
+// loads them. What they stored before is synced then.
 //
 // # Why not the files alone
 //

@@ -15,8 +15,9 @@
 //
 // A client that resumes after its highest sequence number, in any region, skips no message and receives only higher
 // numbers. It repeats none if it has stayed in one region and that region has lost no data. A message may have several
-// numbers, but a number never has two messages. After a move, a client repeats as many messages as the two
-// regions' orders differ at that point. A region that is partitioned or lagging delivers what it has, without waiting.
+// numbers, but a number never has two messages. After a move, a client repeats as many messages as the two regions'
+// orders differ at that point, so a job should not change its region after every small batch. A region that is
+// partitioned or lagging delivers what it has, without waiting.
 //
 // # The order
 //
@@ -47,7 +48,8 @@
 //
 // If a client arrives with a higher number than its next message has, the region adds a segment that numbers the
 // following ranks above all earlier ones. A number far above every known segment is refused, so that a mistake cannot
-// use up the range. A region keeps the newest 1,024 segments of a log.
+// use up the range. A region keeps the newest 1,024 segments of a log, so a consumer that resumes at an older number
+// may start at the beginning.
 //
 // # Generations
 //
@@ -60,11 +62,12 @@
 //
 // Earlier releases report the sum of the offsets, and would take a number of the order for a huge sum. Brokers
 // therefore report sums until all nodes have announced that they understand the order. They also report sums to a new
-// consumer while they cannot write the order.
+// consumer while they cannot write the order, and change to the order as soon as they can. A get by a sum is refused.
 //
 // To resume at a sum, a broker asks the origins for their ends. If these exceed the sum by n, it starts each part n
-// offsets before its end. If an origin does not answer, it starts at the beginning. nats.go recreates an ordered
-// consumer for each fetch, so a broker also keeps the last position of each ordered consumer that has a generated name.
+// offsets before its end. If an origin does not answer, it starts at the beginning. The consumer thus skips nothing,
+// but may repeat all messages. nats.go recreates an ordered consumer for each fetch, so a broker also keeps the last
+// position of each ordered consumer that has a generated name.
 //
 // # Alternatives
 //

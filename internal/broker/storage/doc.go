@@ -6,7 +6,8 @@
 // A [Reader] returns entries in offset order and in canonical form, from origins and replicas, as soon as they are
 // stored. It buffers at most its window, regardless of lag. It does not reconnect: if it loses its connection, consumer
 // or ordering, the caller opens a new one after the last entry received. A [Replay] reads the server's store directly
-// while it is far behind.
+// while it is far behind. A follower's copy holds only committed entries, but may lag or be corrupt, so an offset that
+// it does not have is read through a consumer.
 //
 // # Appending
 //
@@ -19,8 +20,9 @@
 //
 // On a standalone broker, an Appender calls the server's function for mirrored messages. In a cluster, it proposes
 // entries to the Raft group at the stream's leader. Both paths keep the origin's timestamp, so retention and start
-// times behave the same on replicas and origins. The fallbacks use the public API: publishes with an ack for every
-// hundredth entry on a standalone broker, and JetStream's fast-ingest batches in a cluster.
+// times behave the same on replicas and origins. A stored timestamp is never earlier than the previous one. The
+// fallbacks use the public API: publishes with an ack for every hundredth entry on a standalone broker, and JetStream's
+// fast-ingest batches in a cluster.
 //
 // There are other ways to exclude foreign writers, but none works as well. Only JetStream's own mirroring can write to
 // a stream without subjects. With an account per replica, a client could not read all origins over one connection.

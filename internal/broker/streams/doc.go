@@ -6,6 +6,10 @@
 //
 // These functions are pure. The caller applies the result to the server and makes it durable.
 //
+// Each broker applies a stream's subject transform when a message reaches its own copy. The transform must therefore
+// give the same result with and without the fence, or the copies would diverge silently. Retention by size and count
+// pauses while a log is fenced.
+//
 // # Metadata
 //
 // [Metadata] stores a log's offset bounds, accepted gaps and retirement in the stream's configuration, which every

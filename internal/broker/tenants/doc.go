@@ -28,13 +28,17 @@
 // accounts but not their streams, and Install recreates the accounts. Clients retry lost requests.
 //
 // A team's fetches, direct gets and acknowledgements take one more hop in the broker, and its publishes cross accounts.
-// In a cluster, each of its messages is matched against two subjects per readable stream. Imports alone would not work,
-// because an imported fetch ends at the first empty message, and any reader of a log could acknowledge for all of its
-// consumers. A JetStream domain for logs would require two contexts in every application.
+// In a cluster, each of its messages is matched against two subjects per readable stream, so the right to read 100 logs
+// more than halves its throughput. Imports alone would not work, because an imported fetch ends at the first empty
+// message, and any reader of a log could acknowledge for all of its consumers. A JetStream domain for logs would
+// require two contexts in every application.
 //
 // For a JetStream API request, the server reports the account, which identifies the team. For a relayed request, the
 // agent puts the team into the reply subject. TestTeamCannotReachAnotherTeam lists the routes, subscriptions and
 // request codes of a running node, and tries them on another team's objects. It fails for one that it has no class for.
+//
+// While a member of a team subscribes to ">" or "_INBOX.>", other members may see an inbox as the subject of a log's
+// messages. A team cannot reuse the name of a replicated bucket.
 //
 // # Replicated buckets
 //

@@ -6,6 +6,19 @@
 //	response, ok := s.Answer(caller, endpoint, body)   // serves an API request
 //	s.Fetch(group, inbox, body)                        // serves a filtered fetch
 //
+// # Stream infos
+//
+// The info of a virtual stream has no cluster section, and its num_subjects is a lower bound. The metadata key
+// _nats.geomq.virtual names the log, and geomq.unavailable names the parts that did not answer.
+//
+// In all regions, the info repeats these settings of the last create or update request, although they have no effect on
+// the log: description, metadata, allow_direct, deny_delete, deny_purge, discard, compression and placement. The
+// request of a team that may only read the log, or of a client at a slave, succeeds but is not repeated.
+//
+// An alias with topics reports the bytes of the whole log. If a client's stream has the name of an alias, that stream
+// takes precedence, and the node logs a warning. A get may select a message by its sequence, or with last_by_subj,
+// next_by_subj or start_time.
+//
 // # Consumers
 //
 // Every consumer of a virtual stream is backed by a pull consumer of the same name on each part:
@@ -13,7 +26,9 @@
 //   - A durable consumer is a consumer group (durable.go). Any broker serves it.
 //   - So is a consumer that has acknowledgements but no durable name, wherever a group can be served (shared.go).
 //   - Any other ephemeral consumer belongs to the broker that created it (ephemeral.go). Other brokers forward requests.
-//   - A consumer that a client created on this region's own part is served as it is, until it is converted to a group.
+//   - A consumer that a client created on this region's own part is served as it is, with only that part's messages,
+//     until it is converted to a group. If an application creates a group of that name in another region, the group
+//     does not receive this region's messages until then, and the status reports it as stuck.
 //
 // A session relays messages from the backing consumers to clients. It pulls only as many messages as clients have
 // requested, because a delivery starts the ack wait. Clients acknowledge directly to the backing consumers.
@@ -25,6 +40,23 @@
 //
 // A consumer without acknowledgements numbers its messages with a cursor, which follows the region's order of the log
 // (cursor.go, order.go). Package sequence explains these numbers.
+//
+// # Settings of consumers
+//
+// The code of nats-server sets the defaults of a consumer and validates it, so the error codes are the same. An
+// ack_wait or a backoff above the maximum is refused, and other values outside the limits of groups are adjusted. The
+// consumer's info shows the requested values, and geomq group show has those in effect. The metadata key
+// _nats.geomq.group has the name of the consumer's group, and is absent for a local consumer.
+//
+//   - With the ack policy all, the backing consumers still have the policy explicit. The session records the order of
+//     its deliveries, and acknowledges the earlier ones itself. It forgets them after ack_wait plus a minute without a
+//     request.
+//   - A reset without a sequence returns each part to its own ack floor. Clients of a leaf node cannot send a reset,
+//     and use geomq group reset instead.
+//   - last_per_subject delivers the last message of each part, the newest last.
+//   - max_waiting, which is 512 by default, applies at each broker.
+//   - An advisory under the log's name has the part and its offset in the payload, so that a handler can get the
+//     message. A team receives the advisories of its own consumers.
 //
 // # Relaying
 //
@@ -44,17 +76,21 @@
 //
 // # Packs
 //
-// A pack has up to 60 KiB of deliveries. It is sent when it is full, when a pull from a part ends, or after 1 ms. The
-// broker that sent it accepts a list of acknowledgements. One acknowledgement for everything below an offset would not
-// work, because other members' messages lie in between. If another broker leads the consumer, or its acknowledgements
-// are observed for a handover, the broker publishes each one, so other brokers and regions need not know about batches.
+// A pack has up to 60 KiB of deliveries. It is sent when it is full, when a pull from a part ends, or after 1 ms.
+// Ordered groups get no packs, because the messages of a client that leaves would reach another client after later
+// messages. The broker that sent a pack accepts a list of acknowledgements. One acknowledgement for everything below an
+// offset would not work, because other members' messages lie in between. If another broker leads the consumer, or its
+// acknowledgements are observed for a handover, the broker publishes each one, so other brokers and regions need not
+// know about batches. packed.go in package group has the format.
 //
 // # Returning messages
 //
 // A message is pulled but reaches no application if a client unsubscribes, a filter reads ahead, or a member stops. A
 // NAK would count that as a failure, so the broker that leads the consumer takes the delivery back. The session cannot
 // keep the message, because members at other brokers would not receive it. Nor can it rewrite the count, because
-// max_deliver and the backoff use that of the server. The delivery still counts in these cases:
+// max_deliver and the backoff use that of the server.
+//
+// A member can return messages too, at group.ReturnSubject. A returned delivery still counts in these cases:
 //
 //   - If the group has max_deliver 1, or the consumer's leader runs an earlier release, the message gets a NAK. The
 //     group then raises its limit until the message is acknowledged.
@@ -70,6 +106,14 @@
 // that create the consumer at once would both deliver its backlog. These groups do not expire while a region is
 // unreachable, because its clients may still be working.
 //
+// The name of such a group is "ephemeral-" and a hash of the stream, the team and the consumer's name. These groups do
+// not delay the removal of a region. The consumer is local instead in these cases:
+//
+//   - The broker is a slave, or its cluster has had no leader for 2 s.
+//   - The region is drained, removed, or waiting for its failback.
+//   - The node has started in the last few seconds, and another region is unreachable.
+//   - A limit is reached, or the consumer has settings that a group cannot have.
+//
 // # Starts
 //
 // An ephemeral consumer gets no backing consumer on a part until its start there is exact. The consumers that continue
@@ -77,12 +121,20 @@
 // renewal. The other brokers of a cluster could not read a file. With the control log, any reader could cause flushed
 // and replicated writes.
 //
+// A bookmark survives a restart, and a move to another broker of the cluster. An ordered consumer loses its start if it
+// moves to another region or master, if its broker fails within a second of the start, or if it uses the older API of
+// nats.go. It may then receive older messages that had not been replicated at its start.
+//
+// A start time also applies to messages that are replicated late. If an origin could not be asked for its end, its
+// first message can take 2 s longer.
+//
 // # Publishing
 //
 // A hook in each part's inbound queue removes an expected stream that is the log's name, or replaces the headers with
-// ones that the server must refuse. It keeps no state, so a change of leader cannot leave any behind. Relaying
-// publishes would pass every message through the broker twice. A condition that was checked against the replicas would
-// hold only until two regions write within the replication lag.
+// ones that the server must refuse. If the expected stream was the log's name or an alias, the acknowledgement has that
+// name. The hook keeps no state, so a change of leader cannot leave any behind. Relaying publishes would pass every
+// message through the broker twice. A condition that was checked against the replicas would hold only until two regions
+// write within the replication lag.
 //
 // A broker installs the hook when its node opens or takes over the log. If a rebuilt copy becomes the leader before
 // that, it refuses the log's name, and checks conditions against its own part.

@@ -10,6 +10,10 @@
 // A notification is duplicated if the webhook accepted it without confirming, or if the node crashed between sending
 // and recording it. In a network partition, both sides send alerts.
 //
+// Each node that cannot send an alert delays it by up to a minute. A resolution is sent after 2 minutes. A response
+// with the status 200 counts as a refusal if its JSON has a numeric errcode other than 0, a code below 0 or from 400 up
+// (for Feishu, any but 0), or ok or success set to false.
+//
 // # Concurrency
 //
 // One goroutine calls Run. Apply is safe for concurrent use.

@@ -1,8 +1,12 @@
 // Package broadcast delivers the new entries of logs with "broadcast: true" to core NATS subscribers.
 //
-//	s := broadcast.New(broker, settings, logger)
+//	s := broadcast.New(shared)
 //	go s.Run(ctx)       // once per node
 //	go s.Work(ctx, log) // for each CommitLog, while this node leads it
+//
+// The subscribers include queue groups, subscribers at leaf nodes, and teams that may read the log. Each region's own
+// configuration decides for its subscribers. A broadcast message has no reply subject. It has the header
+// "Nats-Expected-Stream: broadcast.ORDERS@us-east", which makes every stream reject it.
 //
 // # Guarantees
 //
@@ -13,8 +17,11 @@
 // Entries older than MaxAge are skipped, and their number is logged. The age of another region's entry is corrected for
 // clock skew, which is measured by asking the origin. Only while the origin cannot be asked are the clocks assumed to agree.
 //
-// With one queue, subscribers in the logs' account receive the region's own messages directly from the producer. Those are
-// therefore published to teams only.
+// With one queue, subscribers in the logs' account receive the region's own messages directly from the producer. Those
+// are therefore published to teams only.
+//
+// A subscriber receives a message twice if its producer is at the same leaf node, and the log has several queues or the
+// leaf node logs in as a team. A team's subscription to ">" also sees the team's own messages as GEOMQ.IN.<subject>.
 //
 // # Concurrency and failure
 //

@@ -1,7 +1,7 @@
 // Package confirmations implements the log option confirm: a producer receives its acknowledgement only after other
 // regions have stored the message. The log is stored and replicated like any other.
 //
-//	s := confirmations.New(confirmations.Deps{…})
+//	s := confirmations.New(shared)
 //	brokerConfig.Confirmer = s.Confirmer // the broker passes it every acknowledgement
 //	sources.Progress = s.Progress        // links report how far each replica is
 //	go s.Run(ctx, conn)                  // on every node
@@ -32,6 +32,20 @@
 // leader change, before the stream subscribes. geomq's own connection is exempt, because it restores a log before links
 // may read it. The delivery of a delayed message therefore calls Await.
 //
+// The acknowledgement of a duplicate waits too. Of a fast-ingest batch, only the final acknowledgement does. A delayed
+// or transactional message is acknowledged when other regions have it in the log of pending messages, and a commit when
+// they also have the delivered message.
+//
+// # Errors
+//
+//   - 19421, with the status 504, means that the message was stored, but not confirmed in time.
+//   - 19420, with 503, means that it was not stored, because too few regions confirm.
+//   - 10167, with 429, means that it was not stored, because 16 MiB of acknowledgements are waiting in its queue. A
+//     RocketMQ producer gets an error only if that lasts 2 s.
+//   - 19414 answers a commit whose message was not confirmed in time.
+//
+// Package client retries in the next region. RocketMQ's clients do that too, unless they use a queue selector.
+//
 // # Positions of replicas
 //
 // A sink's credit carries the last offset of its replica, and for a confirmed log the sink sends a credit whenever that
@@ -39,19 +53,26 @@
 // report expires because the region may have lost its disk since.
 //
 // A region that replicates through another one does not report to the origin, and does not count. Nor does a slave,
-// because its master could not fetch the message from it.
+// because its master could not fetch the message from it. A paused link still confirms pending delayed messages, and
+// everything while its region is the origin's failover region.
+//
+// To tolerate the failure of one region, a log needs two regions more than confirm.regions. A file that leaves a log
+// too few regions is rejected, but the option never prevents the removal of a lost region.
 //
 // # Timeouts
 //
 // After a timeout, the log refuses new messages until the replicas reach that offset. Otherwise a link that is too slow
 // would make the outcome of every publish unknown.
 //
-// A log that is being written is never replicated completely. Asynchronous operation therefore ends when the replicas
-// reach the offset at which the log ended half a timeout ago, which is close enough for new acknowledgements to arrive
-// in time.
+// Before asynchronous operation begins, producers wait for up to twice the timeout while its event is recorded. A log
+// that is being written is never replicated completely. Asynchronous operation therefore ends when the replicas reach
+// the offset at which the log ended half a timeout ago, which is close enough for new acknowledgements to arrive in
+// time.
 //
 // A node whose log has too few links stays ready, and sets the header Geomq-Isolated in /readyz. If it failed that
-// check, a partition between two regions would leave gateways and load balancers without any backend.
+// check, a partition between two regions would leave gateways and load balancers without any backend. About six seconds
+// after a region has lost its links, gateways move its clients to a region that has enough links, or else to one that
+// accepts publishes asynchronously. The clients return after gateway.home_after.
 //
 // # Concurrency and failure
 //

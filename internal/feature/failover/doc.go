@@ -27,9 +27,9 @@
 // hold leases, and are elected by package ha/master instead.
 //
 // Each region's state has its own list of voters. With a shared list, decisions would wait for each other when several
-// regions fail. Voters change one at a time, and a change waits until they have applied the previous one. Two
-// membership operations within a second in different regions may block decisions while a third voter is down, but there
-// are never two majorities.
+// regions fail. The list for a removed region is kept up to date, so that it has voters if it is added again. Voters
+// change one at a time, and a change waits until they have applied the previous one. Two membership operations within a
+// second in different regions may block decisions while a third voter is down, but there are never two majorities.
 //
 // # Faults
 //
@@ -50,7 +50,8 @@
 // and so do nodes of earlier releases, which restart one region at a time.
 //
 // A region that fails together with half of the voters cannot be removed until it is back, if necessary on an empty
-// disk. A removed region that returns accepts no messages while it reaches no other region.
+// disk. A removed region rejects publishes, deletions, and changes to groups and buckets. One that returns accepts no
+// messages while it reaches no other region.
 //
 // # Rebuilding a region
 //

@@ -30,7 +30,8 @@
 // would include some that JetStream ignores.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
-// when the journal has become as large.
+// when the journal has become as large. Earlier releases read only groups.json, and get the rest from the control logs,
+// their consumers and other regions.
 //
 // # Starts
 //
@@ -38,6 +39,10 @@
 // consumer paused, and adds older messages to the position as they arrive (see logs.Log.Locate). A slow clock at the
 // origin can cause skips only until that search ends. The result is replicated with the position, so that skipped
 // messages do not count as processed in the search for duplicates.
+//
+// A region applies a reset when it receives it, and its members continue at the old position until then. If a region
+// runs an earlier release and could not be asked, it starts a new group at the end of the requesting region's replica,
+// and may therefore deliver older messages.
 //
 // # Handover
 //
@@ -50,14 +55,17 @@
 // redelivered after its ack wait.
 //
 // If either region runs an earlier release, or the group is an orderly RocketMQ consumer, the handover waits up to 5 s
-// for messages in flight. The rest are redelivered, and their delivery counts restart.
+// for messages in flight. The rest are redelivered, and their delivery counts restart. A drain also waits up to 5 s for
+// the acknowledgements of members that stay connected to the region.
 //
 // # Duplicates across origins
 //
 // The search starts with copies that were stored within 10 s of each other, because producers retry within seconds and
-// members wait at most 5 s for it. If a replica is missing messages that the group has processed, the search waits up
-// to 10 s for them. It waits 2 s if their region is down and no other holder is sending them. Some duplicates are
-// therefore still processed. These alternatives were rejected:
+// members wait at most 5 s for it. Unless a region has failed, it searches no further for the messages of the last
+// 10 s, so that a drain does not pause members for seconds. Groups that move together share one search, except ordered
+// ones. If a replica is missing messages that the group has processed, the search waits up to 10 s for them. It waits
+// 2 s if their region is down and no other holder is sending them. Some duplicates are therefore still processed. These
+// alternatives were rejected:
 //
 //   - To remember processed keys, every region would keep them for each group, for as long as a region may be down.
 //   - If duplicates were deleted, groups that have not processed the other copy would miss the message.
@@ -69,6 +77,14 @@
 // it convert the consumer in place, or delete it if JetStream cannot update its settings. Converting is preferred,
 // because a deletion may terminate clients. Adoption is refused while a region is down, because the failover region
 // would process that region's log from the beginning.
+//
+// A new group gets the filter, ack wait, backoff, max deliver and max ack pending of the newest consumer, within the
+// limits of groups. A team's consumer is always replaced. If a replaced consumer leaves a message unacknowledged,
+// acknowledged messages after that one can be delivered again in these cases: in a region of several brokers, with
+// memory storage, with max_deliver 1, or if skipping them takes more than 5 s.
+//
+// A region that fails during an adoption converts its consumers when it returns. Until then, a new group continues on
+// that region's log at the ack floor that the plan showed.
 //
 // # Damaged files
 //

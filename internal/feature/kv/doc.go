@@ -11,6 +11,13 @@
 //
 // The newest Definition wins. All methods are safe for concurrent use.
 //
+// A bucket cannot have a name that a client or a team already uses. An application that creates a replicated bucket at
+// startup gets the existing one if it requests the same history. A watcher with UpdatesOnly receives every later change
+// of its region's copy, including older puts that are replicated late.
+//
+// Each new Definition increments the number in the name of the bucket's log, so no offset is reused. If a bucket is
+// deleted and created again, its revisions continue 50,000 higher, so that an old revision never matches a new value.
+//
 // # Storage
 //
 // In every region, the stream KV_conf mirrors the local copy of the bucket's log, such as KV1=conf@us-east. A mirror
@@ -36,10 +43,13 @@
 // The new home starts a new log as a copy at the same offsets (move.go). Continuing the old log could give one offset
 // two entries after a partition. Writing each key again would change all revisions, and send every key to every
 // watcher. After the move, each region rebuilds KV_conf, which serves no reads until it is complete. Watchers notice
-// that their consumer is gone, and resume.
+// that their consumer is gone, and resume within 10 s. A move is refused while the new home's link is paused or halted.
 //
 // If the old home is lost, an operator declares that, and the new home skips 50,000 revisions. An automatic move would
 // create two homes in a partition. A vote would prevent that, but would lose acknowledged puts without consent. When
 // the old home returns, its unreplicated puts go to its ledger, because it is unknown whether these older values are
 // still wanted. If two regions are made the home at once, all regions choose the same definition.
+//
+// If the home loses puts, for example in a restore, a region that had them moves them to its ledger and rebuilds its
+// replica.
 package kv

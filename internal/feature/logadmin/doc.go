@@ -20,11 +20,13 @@
 //
 // # Logs without an origin
 //
-// FormerOrigins finds the replicas whose origin has left the log or the deployment. They run like any other replica.
+// FormerOrigins finds the replicas whose origin has left the log or the deployment. They run like any other replica. A
+// replica applies max_age itself while its origin is down or removed, unless the origin had kept older messages than
+// that limit allows. It never does so for delayed messages.
 //
-// While an origin is removed or unreachable, another region records a purge in its own control log. PendingPurges
-// collects these records, and a PurgeApplier applies them to each copy, with provisional deletions. An origin that
-// returns numbers them as its own.
+// If an origin is removed or has not answered for 5 s, another region that holds the log records a purge in its own
+// control log. PendingPurges collects these records, and a PurgeApplier applies them to each copy, with provisional
+// deletions. An origin that returns numbers them as its own.
 //
 // The other region may not number the deletion itself, because the origin may have unreplicated deletions, or may only
 // be cut off. Each holder acknowledges the purge in its control log, and the holders merge their provisional deletions
@@ -33,6 +35,17 @@
 // An origin that returns fetches the provisional deletions before it restores lost entries. It adds the matches among
 // its unreplicated entries, numbers all of them, and acknowledges the purge. The provisional deletions are then
 // dropped. Until that happens, a node searches its copy again for each pending purge at every start.
+//
+// These limits apply to a purge without the origin:
+//
+//   - A purge by subject never deletes a message that was published after the command. Among the origin's unreplicated
+//     messages, it goes by their timestamps. The origin corrects for clock skew if it reaches the region that recorded
+//     the purge, and otherwise spares the last second.
+//   - The flag --keep counts the messages of the local replica, and one deletion takes at most 500 ranges.
+//   - An origin that starts applies pending purges before it opens the log only if it reaches another region.
+//   - Regions of earlier releases stay outstanding until they are upgraded or the origin returns.
+//   - The status reports a reachable region that is still outstanding after a minute. geomq verify does not, because it
+//     counts a deleted message as equal to a stored one.
 //
 // # Guarantees
 //

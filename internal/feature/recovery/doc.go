@@ -49,7 +49,7 @@
 // from accepting writes for the same logs. One of them keeps its logs closed until the other has exited;
 // gossip.Duplicate decides which.
 //
-//	guard := recovery.NewDuplicateGuard(recovery.DuplicateDeps{…})
+//	guard := recovery.NewDuplicateGuard(shared)
 //	for guard.AwaitAlone(ctx) {
 //		… // keep the logs open until guard.AwaitSuperseded returns an error
 //	}

@@ -7,7 +7,9 @@
 //	go copy.Follow(ctx) // for each log that a link replicates
 //
 // Tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit, frame
-// size and compression. While a link is paused or out of disk space, its replica polls for deletions.
+// size and compression. While a link is paused or out of disk space, its replica polls for deletions once per
+// heartbeat. No handshake has compared the two histories then, so it removes an entry only if its digest matches the
+// record.
 //
 // # Repair
 //
@@ -42,6 +44,8 @@
 //   - If corrupt bytes destroyed them before they were replicated, at an origin that has replicas but only one copy in
 //     its region, the log is recovered again. That records the loss and begins a new epoch.
 //   - In all other cases they are reported until an operator records the loss.
+//
+// A replica that has no file left continues at its recorded end, and restores the rest in place.
 //
 // Links and geomq verify read only the leader's copy, and may get it from the server's cache. Damage in a cached file
 // is therefore found only by the Scrubber. Damage on a running follower is found by its scrubber, at a start, or when

@@ -12,7 +12,8 @@
 // Deleting and purging still work.
 //
 // LeafMonitor monitors the NATS servers that are connected as leaf nodes, and reports any effect that they have on logs
-// other than publishing.
+// other than publishing. It finds a server that is attached to two regions, and a stream on a log's topics. It sees
+// streams only if the server has a JetStream domain, and its remote does not deny the import of that API.
 //
 // All methods are safe for concurrent use.
 package status

@@ -9,18 +9,24 @@
 //
 // The order within a CommitLog is preserved. The order between CommitLogs is undefined, and differs between regions.
 //
+// The Vector is in the header Merged. It has the source of the entry, followed by the positions in the other logs:
+//
+//	Merged: ORDERS@us-east=1:17 ORDERS@eu-west=1:20
+//
+// Messages that are deleted from the logs leave the view within seconds, but messages that move to a ledger stay in it.
+//
 // # Failure
 //
 // A power failure may remove any of the view's newest entries. Merging then restarts from a position that is known to
-// be synced, skips the entries that survived, and writes the missing ones after a gap, so that no offset that a reader
-// has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too new, the builder
-// rereads the logs' keys.
+// be synced, skips the entries that survived, and writes the missing ones after a gap of a million offsets, so that no
+// offset that a reader has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too
+// new, the builder rereads the logs' keys.
 //
 // # Costs and alternatives
 //
-// The vector takes 25 to 30 bytes per CommitLog in each entry, and the view is a second copy on disk. It also lets a
-// binary search find an entry that was deleted from a log. After a power failure, readers may receive the rewritten
-// entries twice. These alternatives were rejected:
+// The vector takes 25 to 30 bytes per CommitLog in each entry, and lets a binary search find an entry that was deleted
+// from a log. The view is a second copy on disk, and has its own index of subjects in memory. After a power failure,
+// readers may receive the rewritten entries twice. These alternatives were rejected:
 //
 //   - JetStream's sources keep duplicates, and do not record the positions in the other logs.
 //   - If the position were in a file or bucket, a crash between the two writes would skip or duplicate an entry.

@@ -7,7 +7,8 @@
 // After a start, a Marker reports whether a log's tail is complete. It is if the log was opened in this directory
 // before, and nothing since could have lost unsynced writes. A clean shutdown or a process crash loses nothing; a
 // reboot without a clean shutdown, or a copied directory, may. A log stays unclean until Settle, across any number of
-// crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts.
+// crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts. The Marker stores why a
+// log is unclean, and [CauseOf] decodes that reason.
 //
 // A directory is considered a copy if its file "identity" has a different inode, creation time or modification time,
 // or, within one boot, a different device. A restored block device looks like the original; that case is detected by

@@ -11,8 +11,14 @@
 // [Checker.Repair] applies both before the broker starts. While the node runs, [Checker.Run] keeps the spare copies
 // current and verifies the streams. It changes none of the broker's files, and requests a restart instead.
 //
+// Streams are verified at about 256 KB/s, with 10 s between passes. Spare copies are updated every second, or every
+// 4 ms per stream and consumer if that is longer, and at a clean shutdown. Damage to the journal of deletions, or to an
+// origin's control log or the log of a bucket, begins a new epoch.
+//
 // # Failure
 //
-// A repair that is interrupted is repeated at the next start. Spare copies are not synced, and a corrupt one is ignored.
-// A file that was written in the last second before a kill has no current copy, so a flipped bit in it may go unnoticed.
+// A repair that is interrupted is repeated at the next start. Spare copies are not synced, and a corrupt one is
+// ignored. A file that was written in the last second before a kill has no current copy, so a flipped bit in it may go
+// unnoticed. After a kill, a missing older block file of these streams is not detected either, because compaction also
+// removes such files. A stream has a second file after 4 MB.
 package integrity

@@ -5,16 +5,17 @@
 //	for e, err := range logs.Entries(ctx, held, geo.Range{First: 1, Last: 100}) { … }
 //
 // It also declares the interfaces that many features depend on, such as Set, Recorder and Settings, and serves the NATS
-// requests that clients address to geomq itself (ServeRequests).
+// requests that clients address to geomq itself (ServeRequests). [RemovalOf] decodes the control record of a deletion,
+// a purge or a loss.
 //
 // # Leadership
 //
 // A log has one writer at a time, which depends on the region's topology. A single broker writes all logs
 // (StandaloneRole). In a cluster, the leader of a log's stream writes it (ClusterRole). Among standalone brokers, the
-// elected master writes all logs. Features use Leadership and are independent of the topology.
+// elected master writes all logs. Features ask the [Role], and are independent of the topology.
 //
-// Its answers may be briefly stale: two nodes can both act as the writer for a second, and the log's fence and expected
-// offset then let only one succeed.
+// The Role's answers may be briefly stale: two nodes can both act as the writer for a second, and the log's fence and
+// expected offset then let only one succeed.
 //
 // # Gates
 //
@@ -53,7 +54,10 @@
 //
 // Records expire from the front, at least 256 at a time, once retention has passed their blocks (deletions_expiry.go).
 // The origin expires them when it trims its seals. A replica does so when it follows the origin's first offset, unless
-// the origin runs a release without expiry. A record that names a late block holds back the records after it.
+// the origin runs a release without expiry. A record that names a late block holds back the records after it. One
+// record stays to represent the expired ones, so the last number never changes. A holder that is missing expired
+// records trims its copy through the block of that record, and one of an earlier release receives a placeholder for
+// each expired number.
 //
 // # Starting now
 //

@@ -1,6 +1,6 @@
 // Package peers describes the other nodes of a deployment, and connects to them.
 //
-// Membership, Decisions and Regions are the interfaces through which features see nodes and region states. Peers
+// Features see the nodes through Gossip, and the states of regions through the interfaces Decisions and Regions. Peers
 // creates clients for the admin APIs of other nodes. Directory lists the brokers to which a node's gateway may route
 // clients.
 //

@@ -43,7 +43,8 @@
 // defined in setups.
 //
 // A first ack counts only if its message was published after the failure. At the end, every acknowledged message must
-// be at its offset. Any that is not counts as lost and is looked up in the nodes' ledgers.
+// be at its offset. Any that is not counts as lost and is looked up in the nodes' ledgers. In the published run, the
+// slave of mode async with flush async was missing 20 of 152,682 messages.
 //
 // For a quick test, use one kill and a low rate.
 //

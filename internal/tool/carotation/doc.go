@@ -6,4 +6,10 @@
 //
 // Package certs writes the files. This package refuses a step until the files of the previous one are complete, and all
 // nodes and gateways report that they have loaded them. An interrupted step can be repeated.
+//
+// [StepIssue] deletes the key of the old CA, and [StepTrust] after [StepFinish] starts another replacement.
+//
+// A gateway is checked only if it has the option join, and only for its files tls.backend_ca and tls.backend_cert.
+// Applications are not checked. nats.go loads the files of nats.RootCAs and nats.ClientCert at each reconnect, whereas
+// nodes of earlier releases load a CA file only when they restart.
 package carotation

@@ -4,6 +4,10 @@
 // through the admin API. A region that is unreachable still counts as a holder, so the result is then incomplete
 // instead of clean.
 //
+// A quick verification gives each range of blocks a state. "scrubbed" means that each block was found intact between
+// the times since and until, and "never" that this has not happened since the node started. The state is "off" if no
+// scrubber runs for the copy, and "unknown" for a node of an earlier release.
+//
 // [Searchable] lists the copies in which to look for a message, and [Search] scans one of them.
 //
 // Nothing in this package changes a deployment.

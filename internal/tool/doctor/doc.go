@@ -14,6 +14,9 @@
 // few seconds so that other nodes can probe them (package peers). A node that starts meanwhile waits, unless it has no
 // data directory yet. A check that cannot be made is reported as Untried, with the reason.
 //
+// The doctor checks the modes of files, but not their ACLs. If the node is not running, it checks the limits of the
+// calling shell.
+//
 // # Testing
 //
 // Evaluation (the assess functions, Account.Blocked) is separate from measurement.

@@ -11,6 +11,10 @@
 // A log stores a probe only if the operator has named one of its subjects. The other logs get probes that expect
 // another stream. A log rejects those only while it is open, so the rejection proves the path and stores nothing.
 //
-// The caller drains the region, calls [Probes.AwaitFailover], fails back, and calls [Probes.Finish]. All times are
-// taken from the clock of this process.
+// The caller then calls [Probes.DrainAndFailBack] and [Probes.Finish]. All times are taken from the clock of this
+// process.
+//
+// [CheckHealth] refuses a drill if the deployment is unhealthy or a link is paused. A drill is also refused if a path
+// cannot be probed, such as a gateway that is stopped or that listens on another machine's loopback address. It fails
+// if a path has not recovered 45 s after the drain or the failback, or if a client can bypass its gateway.
 package drill

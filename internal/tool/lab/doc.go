@@ -33,6 +33,9 @@
 // even after a short outage. It terminates TCP, so it does not simulate single packet loss, slow start or other
 // window effects, and its byte counts exclude TCP and IP headers.
 //
+// toxiproxy is not used, because its version 2.12.0 can neither end a black hole without notifying both sides, nor
+// reset an established connection. Links must survive both.
+//
 // Proxy, Path and Tape are safe for concurrent use.
 //
 // # Sample events

@@ -10,9 +10,18 @@
 //   - Each configuration passes configs.Validate, and each certificate covers its hosts.
 //   - Existing nodes and their files are not changed. New nodes get the same CA, gossip key, users file, failover
 //     settings, RocketMQ settings, alerts and max_payload.
-//   - A new deployment with a users file refuses unlisted clients, and lists its operator, gateways and access key.
+//   - A new deployment with a users file refuses unlisted clients, and lists its operator (CN=operator, with the role
+//     admin), its gateways (CN=gateway, with view) and its access key.
 //   - All errors in a Spec are reported at once.
 //   - Keys are readable only by their owner. The CA key is in no node's directory.
+//
+// # Ports and gateways
+//
+// Nodes on the same machine get ports that are 10 apart, and each needs its own data directory. A host such as
+// host:5222 sets the NATS port, and shifts the other ports by the same amount.
+//
+// A gateway may pass TLS through. Its host is therefore added to the certificates of new nodes, and new clusters get
+// broker.no_advertise, so that clients cannot bypass it.
 //
 // # Failure
 //

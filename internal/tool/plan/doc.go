@@ -8,4 +8,18 @@
 // measure a deployment.
 //
 // New does no I/O. Its error wraps ErrLoad and lists all invalid inputs.
+//
+// # Formulas
+//
+//   - A link needs rate × (size + 60 bytes) ÷ compression. To catch up, it needs 1 + outage ÷ catch-up time as much.
+//   - A broker's disk holds the messages of all regions within the retention, with 130 bytes more for each, and has
+//     10 % free.
+//   - A broker needs 316 MiB of memory, 1 MiB per region, 3 bytes per retained message, and 100 bytes per distinct
+//     subject of each origin. A subject leaves the index with its last message.
+//   - A rebuild fetches 75,000 messages per second, or 45 MB/s if that is slower. It takes longer on a slow network,
+//     and if other logs compete with it.
+//   - The retention is 1.5 × (outage + catch-up time).
+//   - The credit is the bytes in flight during one round trip while catching up, divided by 0.65.
+//   - The loss of a region's disks costs the messages of half a round trip plus 5 ms, or all those since its links went
+//     down. With confirm it costs none, and producers need rate × round trip messages in flight.
 package plan

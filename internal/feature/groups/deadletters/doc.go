@@ -11,12 +11,22 @@
 // redelivered, and its log and offset serve as the idempotency key. JetStream gives up on a message only while a pull
 // request is waiting. If a group has no members, the node therefore sends a request that no message fits.
 //
+// The headers Dead-Letter-Group, Dead-Letter-From, Dead-Letter-Subject and Dead-Letter-Reason describe the original.
+// Dead-Letter-Message-Id has the producer's ID, because a republished message gets a new one. Original headers of more
+// than 64 KiB are stored before the body, with their length in Dead-Letter-Header-Bytes.
+//
+// In the search for duplicates across origins, a dead letter counts as processed, whereas a message that a reset has
+// skipped does not.
+//
 // # Retries
 //
 // A group with a delivery limit also consumes the dead-letter log, filtered to its own subject. A retry copies the dead
 // letter to that subject and then deletes it, so retries replicate and fail over like other messages. Readers of the
 // whole log see the copies, which count against its retention. Rewinding the group's consumer instead would fail if the
 // original has expired, and a cluster would redeliver everything after it.
+//
+// To receive retries through client.Work or geomq.fetch, a team needs the right to read the dead-letter log. A group
+// cannot be deleted until its retries are processed, or skipped by a reset.
 //
 // # Alternatives
 //
