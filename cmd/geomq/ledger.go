@@ -19,7 +19,7 @@ func newLedger(a *app) *cobra.Command {
 		Long: `ledger manages orphaned messages: messages that were acknowledged but are no
 longer in their log, such as a tail that an origin lost and a replica had. Each
 region keeps them in a ledger; with mode: async, each node has its own. They are
-never deleted.`,
+deleted only when they are older than the log's retention.max_age.`,
 		Example: "  geomq ledger ls",
 	}
 	asGroup(ledger)
