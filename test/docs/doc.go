@@ -15,8 +15,9 @@
 //
 // # Guides
 //
-// The sh blocks of the guides run in the same way and must exit with 0. Each guide has its own session and directory
-// unless it continues another guide's deployment. Addresses such as 127.0.0.11 are mapped to a range reserved for the
-// run, and such blocks are skipped if loopback has only 127.0.0.1. Blocks marked text are not run. The tests are
-// skipped without bash.
+// The sh blocks of the guides run in the same way and must exit with 0. Each deployment of a guide has its own session
+// and directory, with the shell functions that begin the guide's first block. A block names its deployment after
+// "start", "--dev" or "geomq init --dir", or else continues the newest one. docs/backup.md continues the deployment
+// "trial" of docs/drills.md. Addresses such as 127.0.0.11 are mapped to a range reserved for the run, and such blocks
+// are skipped if loopback has only 127.0.0.1. Blocks marked text are not run. The tests are skipped without bash.
 package docs

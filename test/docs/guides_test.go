@@ -16,17 +16,14 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-// drills exercise the operator's procedures in more detail than the manual shows.
-var drills = []string{"test/docs/testdata/drills.md", "test/docs/testdata/loss-of-all-regions.md"}
-
 // prerequisites maps pages to the page whose deployments they continue to use.
-var prerequisites = map[string]string{"docs/backup.md": "test/docs/testdata/drills.md"}
+var prerequisites = map[string]string{"docs/backup.md": "docs/drills.md"}
 
-// TestGuideCommandsRun runs the sh blocks of README.md, of every document below docs/, and of the drills.
+// TestGuideCommandsRun runs the sh blocks of README.md and of every document below docs/.
 func TestGuideCommandsRun(t *testing.T) {
 	parallel.SkipUnlessSampled(t)
 	t.Parallel()
-	for _, document := range slices.Concat(documents(t), drills) {
+	for _, document := range documents(t) {
 		if prerequisites[document] != "" {
 			continue
 		}
@@ -67,7 +64,7 @@ type scenario struct {
 }
 
 // deployed finds the deployment that a block is about.
-var deployed = regexp.MustCompile(`(?m)(?:^start|--dev|-C) (\w+)`)
+var deployed = regexp.MustCompile(`(?m)(?:^start|^geomq init --dir|--dev|-C) (\w+)`)
 
 // scenarios groups blocks by deployment, so that they can run in parallel. A block that names no deployment belongs to
 // the previous scenario.
