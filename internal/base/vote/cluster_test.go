@@ -199,7 +199,7 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 		"no name":                  func(c *Config) { c.Self = "" },
 		"nobody votes":             func(c *Config) { c.Voters = Voters{} },
 		"odd voters":               func(c *Config) { c.Voters.Version = 0 },
-		"many logs":                func(c *Config) { c.Logs = make([]string, maxLogs+1) },
+		"many logs":                func(c *Config) { c.Logs = make([]string, MaxLogs+1) },
 		"a nameless log":           func(c *Config) { c.Logs = []string{""} },
 		"no ElectionTimeout":       func(c *Config) { c.ElectionTimeout = 0 },
 		"a broken clock":           func(c *Config) { c.Lease.Drift = 1 },

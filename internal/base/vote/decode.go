@@ -12,8 +12,9 @@ const (
 	format    = 1
 	maxRecord = 88 << 10
 	maxName   = 160
-	maxLogs   = 64
 	maxVoters = 15
+	// MaxLogs is the number of logs that a target can have, including its note. A Ready or Raise with more is ignored.
+	MaxLogs = 64
 	// maxNote limits the encoded size of a note.
 	maxNote = 8 << 10
 	// MaxEpochs is the number of epochs that a Position holds. A returning holder is rebuilt if it has more epochs than
@@ -117,8 +118,8 @@ func (r Record) body() string {
 }
 
 func checkPositions(positions []Position) string {
-	if len(positions) > maxLogs {
-		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(positions), maxLogs)
+	if len(positions) > MaxLogs {
+		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(positions), MaxLogs)
 	}
 	seen := map[string]bool{}
 	for _, p := range positions {

@@ -41,8 +41,8 @@ func (c Config) problem() string {
 		return fmt.Sprintf("the peer %.40q or the target %.40q has an invalid name", c.Self, c.Target)
 	case len(c.Voters.Members) == 0:
 		return "there are no voters"
-	case len(c.Logs) > maxLogs:
-		return fmt.Sprintf("%d logs exceed the limit of %d: split the target", len(c.Logs), maxLogs)
+	case len(c.Logs) > MaxLogs:
+		return fmt.Sprintf("%d logs exceed the limit of %d: split the target", len(c.Logs), MaxLogs)
 	case c.Incarnation >= maxNumber:
 		return "its incarnation number is out of range"
 	case c.PeerTimeout <= 0 || c.ElectionTimeout <= 0:
@@ -245,7 +245,7 @@ func older(r, s Record) bool {
 // learn merges offsets that writers may have used into m.known.
 func (m *Machine) learn(positions []Position) {
 	for _, r := range positions {
-		if _, there := m.known[r.Log]; there || len(m.known) < maxLogs {
+		if _, there := m.known[r.Log]; there || len(m.known) < MaxLogs {
 			m.known[r.Log] = m.known[r.Log].Merge(r)
 		}
 	}

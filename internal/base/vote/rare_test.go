@@ -127,13 +127,13 @@ func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 		}
 		p.step("a", Raise{Positions: positions})
 	}
-	add(1, maxLogs)
+	add(1, MaxLogs)
 	p.pass(5 * time.Second)
 	p.wantServing("a", true)
 	if room := p.machines["b"].Status().FreeLogSlots; room != 0 {
 		t.Errorf("b can track %d more logs", room)
 	}
-	add(maxLogs, maxLogs+10)
+	add(MaxLogs, MaxLogs+10)
 	p.pass(time.Second * 3 / 2)
 	p.wantServing("a", false)
 	p.pass(10 * time.Second)

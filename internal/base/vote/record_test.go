@@ -55,7 +55,7 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 		"a note about a log":           func(r *Record) { r.Positions[0].Note = "of whom?" },
 		"a note that says nothing":     func(r *Record) { r.Positions[0].Log = NoteLog },
 		"a note that is too long":      func(r *Record) { r.Positions[0].Log, r.Positions[0].Note = NoteLog, strings.Repeat("<", maxNote/6+1) },
-		"too many logs":                func(r *Record) { r.Positions = make([]Position, maxLogs+1) },
+		"too many logs":                func(r *Record) { r.Positions = make([]Position, MaxLogs+1) },
 		"no voters":                    func(r *Record) { r.Voters = Voters{} },
 		"voters out of order":          func(r *Record) { r.Voters.Members = []PeerID{"b", "a"} },
 		"a voter twice":                func(r *Record) { r.Voters.Members = []PeerID{"a", "a"} },
@@ -86,7 +86,7 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 func TestLargestRecordFits(t *testing.T) {
 	r := claimRecord()
 	r.Positions = nil
-	for i := range maxLogs - 1 {
+	for i := range MaxLogs - 1 {
 		table := geo.Epochs{}
 		for e := range MaxEpochs {
 			first := geo.Offset(maxNumber - 100 + 2*e)

@@ -29,7 +29,7 @@ type Status struct {
 
 // Status returns the status as of the last Step.
 func (m *Machine) Status() Status {
-	s := Status{Voters: m.voters, Settled: m.committed(m.voters), Voted: m.lastVote().Term, Claim: m.own().claim, Serving: m.serving, FreeLogSlots: maxLogs - len(m.known), Noted: m.known[NoteLog].Note != ""}
+	s := Status{Voters: m.voters, Settled: m.committed(m.voters), Voted: m.lastVote().Term, Claim: m.own().claim, Serving: m.serving, FreeLogSlots: MaxLogs - len(m.known), Noted: m.known[NoteLog].Note != ""}
 	for _, p := range m.voters.Members {
 		if m.reachable(p) {
 			s.Reachable = append(s.Reachable, p)

@@ -149,7 +149,9 @@ func (t *term) FillFacts(f *checkpoint.Facts) {
 // beyond last. The first call of a term also waits for all other logs and for the lease.
 func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
-	t.want(want)
+	if !t.want(want) {
+		return fmt.Errorf("the voters for the master of %s cannot track more than %d queues and logs: use fewer", id.Origin, vote.MaxLogs)
+	}
 	for {
 		t.mu.Lock()
 		have := t.granted[want.Log]
@@ -184,15 +186,21 @@ func (t *term) Reserved(id geo.CommitLog, next geo.Offset) (reserved bool, raise
 	return false, t.changed
 }
 
-// want requests a larger reservation for a log.
-func (t *term) want(r vote.Position) {
+// want requests a larger reservation for a log. It returns false if the voters have no room for another log.
+func (t *term) want(r vote.Position) bool {
 	t.submitting.Lock()
 	defer t.submitting.Unlock()
 	t.mu.Lock()
 	before, ok := t.wanted[r.Log]
 	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
 		t.mu.Unlock()
-		return
+		return true
+	}
+	// Each request names all logs. With one too many, the election would ignore every further request, and the producers
+	// of all logs would stop at their reservations.
+	if !ok && len(t.wanted) >= vote.MaxLogs {
+		t.mu.Unlock()
+		return false
 	}
 	t.wanted[r.Log] = r
 	positions := slices.Collect(maps.Values(t.wanted))
@@ -207,6 +215,7 @@ func (t *term) want(r vote.Position) {
 	case complete:
 		t.election.Submit(vote.Ready{Term: id, Positions: positions})
 	}
+	return true
 }
 
 // complete reports whether all planned logs have requested a reservation. mu must be held.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"strconv"
 	"testing"
 
 	"geomq/geo"
@@ -39,5 +40,22 @@ func TestProducersStopAtTheReservation(t *testing.T) {
 	master.end()
 	if reserved, raised := master.Reserved(orders, 201); reserved || raised != nil {
 		t.Errorf("I4: after the term, a message beyond the reservation is not dropped: %t, %v", reserved, raised)
+	}
+}
+
+func TestExcessLogDoesNotBlockOtherReservations(t *testing.T) {
+	master := &term{changed: make(chan struct{})}
+	master.begin(vote.Opening{Term: vote.Term{N: 1}})
+	for i := range vote.MaxLogs {
+		name := strconv.Itoa(i)
+		master.wanted[name] = vote.Position{Log: name}
+	}
+
+	excess := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+	if err := master.Reserve(t.Context(), excess, geo.FirstEpochs(), 0); err == nil {
+		t.Error("a log beyond the voters' limit got a reservation")
+	}
+	if len(master.wanted) > vote.MaxLogs {
+		t.Errorf("further requests name %d logs, so the election ignores them", len(master.wanted))
 	}
 }
