@@ -7,7 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// Opening is the progress of an origin's log recovery after a start.
+// Opening is the progress of an origin's log recovery after a start. Percent and RemainingSeconds are based on offsets,
+// so deletions and the gaps between epochs distort them.
 type Opening struct {
 	// State is one word: asking, pulling, waiting or skipping.
 	State string `json:"state"`

@@ -7,21 +7,39 @@
 //	GET /metrics                         Prometheus metrics
 //	GET /                                the dashboard
 //	GET /api/v1/status?scope=local|all   full status and assessment
-//	GET /api/v1/regions, /logs, /links   parts of the status, same parameter
-//	GET /api/v1/desk, /lags              dashboard data, same parameter
+//	GET /api/v1/status?stream=           this node's copy of one log, without a loss assessment
+//	GET /api/v1/regions, /logs, /links   parts of the status. With ?scope=
+//	GET /api/v1/desk, /lags              dashboard data. With ?scope=
 //	GET /api/v1/digests?stream=&first=&last=&step=1024|1&quick=1
 //	GET /api/v1/catalog, /clients        logs and buckets; connections. With ?region=&node=
 //	GET /api/v1/messages?stream=&from=|since=|before=&subject=&limit=&wait=&region=
 //	GET /api/v1/entries/{stream}/{offset}
-//	GET /api/v1/ledger?region=&stream=&open=&after=&limit=
-//	GET /api/v1/ledger/entry?region=&id=
+//	GET /api/v1/trace?stream=&id=&region=  the locations of a message
+//	GET /api/v1/later?log=&limit=        the pending delayed messages of all brokers of the region
+//	GET /api/v1/later/backlog?log=       the count of a log's pending delayed messages
+//	GET /api/v1/ledger?region=&node=&stream=&open=&after=&limit=
+//	GET /api/v1/ledger/entry?region=&node=&id=
 //	GET /api/v1/events?after=&kind=&log=&from=&limit=&wait=
 //	GET /api/v1/groups, /groups/{name}/history, /groups/{name}/dead-letters?limit=
+//	GET /api/v1/groups/{name}/members?region=&node=  a group's NATS and RocketMQ clients at one node
+//	GET /api/v1/durables/{name}?log=&team=  clients' durable consumers of that name in this region
+//	GET /api/v1/self                     the caller's identity, and the operations that it may run
+//	GET /api/v1/backup, /backup/stream, /backup/messages  the data that geomq backup reads. With ?region=
 //	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=  connectivity check between nodes
+//	GET /debug/pprof/{name}              a profile of the process
+//	GET /login                           makes a browser prompt for credentials
 //	POST /api/v1/do/log/purge, region/drain, …  operations
 //
 // routes.go has two tables: the read-only routes, and the operations with their roles. Both say what a team's user may do
 // without a role.
+//
+// In the response of /api/v1/later, the field missing lists the logs that have no leader. If nothing else is pending,
+// the status is then 503. A NATS client is listed as a member of a group while it waits for messages and for a minute
+// after a request, unless it consumes the stream of a single origin.
+//
+// In a response of /readyz, an elected master reports its remaining lease in the header Geomq-Lease. While a log with
+// the option confirm has links to too few regions, Geomq-Isolated gives the reason, and Geomq-Refusing is set if the log
+// refuses publishes. Gateways then prefer other regions.
 //
 // # Operations
 //
@@ -29,12 +47,34 @@
 // at most once, to a node of the region that must run it. The response is NDJSON: {"step":…} for progress, {} as a
 // keepalive, and finally {"outcome":…} or {"error":…}. A response without a final line was truncated; sending the
 // operation again completes it. With "dry_run" the steps are only planned. An operation is cancelled when its client
-// disconnects.
+// disconnects. It waits up to 3 s for a log that has no leader, and is refused after that.
 //
 // If there is a users file, each operation requires a role. On a non-loopback listener it also requires a login, a
 // client certificate or insecure: true. To prevent cross-site request forgery, it must have the Geomq-Verb header and
 // the content type application/json. Browsers send these cross-site only after a preflight request, which gets a 405. A
-// foreign Origin is also rejected.
+// foreign Origin is also rejected. The region that runs an operation authorizes it with its own users file.
+//
+// Backups and profiles require the role admin, and have the same conditions as operations on a non-loopback listener.
+//
+// # Teams
+//
+// A team's requests for other logs and groups are refused whether or not these exist. For a team, only the 1,000
+// pending messages of a log that are due first are searched. During an upgrade, a team's user cannot read through a
+// region that runs an earlier release.
+//
+// # Console
+//
+// The console shows a group's newest 1,000 dead letters, the 1,000 delayed messages that are due first, the keys of a
+// bucket's newest 2,000 revisions, and 1,000 connections of a node. Following a log keeps the newest 200 messages.
+// Without a subject filter, it skips messages when the log grows faster than the page reads. A group is marked as
+// falling behind if its oldest unprocessed message is more than 30 s old, or if it has a backlog and no members.
+//
+// # Metrics
+//
+// The label queue is 0 for a log with one queue, or "sole" if the log has also had numbered queues. geomq_troubles also
+// counts a region that has been suspect for 10 s without a failover decision. The publish latency includes queueing,
+// the fsync of flush sync, and the replication within a cluster. A log that is retired or being migrated has no
+// geomq_log_* metrics.
 //
 // # Guarantees
 //
@@ -42,6 +82,8 @@
 // unreachable. Such nodes appear in Status.Problems, and their data is omitted rather than stale. A digest stream ends
 // with {"done":true}, so truncation is detectable. Requests for unknown host names are rejected, to prevent DNS
 // rebinding.
+//
+// A status query waits 2 s for other nodes, and up to 6 s with many logs.
 //
 // Errors have the form {"error":{"code":"…","message":"…"}} and a matching status code.
 //

@@ -5,6 +5,9 @@
 //
 // While ReplaceFile runs, a reader sees either the old or the new contents.
 //
+// [LoadFile] and [LoadJSON] read a state file. Their error names the file. It wraps fs.ErrNotExist if the file is
+// missing, and [ErrCorrupt] if it cannot be decoded. [IsMissingOrCorrupt] distinguishes both from an I/O error.
+//
 // # Ports
 //
 // ReservePort reserves loopback ports for servers that will listen on them later, such as child processes and libraries

@@ -63,6 +63,9 @@
 // would need twice the space and a second startup path. Regions of several nodes are not supported, because the nodes
 // would refill each other from the bad disks.
 //
+// Before a region sets its files aside or removes itself, it checks that other regions have its entries. If its copy of
+// a log cannot be looked up, the operation fails as not ready. Only a log of which it has no copy is skipped.
+//
 // # Guarantees
 //
 // The decision with the highest term wins everywhere. Producers are blocked before other regions can learn that this

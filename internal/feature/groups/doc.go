@@ -9,6 +9,9 @@
 // executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two run at once,
 // a message may be processed twice, but is never skipped.
 //
+// worker.go has that goroutine's loop, and lists the consumers. reconcile.go reconciles one group in four phases: remove,
+// prepare, observe and advance. stall.go reports problems and stuck groups.
+//
 // A handover carries the pending messages to the next region, and members' replies are forwarded to it.
 //
 // A message that a producer resent in another region is stored in two origins' logs under the same key. The Coordinator

@@ -37,7 +37,7 @@
 // Every write is atomic: a new file is written, synced and renamed, and its directory is synced. If that fails, for
 // example on a full disk, the old file stays valid and the call returns an error. A corrupt or truncated file is
 // treated as missing, which is safe in both cases: no marker means unclean, and no checkpoint means no bound on which a
-// new epoch could wrongly rely.
+// new epoch could wrongly rely. [Load] leaves that decision to its caller, and returns the errors of sys.LoadFile.
 //
 // # Testing
 //

@@ -44,7 +44,8 @@
 // configured peak rate is.
 //
 // The broker asks Reserved before each write. If a master is cut off during a burst and uses up its reservation, further
-// messages wait, and are dropped without a reply when the lease ends.
+// messages wait, and are dropped without a reply when the lease ends. The check is part of group commit, so it is
+// missing for a log whose broker has logged that it could not enable group commit.
 //
 // # Leases
 //
@@ -60,6 +61,9 @@
 // consumers when a gateway moves it to the master. The refusal is an API error, because changing permissions needs a
 // server reload and gives the client no reason. A second stream for readers would need twice the disk, and a gateway
 // port for readers would be right for only some logs.
+//
+// A client reads from a slave by connecting to it directly. The metadata of the stream then has the keys
+// geomq.served_by and geomq.behind. A slave normally lags by milliseconds, and stalls if it is partitioned from its master.
 //
 // # Alternatives
 //
