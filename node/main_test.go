@@ -10,7 +10,7 @@ func TestMain(m *testing.M) {
 	// One test for each feature. The others run with -tags deployment.
 	parallel.Sample(
 		"TestLogsReplicateAtSameOffsets",
-		"TestLogsOfSeveralBrokers",
+		"TestApplicationsConsumeInCluster",
 		"TestSlaveTakesOverAfterCleanShutdown",
 		"TestOriginRecoversFromOldDisk",
 		"TestReplicaWithHoleIsRebuilt",

@@ -66,6 +66,7 @@ func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) 
 func preparePair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
 	parallel.SkipInShort(t)
+	parallel.SkipUnlessSampled(t)
 	p := &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
 	p.paths, p.votePaths = map[string]*lab.Proxy{}, map[string]*lab.Proxy{}
 	p.Origin = "us-east"

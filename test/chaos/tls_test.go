@@ -23,6 +23,7 @@ import (
 
 // Plaintext regions switch to TLS one at a time under load. They first accept both, and then require certificates.
 func TestRollingSwitchToTLS(t *testing.T) {
+	parallel.SkipUnlessSampled(t)
 	if parallel.Isolate(t) {
 		return
 	}

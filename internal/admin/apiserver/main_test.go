@@ -1,0 +1,9 @@
+package apiserver
+
+import (
+	"testing"
+
+	"geomq/internal/testkit/parallel"
+)
+
+func TestMain(m *testing.M) { parallel.Run(m, 8) }
