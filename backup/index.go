@@ -134,6 +134,22 @@ func List(ctx context.Context, from store.Store) (all []*Index, err error) {
 	return all, err
 }
 
+// Regions returns the sorted names of the regions that have a backup, even an unreadable one. It reads no index.
+func Regions(ctx context.Context, from store.Store) ([]geo.Region, error) {
+	var regions []geo.Region
+	for object, err := range from.List(ctx, indexes) {
+		if err != nil {
+			return nil, err
+		}
+		id := strings.TrimPrefix(object.Name, indexes)
+		if !startTime(id).IsZero() { // otherwise the object is not a backup
+			regions = append(regions, regionOf(id))
+		}
+	}
+	slices.Sort(regions)
+	return slices.Compact(regions), nil
+}
+
 // Open reads the index of one backup. The error wraps ErrNone if the backup does not exist.
 func Open(ctx context.Context, from store.Store, id string) (*Index, error) {
 	var x Index

@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,5 +31,8 @@ func TestNewestFailsIfLatestIndexIsUnreadable(t *testing.T) {
 		if _, err := backup.Newest(t.Context(), in, region); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), cut) {
 			t.Errorf("of region %q: %v", region, err)
 		}
+	}
+	if regions, err := backup.Regions(t.Context(), in); err != nil || !slices.Equal(regions, []geo.Region{"east", "us-east"}) {
+		t.Errorf("regions with a backup: %v, %v", regions, err)
 	}
 }

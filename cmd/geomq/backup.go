@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -213,16 +214,24 @@ func newBackupList(a *app) *cobra.Command {
 
 func newBackupCheck(a *app) *cobra.Command {
 	var asJSON bool
+	var region string
 	cmd := &cobra.Command{
 		Use:   "check ADDRESS [BACKUP]",
 		Short: "Verify a backup without restoring it",
 		Long: `check reads a whole backup: BACKUP, or the newest one. It verifies the checksum
 of every object, and compares every sealed block of a log with its origin's
-seal. If it finds corruption, it lists it and exits with code 1.` + addressHelp,
-		Example: `  geomq backup check /backups/us-east`,
-		Args:    arguments("ADDRESS", "[BACKUP]"),
+seal. If it finds corruption, it lists it and exits with code 1.
+
+If several regions share ADDRESS, run it for each of them with --region.` + addressHelp,
+		Example: `  geomq backup check /backups/us-east
+  geomq backup check s3://backups/geomq --region eu-west`,
+		Args: arguments("ADDRESS", "[BACKUP]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, index, err := openBackup(cmd.Context(), args[0], "", args[1:])
+			named := len(args) > 1
+			if named && region != "" {
+				return usagef("specify either BACKUP or --region")
+			}
+			from, index, err := openBackup(cmd.Context(), args[0], geo.Region(region), args[1:])
 			if err != nil {
 				return err
 			}
@@ -238,11 +247,31 @@ seal. If it finds corruption, it lists it and exits with code 1.` + addressHelp,
 			} else {
 				err = a.printLines(append([]string{index.ID}, reportLines(report)...))
 			}
+			if !named && region == "" {
+				a.noticeOtherRegions(cmd.Context(), from, index.Region.Region, "checked")
+			}
 			return errors.Join(err, corruptionError(report))
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
+	cmd.Flags().StringVar(&region, "region", "", "check the newest backup of `REGION`")
 	return cmd
+}
+
+// noticeOtherRegions names the regions that a command has left out, because it chose the newest backup of any region.
+// done says what the command did with that backup.
+func (a *app) noticeOtherRegions(ctx context.Context, from store.Store, chosen geo.Region, done string) {
+	regions, err := backup.Regions(ctx, from)
+	if err != nil {
+		a.notice("could not find out whether other regions have backups at this address: %s", term.Clean(err.Error()))
+		return
+	}
+	others := slices.DeleteFunc(regions, func(r geo.Region) bool { return r == chosen })
+	if len(others) == 0 {
+		return
+	}
+	text := fmt.Sprintf("only %s was %s, but this address also has backups of %s: repeat the command for each, as with --region %s", chosen, done, joined(others), others[0])
+	a.notice("%s", term.Clean(text))
 }
 
 // openBackup opens the named backup, or the newest backup of region. An empty region matches any.

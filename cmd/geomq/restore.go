@@ -143,6 +143,9 @@ func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error 
 	if err != nil {
 		return explainRestore(err)
 	}
+	if f.region == "" && f.id == "" {
+		a.noticeOtherRegions(ctx, from, index.Region.Region, "restored")
+	}
 	if len(args) < 2 {
 		age := time.Since(index.Began)
 		a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
