@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,7 +79,10 @@ func TestDrainAndFailback(t *testing.T) {
 	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {})
 	refused("drain of a drained region", err)
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+		outcome, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+		if err == nil && !strings.Contains(outcome.Text, "back now, or, if it was recently stopped or unreachable, once") {
+			t.Errorf("the failback reports: %s", outcome.Text)
+		}
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")

@@ -18,7 +18,7 @@ func newDrain(a *app) *cobra.Command {
 		Use:   "drain REGION",
 		Short: "Fail a region over without data loss, so that it can be stopped",
 		Long: `drain closes the logs of REGION to producers, waits until all other regions have
-its messages, and fails over to the next region. REGION can then be stopped. It
+its messages, and fails over to another region. REGION can then be stopped. It
 fails back automatically when it restarts; "geomq failback" does so without a
 restart.
 
@@ -55,7 +55,7 @@ func newFailover(a *app) *cobra.Command {
 happens automatically within seconds, when a majority of regions and witnesses
 cannot reach it, or when it has lost its quorum, its master or its storage. Use
 this command if failover.takeover is manual, if too few voters are left for a
-majority, or to choose a failover region other than the next one.
+majority, or to choose the failover region yourself with --to.
 
 It is refused for a region that is reachable and healthy; use "geomq region
 drain", which loses no data. --force fails the region over anyway, until "geomq
@@ -143,7 +143,8 @@ func newFailback(a *app) *cobra.Command {
 		Long: `failback moves the work of REGION back from its failover region, and reopens its
 logs if they were drained. By default this happens automatically once the region
 has been healthy for failover.home_after; this command does not wait for that.
-It is refused until replication has caught up in both directions.
+It is refused until the region has recovered its logs, and replication has
+caught up in both directions.
 
 If half or more of the voters are unreachable, --stopped confirms that you have
 verified that they are stopped.` + operationHelp,

@@ -196,7 +196,7 @@ func (m *Machine) FailbackBlocker(answered bool) string {
 	case m.own.Fault != "":
 		return m.own.Fault
 	case !m.own.Serves:
-		return "its logs are not open"
+		return "its logs are not open; run geomq status for the reason, and try again when they are"
 	case m.healthySince == 0 && !answered:
 		return "it has no two-way connection with a majority of the voters"
 	}

@@ -109,6 +109,14 @@ func TestFailbackWaitsForReplication(t *testing.T) {
 	}
 }
 
+func TestFailbackBlockerOfClosedLogsNamesTheNextStep(t *testing.T) {
+	m := New(Config{Self: "us-east", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
+	m.Step(time.Second, Tick{Own: Own{Serves: false}})
+	if blocker := m.FailbackBlocker(false); !strings.Contains(blocker, "not open; run geomq status") {
+		t.Errorf("blocker %q", blocker)
+	}
+}
+
 // TestStepIsLinearInRegions matters because a node takes a step for each report of each region. It counts allocations,
 // since each poll of the voters allocates a list.
 func TestStepIsLinearInRegions(t *testing.T) {

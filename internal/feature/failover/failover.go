@@ -140,7 +140,9 @@ func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, rep
 			})
 		})
 	}
-	text := fmt.Sprintf("%s has failed back; gateways move its clients back once it has been healthy for %s (gateway.home_after)", req.Region, ctrl.Settings.Current().Gateway.HomeAfter)
+	// A drain does not reset the time for which a gateway has seen a broker healthy, but an outage or a restart does.
+	text := fmt.Sprintf("%s has failed back; gateways move its clients back now, or, if it was recently stopped or unreachable, once it has been healthy for their home_after (%s on this node)",
+		req.Region, ctrl.Settings.Current().Gateway.HomeAfter)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would fail back from %s", req.Region, before.StandIn)
 	}
