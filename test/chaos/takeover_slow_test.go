@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,6 +77,9 @@ func TestSlowManualTakeover(t *testing.T) {
 		}
 		return err
 	})
+	if out, _ := testkit.Run(t, "status", "--json", "--admin", r.admin("eu-west")); !strings.Contains(out, "failover.takeover is manual") {
+		t.Errorf("the status does not say why us-east has not failed over:\n%s", out)
+	}
 	if out, code := testkit.Run(t, "failover", "--from", "us-east", "--yes", "--admin", r.admin("eu-west")); code != 0 {
 		t.Fatalf("failover exits with %d:\n%s", code, out)
 	}

@@ -99,6 +99,8 @@ type Region struct {
 	// FailoverOrder lists the regions that take over for this one, according to the responding node's configuration. A
 	// witness knows no logs, and omits it.
 	FailoverOrder []states.Candidate `json:"failover_order,omitempty"`
+	// ManualFailover is set if the responding node has failover.takeover: manual.
+	ManualFailover bool `json:"manual_failover,omitempty"`
 	// Stopped is when the region's last node shut down cleanly, if no node is running.
 	Stopped time.Time `json:"stopped,omitzero"`
 }

@@ -206,6 +206,7 @@ func regionsFrom(own api.Status, peers []api.Node, answering map[nodeID]bool) []
 		known.Standing = r.Standing
 		known.Stopped = r.Stopped
 		known.FailoverOrder = r.FailoverOrder
+		known.ManualFailover = r.ManualFailover
 	}
 	for _, n := range peers {
 		n.Answering = answering[idOf(n)]

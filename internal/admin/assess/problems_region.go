@@ -18,6 +18,9 @@ func regionProblems(s *api.Status, r *api.Region) []api.Problem {
 	case states.Suspect:
 		p.Grave = s.At.Sub(r.Standing.Since) >= offlineGracePeriod // a majority would have decided by now
 		p.Text = fmt.Sprintf("%s; if no majority can decide, fail over manually: geomq failover --from %s", r.Standing, r.Name)
+		if r.ManualFailover {
+			p.Text = fmt.Sprintf("%s; failover.takeover is manual, so it will not fail over until you run: geomq failover --from %s", r.Standing, r.Name)
+		}
 	case states.Down:
 		p.Grave = true
 		p.Text = fmt.Sprintf("%s; start its nodes and it fails back", r.Standing)

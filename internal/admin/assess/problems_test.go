@@ -167,6 +167,19 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 	}
 }
 
+func TestSuspectRegionReportsManualFailover(t *testing.T) {
+	for manual, want := range map[bool]string{false: "if no majority can decide", true: "failover.takeover is manual"} {
+		own := apitest.ThreeRegionStatus()
+		own.Regions[1].Standing = states.Decision{Region: "eu-west", State: states.Suspect, StandIn: "eu-west"}
+		own.Regions[1].ManualFailover = manual
+		merged := Merge(own, nil, nil)
+		problems := regionProblems(&merged, &merged.Regions[1])
+		if len(problems) != 1 || !strings.Contains(problems[0].Text, want) {
+			t.Errorf("manual %v: %+v", manual, problems)
+		}
+	}
+}
+
 func TestCriticalProblemsComeFirst(t *testing.T) {
 	s := apitest.ThreeRegionStatus(apitest.Held("us-east", 9, func(l *api.Log) { l.Ledger = &api.LedgerCount{Open: 1} }), apitest.Held("eu-west", 9), disk(api.Disk{State: api.DiskFull}))
 	if all := Assess(s).Troubles; len(all) != 2 || all[0].Kind != api.ProblemDisk || all[1].Kind != api.ProblemLedger {
