@@ -124,7 +124,8 @@ func (s *Server) denyReason(a caller, needed users.Role, what string) string {
 	}
 	var others []string
 	for _, u := range s.users().Users() {
-		if u.Admin.Covers(needed) {
+		// A user who can only view is often a machine, such as a gateway.
+		if u.Admin.Covers(needed) && u.Admin.Covers(users.Operate) {
 			others = append(others, u.Name)
 		}
 	}
@@ -132,9 +133,9 @@ func (s *Server) denyReason(a caller, needed users.Role, what string) string {
 	if a.role != "" {
 		has = "has the role " + string(a.role)
 	}
-	given := "no user has it: grant it in the users file"
+	given := "have it granted to you in the users file"
 	if len(others) > 0 {
-		given = "ask " + strings.Join(others[:min(len(others), 5)], ", ") + ", or have it granted to you in the users file"
+		given = "ask " + strings.Join(others[:min(len(others), 5)], ", ") + ", or " + given
 	}
 	return fmt.Sprintf("%s %s, but %s requires the role %s; %s", a.name, has, what, needed, given)
 }

@@ -172,8 +172,12 @@ func TestDenialNamesAuthorizedUsers(t *testing.T) {
 	if _, err = as(t, s, "operator").Do(t.Context(), api.DropDeadRequest{Name: "BILLING", Log: "ORDERS-DLQ@us-east", Offset: 1}, nil); !strings.Contains(fmt.Sprint(err), "group dead-letters drop requires") {
 		t.Errorf("the error does not name the command: %v", err)
 	}
-	if _, err := as(t, s, "app").Status(t.Context(), api.ScopeLocal); !errors.Is(err, api.ErrForbidden) || !strings.Contains(err.Error(), "app has no admin role") {
-		t.Errorf("%v", err)
+	_, err = as(t, s, "app").Status(t.Context(), api.ScopeLocal)
+	if !errors.Is(err, api.ErrForbidden) || !strings.Contains(err.Error(), "app has no admin role") {
+		t.Fatalf("%v", err)
+	}
+	if text := err.Error(); strings.Contains(text, "viewer") || !strings.Contains(text, "operator") || !strings.Contains(text, "root") {
+		t.Errorf("the error must name operator and root, but not viewer: %s", text)
 	}
 }
 
