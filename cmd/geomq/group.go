@@ -295,10 +295,10 @@ func groupLines(out term.Output, g *admin.Group) []string {
 	lines = append(lines, t.Lines(out)...)
 	for _, p := range g.Parts {
 		if p.Repeats > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were skipped as duplicates of messages in another region's log", term.Count(p.Repeats), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  the group skipped %s of %s that another region's log also has", plural(int(p.Repeats), "duplicate message"), p.Log)))
 		}
 		if p.Twice > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were processed twice: a region that was declared down had also processed them", term.Count(p.Twice), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  the group processed %s of %s twice: in a region that was declared down, and in its failover region", plural(int(p.Twice), "message"), p.Log)))
 		}
 		if p.WaitsFor != "" {
 			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, to preserve order", p.Log, p.WaitsFor)))

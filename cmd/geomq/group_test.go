@@ -57,6 +57,13 @@ func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]a
 	return []admin.DeadLetter{letter}, nil
 }
 
+func TestGroupShowCountsDuplicates(t *testing.T) {
+	g := admin.Group{Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Repeats: 1, Twice: 1}, {Log: "ORDERS@eu-west", Repeats: 2, Twice: 3}}}
+	contains(t, strings.Join(groupLines(newCLI(nil).app.out, &g), "\n"),
+		"skipped 1 duplicate message of ORDERS@us-east", "processed 1 message of ORDERS@us-east twice",
+		"skipped 2 duplicate messages of ORDERS@eu-west", "processed 3 messages of ORDERS@eu-west twice")
+}
+
 func TestDeadLetters(t *testing.T) {
 	d := newDeployment(t, 5)
 	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING").out, "ORDERS-DLQ@eu-west/4", "ORDERS@us-east/17", "orders.created.1")

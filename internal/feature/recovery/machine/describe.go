@@ -155,7 +155,7 @@ func (m *Machine) describeEstimate(asked string) string {
 	when := h.heartbeat.At.UTC().Format(time.RFC3339)
 	entries := h.heartbeat.Beyond(m.kept())
 	if entries == 0 {
-		return fmt.Sprintf("%s. When %s received its last heartbeat, at %s, none was missing; any entries that it accepted later are", unknown, h.region, when)
+		return fmt.Sprintf("%s. When %s received its last heartbeat, at %s, no entry was missing. If the origin accepted entries after that, they are missing", unknown, h.region, when)
 	}
 	window := ""
 	if h.heartbeat.Window > 0 {
