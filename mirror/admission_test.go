@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/geo"
@@ -146,6 +147,30 @@ func TestAdmissionLimitsDialsWhileHolderIsDown(t *testing.T) {
 		}
 		c.revive("us-east")
 		c.stream(time.Second, "us-east")
+	})
+}
+
+func TestRetriesKeepTheTimeOfTheFirstFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link := &Link{status: LinkStatus{State: StateConnecting, Since: time.Now()}}
+		for i, step := range []struct {
+			state State
+			cause Cause
+			age   time.Duration
+		}{
+			{StateWaiting, CauseLost, 0},
+			{StateConnecting, "", time.Second},
+			{StateWaiting, CauseLost, 2 * time.Second},
+			{StateStreaming, "", 0},
+			{StateWaiting, CauseLost, 0},
+			{StateHalted, CauseDenied, 0},
+		} {
+			time.Sleep(time.Second)
+			link.setState(step.state, step.cause, "")
+			if age := time.Since(link.status.Since); link.status.State != step.state || age != step.age {
+				t.Errorf("step %d: %s for %s, want %s for %s", i, link.status.State, age, step.state, step.age)
+			}
+		}
 	})
 }
 

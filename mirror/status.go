@@ -22,6 +22,9 @@ const (
 	StateClosed     State = "closed"     // Run has returned
 )
 
+// reconnects reports whether a link in this state is trying to get a session.
+func (s State) reconnects() bool { return s == StateWaiting || s == StateConnecting }
+
 // LinkStatus is a snapshot of a link. Totals start at NewLink.
 type LinkStatus struct {
 	Log geo.CommitLog
@@ -33,7 +36,8 @@ type LinkStatus struct {
 	// Holders describes each region that the link may pull from.
 	Holders []HolderStatus
 	State   State
-	Since   time.Time
+	// Since is when the link entered State. Retries after a failure do not change it.
+	Since time.Time
 	// Cause and Reason explain why a link is waiting or halted.
 	Cause  Cause
 	Reason string
@@ -184,9 +188,12 @@ func (l *Link) Status() LinkStatus {
 func (l *Link) setState(state State, cause Cause, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.status.State != state {
-		l.status.State, l.status.Since = state, time.Now()
+	// A link that has failed alternates between waiting and connecting. Since then shows how long that has lasted.
+	retrying := l.status.Cause != "" && l.status.State.reconnects() && state.reconnects()
+	if l.status.State != state && !retrying {
+		l.status.Since = time.Now()
 	}
+	l.status.State = state
 	if cause != "" || state == StateStreaming {
 		l.status.Cause, l.status.Reason = cause, reason
 	}

@@ -48,7 +48,8 @@ type Link struct {
 	// Cause is a one-word code for why the link is waiting or halted. Reason explains it.
 	Cause  string `json:"cause,omitempty"`
 	Reason string `json:"reason,omitempty"`
-	// Since is when the link entered State.
+	// Since is when the link entered State. While a link alternates between waiting and connecting, it is the time of the
+	// first failure.
 	Since time.Time `json:"since,omitzero"`
 
 	// Applied is the replica's last offset. Head is the latest known last offset at From.
