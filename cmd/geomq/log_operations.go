@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"time"
 
@@ -63,14 +62,6 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.P
 		return err
 	}
 	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
-	if errors.Is(err, admin.ErrForbidden) {
-		// The error asks for the role view, which would not suffice. A node checks the role before it reads a request,
-		// so a dry run for any origin is refused with the role that a purge needs.
-		op.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: "any"}.Stream()
-		if _, refusal := d.node.Do(ctx, asDryRun(op), nil); errors.Is(refusal, admin.ErrForbidden) {
-			return refusal
-		}
-	}
 	if err != nil {
 		return err
 	}
