@@ -48,7 +48,7 @@ func writeStore(t *testing.T, path string) {
 		fillStore(t, region, i*100)
 	}
 	runOperation(t, r, "group", "create", storedGroup, "--topic", Topic, "--max-deliver", "1")
-	rejected := consumeSome(t, r.All()[0])
+	consumed, rejected := consumeSome(t, r.All()[0])
 	runOperation(t, r, "log", "queues", Log, "3", "--region", "us-east")
 	fillStore(t, r.All()[0], 1000)
 	runOperation(t, r, "log", "purge", "EVENTS@us-east", "--before", "10")
@@ -69,8 +69,19 @@ func writeStore(t *testing.T, path string) {
 
 	var want contents
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
-		want, err = contentsOf(ctx, t, r)
-		return err
+		if want, err = contentsOf(ctx, t, r); err != nil {
+			return err
+		}
+		// A consumer that is still crossing the gap before a new epoch does not count the messages after it.
+		stored, left := 0, 0
+		for log, n := range want.Left {
+			stored += len(want.Streams["us-east"][log])
+			left += int(n)
+		}
+		if left != stored-consumed {
+			return fmt.Errorf("the backlog is %v, but %d of %d messages were consumed", want.Left, consumed, stored)
+		}
+		return nil
 	})
 	want.Bucket, want.TeamStream, want.Delayed, want.Backup = bucket, teamStream, delayed, true
 	if err := os.Mkdir(filepath.Join(dir, backupDir), 0o700); err != nil {
@@ -213,7 +224,7 @@ func fillStore(t *testing.T, region Region, from int) {
 }
 
 // consumeSome consumes some of the group's messages, and returns how many of them it rejected.
-func consumeSome(t *testing.T, region Region) (rejected int) {
+func consumeSome(t *testing.T, region Region) (consumed, rejected int) {
 	t.Helper()
 	js := connect(t, region)
 	var messages jetstream.MessageBatch
@@ -235,7 +246,7 @@ func consumeSome(t *testing.T, region Region) (rejected int) {
 	if n < 10 {
 		t.Fatalf("the group got %d messages", n)
 	}
-	return n / 5
+	return n, n / 5
 }
 
 // loseTail restores an old image of us-east while eu-west is down, so that eu-west's extra entries move to its ledger.
