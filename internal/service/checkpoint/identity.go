@@ -26,7 +26,8 @@ func (i identity) copied(now identity, sameBoot bool) bool {
 	return i.ID != now.ID || i.Inode != now.Inode || i.Modified != now.Modified || otherDevice || recreated
 }
 
-// identify returns the identity of the file at path, creating the file if it is missing or corrupt.
+// identify returns the identity of the file at path, creating the file if it cannot be read. The directory then
+// counts as a copy, whose logs are recovered, which is safer than not starting.
 func identify(path string) (identity, error) {
 	body, err := Load(path)
 	if err != nil {
