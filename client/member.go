@@ -24,7 +24,8 @@ type member struct {
 	*workSession
 	consumer jetstream.ConsumerConfig
 	from     source
-	prefetch int // messages to fetch in addition to the next one
+	slots    chan struct{} // see worker.slots
+	prefetch int           // messages to fetch in addition to the next one
 }
 
 func (m *member) run(ctx context.Context) {
@@ -72,7 +73,11 @@ func (m *member) process(batch []*delivery) (done, failed []*delivery) {
 			owned = append(owned, d)
 		}
 	}
-	m.runHandler(owned)
+	if len(owned) > 0 {
+		m.slots <- struct{}{}
+		m.runHandler(owned)
+		<-m.slots
+	}
 	for _, d := range owned {
 		close(d.task.done)
 	}

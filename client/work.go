@@ -127,7 +127,10 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 			stop()
 		}
 	})()
-	w := &worker{cfg: cfg, filter: condition, do: do, limit: limit, handlerCtx: handlerCtx, start: time.Now(), tasks: map[messagePosition]*task{}}
+	w := &worker{
+		cfg: cfg, filter: condition, do: do, limit: limit, handlerCtx: handlerCtx, start: time.Now(),
+		slots: map[string]chan struct{}{}, tasks: map[messagePosition]*task{},
+	}
 	defer w.members.Wait()
 	for {
 		nc, err := w.picker.connect(ctx, w.cfg.URL, w.connectionName(), w.cfg.Options)
@@ -171,6 +174,9 @@ type worker struct {
 	at         Broker
 	picker     addressPicker
 	members    sync.WaitGroup
+	// slots limits the calls of do for each stream to cfg.AtOnce. After a failback or a lost connection, the members of
+	// the previous session may still be in do when those of the next one receive messages.
+	slots map[string]chan struct{}
 
 	mu sync.Mutex
 	// tasks holds the messages that are being processed, and processed messages whose acknowledgement was never
@@ -313,8 +319,11 @@ func (s *workSession) join(ctx context.Context) error {
 			return fmt.Errorf("look for the group %s at %s: %w", s.cfg.Group, id, denied(s.js.Conn(), "$JS.API", err))
 		}
 		s.joined[name], s.started = true, true
+		if s.slots[name] == nil {
+			s.slots[name] = make(chan struct{}, s.cfg.AtOnce)
+		}
 		for range s.cfg.AtOnce {
-			m := &member{workSession: s, consumer: consumer.CachedInfo().Config}
+			m := &member{workSession: s, slots: s.slots[name], consumer: consumer.CachedInfo().Config}
 			m.from = source{stream: name, log: id.Log, keys: &s.keyRules, origin: id.Origin, replica: logstream.IsReplica(&info.Config), form: logstream.FormOf(s.js, info)}
 			s.active.Go(func() { m.run(ctx) })
 		}

@@ -199,7 +199,8 @@ func TestSlowMemberFailsBackWithoutInterruptingItsHandler(t *testing.T) {
 	}
 }
 
-// The failover region waits 5 s for a message in flight, and then hands it over to the home region, which redelivers it.
+// The failover region waits 5 s for a message in flight, and then hands it over to the home region, which delivers the
+// next one. The member must not start that while its handler is still running.
 func TestSlowMessageInFlightDuringFailbackIsProcessedOnce(t *testing.T) {
 	t.Parallel()
 	const home = "ORDERS@us-east"
