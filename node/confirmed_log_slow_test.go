@@ -170,8 +170,8 @@ func TestSlowWipedOriginWaitsForTheRegionThatHasConfirmed(t *testing.T) {
 		case <-time.After(3 * openWait):
 		}
 	}
+	w.pause("ap-south") // otherwise it could confirm before eu-west
 	w.publishConfirmed(w.client("us-east"), "first", "eu-west")
-	w.pause("ap-south")
 	w.publishConfirmed(w.client("us-east"), "second", "eu-west")
 	wipeWithoutEUWest()
 	w.start("eu-west")
