@@ -107,26 +107,31 @@ func launch(t testing.TB, o lab.Options) *deployment {
 func deploy(t testing.TB, o lab.Options) *deployment {
 	t.Helper()
 	d := launch(t, o)
-	testkit.Await(t, lab.Timeout, func(ctx context.Context) error {
-		// A producer caches its route for 30 s, so each attempt needs a new one.
-		p := d.producer(t)
-		defer p.Shutdown()
-		var brokers []string
-		for range queues * len(o.Regions) {
-			result, err := trySend(ctx, p, message("probe", "probe"))
-			if err != nil {
-				return err
-			}
-			brokers = append(brokers, result.MessageQueue.BrokerName)
-		}
-		for _, region := range o.Regions {
-			if !slices.Contains(brokers, string(region)) {
-				return fmt.Errorf("%s is not among the brokers %v", region, brokers)
-			}
-		}
-		return nil
-	})
+	// A client asks any one name server, and caches the route for 30 s. So all of them must know all regions first.
+	for _, nameServer := range d.nameServers {
+		testkit.Await(t, lab.Timeout, func(ctx context.Context) error { return d.checkRoute(ctx, t, nameServer, o.Regions) })
+	}
 	return d
+}
+
+// checkRoute returns an error unless a new producer that uses the name server reaches all regions.
+func (d *deployment) checkRoute(ctx context.Context, t testing.TB, nameServer string, regions []geo.Region) error {
+	p := d.producer(t, producer.WithNsResolver(primitive.NewPassthroughResolver([]string{nameServer})))
+	defer p.Shutdown()
+	var brokers []string
+	for range queues * len(regions) {
+		result, err := trySend(ctx, p, message("probe", "probe"))
+		if err != nil {
+			return err
+		}
+		brokers = append(brokers, result.MessageQueue.BrokerName)
+	}
+	for _, region := range regions {
+		if !slices.Contains(brokers, string(region)) {
+			return fmt.Errorf("%s is not among the brokers %v", region, brokers)
+		}
+	}
+	return nil
 }
 
 // run runs the cases in parallel on the deployment. Each gets its name as its topic.
