@@ -3,9 +3,15 @@
 package chaos
 
 import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -38,6 +44,8 @@ func TestSlowDrillDetectsBypassedAndStoppedGateways(t *testing.T) {
 	}
 }
 
+var backendUp = regexp.MustCompile(`geomq_gateway_backend_state{.*state="up"} 1`)
+
 // startWithPartialLogs starts three regions. us-east has a gateway that prefers eu-west, and each of the given logs is
 // held by us-east and one other region.
 func startWithPartialLogs(t *testing.T, others map[geo.LogName]geo.Region) (r *Regions, drill []string) {
@@ -51,6 +59,17 @@ func startWithPartialLogs(t *testing.T, others map[geo.LogName]geo.Region) (r *R
 		}
 	}})
 	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
+	// Just after the start, the gateway would move its clients to whichever backend it first finds ready.
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		metrics, err := scrapeMetrics(r.site(t, "us-east"))
+		if err != nil {
+			return err
+		}
+		if up := len(backendUp.FindAllString(metrics, -1)); up < 3 {
+			return fmt.Errorf("%d of the gateway's backends are up", up)
+		}
+		return nil
+	})
 	return r, []string{"drill", "us-east", "--subject", "PAYMENTS.drill", "--hold", "1s", "--yes", "--admin", r.site(t, "eu-west").Admin}
 }
 
@@ -83,4 +102,14 @@ func TestSlowDrillFailsIfNoRegionHasAllLogs(t *testing.T) {
 	if code != 1 || !strings.Contains(out, limit) || !strings.Contains(out, "connected to eu-west, which does not hold REFUNDS") {
 		t.Errorf("the drill exited with code %d:\n%s", code, out)
 	}
+}
+
+func scrapeMetrics(site *site) (string, error) {
+	response, err := http.Get(site.Admin + "/metrics")
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	return string(text), err
 }

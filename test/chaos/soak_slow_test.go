@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -268,16 +266,6 @@ func numberAfter(text, prefix string) (value float64, err error) {
 	}
 	_, err = fmt.Sscan(rest, &value)
 	return value, err
-}
-
-func scrapeMetrics(site *site) (string, error) {
-	response, err := http.Get(site.Admin + "/metrics")
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	return string(text), err
 }
 
 func metricOf(name string) func(*soak, *site) (float64, error) {
