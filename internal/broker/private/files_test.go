@@ -430,6 +430,25 @@ func TestSalvageCompressedFileWithWrongChecksum(t *testing.T) {
 	}
 }
 
+func TestSalvageFileWithGapShorterThanARecord(t *testing.T) {
+	dir := t.TempDir()
+	s := startFileServer(t, dir, -1)
+	s.publish(t, 100)
+	stop(s.server)
+	path := blockPath(s.files.msgs(), 2)
+	data, err := os.ReadFile(path)
+	must(t, err)
+	must(t, os.WriteFile(path, append(make([]byte, minRecord-3), data...), 0o600))
+	must(t, s.files.DropIndex())
+	_, err = s.files.Salvage(2, 0)
+	must(t, err)
+	s = startFileServer(t, dir, -1)
+	defer stop(s.server)
+	if n := len(s.contents(t).Messages); n != 100 {
+		t.Errorf("%d messages are readable, want 100", n)
+	}
+}
+
 // Whatever happens to older block files, Fill restores the stream, and its result survives a rebuild from the files.
 func TestFillRestoresDamagedBlocks(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {

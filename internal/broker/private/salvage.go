@@ -2,7 +2,6 @@ package private
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,7 +67,10 @@ func (f Files) Salvage(number uint32, end geo.Offset) (corrupt bool, err error) 
 	if uint64(end) > file.last() {
 		marker = []record{{seq: uint64(end) | skipped, time: time.Now().UnixNano()}}
 	}
-	if f.Compressed(number) {
+	// If the first bytes of a compressed file are damaged, it looks uncompressed. Its first record may still be readable,
+	// after a header that is too short to be padded.
+	shortGap := slices.ContainsFunc(file.gaps, func(gap span) bool { return gap.end-gap.start < minRecord })
+	if f.Compressed(number) || shortGap {
 		if file.intact() {
 			return false, nil
 		}
@@ -93,9 +95,6 @@ func pad(path string, c codec, f *blockFile, marker []record) error {
 	}
 	defer file.Close()
 	for _, gap := range f.gaps {
-		if gap.end-gap.start < minRecord {
-			return fmt.Errorf("%d bytes at position %d are not a whole record", gap.end-gap.start, gap.start)
-		}
 		padding := record{seq: skipped, body: make([]byte, gap.end-gap.start-minRecord)}
 		if _, err := file.WriteAt(c.encode([]record{padding}), int64(gap.start)); err != nil {
 			return err
