@@ -110,7 +110,7 @@ func (d *digestStream) end(err error) {
 		fail(d.w, err)
 	case err != nil:
 		_, code := classify(err)
-		d.lines.Encode(api.ErrorBody{&api.ErrorText{Code: code, Message: err.Error()}})
+		d.lines.Encode(api.ErrorBody{Error: &api.ErrorText{Code: code, Message: err.Error()}})
 	default:
 		d.w.Header().Set("Content-Type", "application/x-ndjson")
 		d.lines.Encode(api.DoneLine{Done: true})

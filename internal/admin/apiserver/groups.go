@@ -26,7 +26,7 @@ func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
 	if !isLocal(r) && len(groups) > 0 {
 		s.addLeaderReports(r.Context(), groups)
 	}
-	api.WriteJSON(w, http.StatusOK, api.GroupList{visibleTo(r).groups(groups)})
+	api.WriteJSON(w, http.StatusOK, api.GroupList{Groups: visibleTo(r).groups(groups)})
 }
 
 // addLeaderReports completes groups with the fields that only the leader of a part's log knows. A node that does not
@@ -84,7 +84,7 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !team.group(r.PathValue("name"), l.Log) })
-	api.WriteJSON(w, http.StatusOK, api.DeadLetterList{append([]api.DeadLetter{}, letters...)})
+	api.WriteJSON(w, http.StatusOK, api.DeadLetterList{Letters: append([]api.DeadLetter{}, letters...)})
 }
 
 func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
@@ -104,7 +104,7 @@ func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		fail(w, err)
 	default:
-		api.WriteJSON(w, http.StatusOK, api.DurableList{append([]api.Durable{}, found...)})
+		api.WriteJSON(w, http.StatusOK, api.DurableList{Durables: append([]api.Durable{}, found...)})
 	}
 }
 

@@ -33,7 +33,7 @@ func TestReachIsRestrictedToNodes(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || got.Node != "here" || len(got.Tried) != 1 || got.Tried[0] != (api.Attempt{"NATS", "b:4222", "a&b"}) {
+		if err != nil || got.Node != "here" || len(got.Tried) != 1 || got.Tried[0] != (api.Attempt{Port: "NATS", Address: "b:4222", Problem: "a&b"}) {
 			t.Errorf("%+v, %v", got, err)
 		}
 	}
