@@ -14,6 +14,7 @@ import (
 
 // TestLab runs the mix of all faults for a few seconds. TestSlowLab runs every mix for longer.
 func TestLab(t *testing.T) {
+	parallel.SkipUnlessSampled(t) // before the lab registers its report
 	parallel.Long(t)
 	mixes[len(mixes)-1].run(t, testkit.Seed(t), 6*time.Second)
 }
