@@ -47,68 +47,84 @@ var commonSkips = []string{
 	"another process released port 4222",
 }
 
-// suites divides the inventory into suites. It fails if a test belongs to none.
-func suites(all []test) ([]*suite, error) {
-	where := func(match func(test) bool) []test {
-		return slices.DeleteFunc(slices.Clone(all), func(t test) bool { return !match(t) })
-	}
-	// tagged selects the tests whose files have exactly these tags, given in alphabetical order.
-	tagged := func(tags string) []test {
-		return where(func(t test) bool { return t.module == "." && t.tags == tags && !t.isBenchmark() })
-	}
-	// packages runs go test on each package of the suite's module that has a matching test.
-	packages := func(s suite, match func(test) bool) *suite {
-		s.tests = where(func(t test) bool { return t.module == s.dir && t.tags == "" && !t.isBenchmark() && match(t) })
-		for _, t := range s.tests {
-			if pkg := modulePath + "/" + t.Dir; !slices.Contains(s.packages, pkg) {
-				s.packages = append(s.packages, pkg)
-			}
+// A testSet is the inventory from which suites select their tests.
+type testSet []test
+
+// where returns the tests that match.
+func (all testSet) where(match func(test) bool) []test {
+	return slices.DeleteFunc(slices.Clone(all), func(t test) bool { return !match(t) })
+}
+
+// tagged returns the tests whose files have exactly these tags, given in alphabetical order.
+func (all testSet) tagged(tags string) []test {
+	return all.where(func(t test) bool { return t.module == "." && t.tags == tags && !t.isBenchmark() })
+}
+
+// packages completes a suite that runs go test on each package of its module that has a matching test.
+func (all testSet) packages(s suite, match func(test) bool) *suite {
+	s.tests = all.where(func(t test) bool { return t.module == s.dir && t.tags == "" && !t.isBenchmark() && match(t) })
+	for _, t := range s.tests {
+		if pkg := modulePath + "/" + t.Dir; !slices.Contains(s.packages, pkg) {
+			s.packages = append(s.packages, pkg)
 		}
-		return &s
 	}
-	// module runs go test ./... in the suite's module.
-	module := func(s suite) *suite {
-		whole := packages(s, func(test) bool { return true })
-		whole.packages = []string{"./..."}
-		return whole
-	}
-	// isolated runs each test in its own process.
-	isolated := func(s suite, tests []test) *suite {
-		s.dir, s.tests = cmp.Or(s.dir, "."), tests
-		return &s
-	}
+	return &s
+}
 
-	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
-	mostlyFakeTime := func(t test) bool {
-		return t.in("geo", "mirror", "internal/admin", "internal/base", "internal/service", "internal/feature", "internal/broker/sequence")
-	}
+// module completes a suite that runs go test ./... in its module.
+func (all testSet) module(s suite) *suite {
+	whole := all.packages(s, func(test) bool { return true })
+	whole.packages = []string{"./..."}
+	return whole
+}
 
+// isolated completes a suite that runs each test in its own process.
+func isolated(s suite, tests []test) *suite {
+	s.dir = cmp.Or(s.dir, ".")
+	s.tests = tests
+	return &s
+}
+
+// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
+func mostlyFakeTime(t test) bool {
+	return t.in("geo", "mirror", "internal/admin", "internal/base", "internal/service", "internal/feature", "internal/broker/sequence")
+}
+
+// gateSuites returns the suites that .ci/run runs for every commit.
+func gateSuites(all testSet) []*suite {
 	list := []*suite{
-		module(suite{name: "unit", gate: true, dir: ".", skips: []string{parallel.NotInSample}}),
-		packages(suite{name: "deployment", gate: true, dir: ".", build: []string{"-tags=deployment"}},
+		all.module(suite{name: "unit", dir: ".", skips: []string{parallel.NotInSample}}),
+		all.packages(suite{name: "deployment", dir: ".", build: []string{"-tags=deployment"}},
 			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
-		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
+		isolated(suite{name: "upgrade", workers: 2, build: []string{"-tags=slow,upgrade"}}, all.tagged("slow,upgrade")),
 		// The tests under test exercise child processes, which have no race detector.
 		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
-		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race", "-tags=deployment"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
+		all.packages(suite{name: "race", dir: ".", build: []string{"-race", "-tags=deployment"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
 			func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) }),
 		// Go 1.26 shares one race context among the timers of a synctest bubble, and crashes if two threads run expired
 		// timers at once (go.dev/issue/78156). The detector tracks synchronization, so it also works with one thread.
-		packages(suite{name: "race-serial", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5", "-test.cpu=1"}, skips: []string{"-short: "}},
+		all.packages(suite{name: "race-serial", dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5", "-test.cpu=1"}, skips: []string{"-short: "}},
 			mostlyFakeTime),
-		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
+		all.packages(suite{name: "simulate-links", dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
-		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
+		all.packages(suite{name: "simulate-votes", dir: ".", args: []string{"-rapid.checks=200"}},
 			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "internal/base/vote" }),
-		packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
-			func(t test) bool { return t.Dir == "internal/broker/private" }),
-		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
-		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
-		module(suite{name: "rocketmq", gate: true, dir: "test/rocketmq"}),
-		isolated(suite{name: "java", gate: true, dir: "test/rocketmq", workers: 1, build: []string{"-tags=java"}},
-			where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
+		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
+		all.module(suite{name: "examples", dir: "examples/tracing"}),
+		all.module(suite{name: "rocketmq", dir: "test/rocketmq"}),
+		isolated(suite{name: "java", dir: "test/rocketmq", workers: 1, build: []string{"-tags=java"}},
+			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
 	}
-	slow := tagged("slow")
+	for _, s := range list {
+		s.gate = true
+	}
+	return list
+}
+
+// slowSuites divides the tests with the build tag "slow" into shards.
+func slowSuites(all testSet) []*suite {
+	var list []*suite
+	slow := all.tagged("slow")
 	for shard := range slowShards {
 		// Neighbours in the source tend to take similar times, so dealing them out balances the shards.
 		var tests []test
@@ -117,34 +133,45 @@ func suites(all []test) ([]*suite, error) {
 		}
 		list = append(list, isolated(suite{name: fmt.Sprint("slow-", shard+1), workers: 2, build: []string{"-tags=slow"}, args: []string{"-test.parallel=2"}}, tests))
 	}
-	list = append(list,
-		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
-		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, tagged("damage,slow")),
-		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, tagged("planned,slow")),
+	return list
+}
+
+// fullSuites returns the other suites of .ci/full.
+func fullSuites(all testSet) []*suite {
+	return []*suite{
+		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
+			func(t test) bool { return t.Dir == "internal/broker/private" }),
+		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, all.tagged("load,slow")),
+		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, all.tagged("damage,slow")),
+		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, all.tagged("planned,slow")),
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
-			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
-		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
-		module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
+			all.where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
+		all.module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
+		all.module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
 		// Watermill's conformance suite skips the tests that do not apply to a package's features.
-		module(suite{name: "frameworks", dir: "test/frameworks", timeout: 30 * time.Minute,
+		all.module(suite{name: "frameworks", dir: "test/frameworks", timeout: 30 * time.Minute,
 			skips: []string{"no RestartServiceCommand provided", "ExactlyOnceDelivery test is not supported yet"}}),
 		isolated(suite{name: "rocketmq-slow", dir: "test/rocketmq", workers: 1, build: []string{"-tags=slow"}},
-			where(func(t test) bool { return t.module == "test/rocketmq" && (t.tags == "slow" || t.isBenchmark()) })),
+			all.where(func(t test) bool { return t.module == "test/rocketmq" && (t.tags == "slow" || t.isBenchmark()) })),
 		isolated(suite{name: "java-slow", dir: "test/rocketmq", workers: 1, build: []string{"-tags=slow,java"}},
-			where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java,slow" })),
+			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java,slow" })),
 		isolated(suite{name: "peers", dir: "test/peers", workers: 1, build: []string{"-tags=slow,java"}},
-			where(func(t test) bool { return t.module == "test/peers" && (t.tags == "" || t.tags == "java,slow") })),
-		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),
+			all.where(func(t test) bool { return t.module == "test/peers" && (t.tags == "" || t.tags == "java,slow") })),
+		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, all.tagged("mutation,slow")),
 		// Instrumenting only geomq and its YAML decoder avoids rebuilding nats-server and the standard library.
 		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-tags=slow", "-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},
-			where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isFuzz() })),
-		isolated(suite{name: "integration", workers: 2, build: []string{"-tags=slow,integration"}}, tagged("integration,slow")),
-		isolated(suite{name: "packaging", workers: 2, build: []string{"-tags=slow,packaging"}}, tagged("packaging,slow")),
-		isolated(suite{name: "helm", workers: 2, build: []string{"-modfile=deploy/lint/lint.mod", "-tags=slow,lint"}}, tagged("lint,slow")),
+			all.where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isFuzz() })),
+		isolated(suite{name: "integration", workers: 2, build: []string{"-tags=slow,integration"}}, all.tagged("integration,slow")),
+		isolated(suite{name: "packaging", workers: 2, build: []string{"-tags=slow,packaging"}}, all.tagged("packaging,slow")),
+		isolated(suite{name: "helm", workers: 2, build: []string{"-modfile=deploy/lint/lint.mod", "-tags=slow,lint"}}, all.tagged("lint,slow")),
 		isolated(suite{name: "benchmarks", workers: 1, build: []string{"-tags=slow"}},
-			where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isBenchmark() })),
-	)
+			all.where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isBenchmark() })),
+	}
+}
 
+// suites divides the inventory into suites. It fails if a test belongs to none.
+func suites(all []test) ([]*suite, error) {
+	list := slices.Concat(gateSuites(all), slowSuites(all), fullSuites(all))
 	var orphans []string
 	for _, t := range all {
 		if !slices.ContainsFunc(list, func(s *suite) bool { return slices.Contains(s.tests, t) }) {
