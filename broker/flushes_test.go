@@ -65,3 +65,18 @@ func TestAppenderUsesGroupCommit(t *testing.T) {
 		})
 	}
 }
+
+// Group commit enforces reservations, so a master must not write a log without it.
+func TestReservationRequiresGroupCommit(t *testing.T) {
+	t.Parallel()
+	missing := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+	if err := openBroker(t, testConfig(t, "us-east")).enableGroupCommit(missing); err != nil {
+		t.Errorf("a broker without reservations requires group commit: %v", err)
+	}
+
+	cfg := testConfig(t, "us-east")
+	cfg.Reserved = func(geo.CommitLog, geo.Offset) (bool, <-chan struct{}) { return true, nil }
+	if err := openBroker(t, cfg).enableGroupCommit(missing); err == nil {
+		t.Error("I4: a log is used although nothing enforces its reservation")
+	}
+}

@@ -174,7 +174,9 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 		if err := (taps{b}).install(b.server(), id); err != nil { // first, because group commit copies the stream's queue
 			return nil, err
 		}
-		b.enableGroupCommit(id)
+		if err := b.enableGroupCommit(id); err != nil {
+			return nil, err
+		}
 	}
 	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
 	l.compose(info)
@@ -258,13 +260,22 @@ func (b *Broker) relax(id geo.CommitLog) {
 
 // enableGroupCommit lets the waiting messages of a log share a write, and an fsync if it is synced. In a cluster, Raft
 // forms the batches.
-func (b *Broker) enableGroupCommit(id geo.CommitLog) {
+//
+// Group commit also enforces Config.Reserved. Without it, a master could write at offsets that its successor reuses,
+// so a failure is then an error. Otherwise the log is only slower.
+func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
 	if b.cfg.clustered() || id.Control() {
-		return
+		return nil
 	}
-	if err := storage.EnableGroupCommit(b.server(), id, b.cfg.Reserved); err != nil {
-		b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "err", err)
+	err := storage.EnableGroupCommit(b.server(), id, b.cfg.Reserved)
+	if err == nil {
+		return nil
 	}
+	if b.cfg.Reserved != nil {
+		return fmt.Errorf("limit %s to its reserved offsets: %w", id, err)
+	}
+	b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "err", err)
+	return nil
 }
 
 // OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a

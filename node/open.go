@@ -90,8 +90,10 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.SyncAlways = n.logs.SomeFlushed()
 	cfg.Groups = assigned
 	cfg.Permit = func() error { return n.shared.Role.Permit() }
-	cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
-		return n.shared.Role.Reserved(id, next)
+	if n.cfg.Broker.Elects() {
+		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
+			return n.master.Reserved(id, next)
+		}
 	}
 	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog

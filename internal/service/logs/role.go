@@ -50,8 +50,6 @@ type Role interface {
 	// Reserve durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
 	// would survive the loss of this node.
 	Reserve(ctx context.Context, log geo.CommitLog, epochs geo.Epochs, last geo.Offset) error
-	// Reserved reports whether a producer's message may have the offset next. See broker.Config.Reserved.
-	Reserved(log geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
 	// FillFacts adds leadership information to the input of a log's recovery.
 	FillFacts(*checkpoint.Facts)
 	// Full returns why the region cannot hold that many more logs, or "".

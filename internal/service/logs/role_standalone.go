@@ -51,9 +51,6 @@ func (StandaloneRole) Reserve(context.Context, geo.CommitLog, geo.Epochs, geo.Of
 	return nil
 }
 
-// Reserved implements Role.
-func (StandaloneRole) Reserved(geo.CommitLog, geo.Offset) (bool, <-chan struct{}) { return true, nil }
-
 // FillFacts implements Role.
 func (StandaloneRole) FillFacts(*checkpoint.Facts) {}
 

@@ -169,8 +169,8 @@ func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs,
 	}
 }
 
-// Reserved implements logs.Role. A message that needs an offset beyond the reservation waits for raise to extend it.
-// Once the term has ended, no reservation can follow.
+// Reserved implements broker.Config.Reserved. A message that needs an offset beyond the reservation waits for raise to
+// extend it. Once the term has ended, no reservation can follow.
 func (t *term) Reserved(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{}) {
 	stream := id.Stream()
 	t.mu.Lock()
