@@ -21,7 +21,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/admin"
 	"geomq/client"
@@ -214,10 +213,7 @@ func (f *accessFixture) checkCraftedLogins(t *testing.T) {
 
 func newAccessFixture(t *testing.T) *accessFixture {
 	f := &accessFixture{dir: t.TempDir()}
-	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	anonymous := f.certificate(t, "anonymous").Client()
 	f.users = "teams: [{name: shop, publish: [orders.>], read: [ORDERS]}]\nusers:\n  - {name: edge, certificate: CN=edge}\n"
 	for _, p := range accessProfiles {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -134,10 +133,7 @@ func expectStored(t testing.TB, js jetstream.JetStream, origin geo.Region, want 
 // writeBroadcastUsers writes a users file with the team shop, a team without rights and a read-only user.
 func writeBroadcastUsers(t *testing.T, file, shopRights string) {
 	t.Helper()
-	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	text := fmt.Sprintf("users:\n- {name: shop, team: shop, password: %[1]s}\n- {name: other, team: other, password: %[1]s}\n"+
 		"- {name: audit, rights: read, password: %[1]s}\nteams:\n- {name: shop, %[2]s}\n- {name: other}\n", hash, shopRights)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

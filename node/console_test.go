@@ -20,7 +20,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/users"
 	"geomq/internal/testkit"
 )
 
@@ -100,10 +99,7 @@ func TestBrowseMessages(t *testing.T) {
 
 func TestTeamSeesOnlyItsOwnInTheAdminAPI(t *testing.T) {
 	t.Parallel()
-	hash, err := users.Hash("secret")
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	text := fmt.Sprintf(`unlisted: allow
 teams:

@@ -15,7 +15,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/admin"
 	"geomq/client"
@@ -263,10 +262,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 // A team can delay and drop only messages on subjects that it may publish to.
 func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	t.Parallel()
-	hash, err := bcrypt.GenerateFromPassword([]byte("x"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "x")
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	text := fmt.Sprintf("teams:\n  - {name: shop, publish: [orders.paid.>]}\n  - {name: mail, publish: [orders.sent.>]}\nusers:\n  - {name: ann, team: shop, password: %[1]s}\n  - {name: bob, team: mail, password: %[1]s}\n", hash)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -286,7 +282,7 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	}
 	ann, bob := open("ann"), open("bob")
 	var ack client.Ack
-	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
 		ack, err = ann.Produce(ctx, client.Message{Subject: "orders.paid.42", Body: []byte("ann's"), Terms: client.DeliveryOptions{After: time.Hour}})
 		return err
 	})
@@ -305,6 +301,7 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	}
 	go client.Answer(t.Context(), client.ProducerConfig{URL: w.nodes["us-east"].NATS(), Options: client.Login("ann", "x")}, "SHOP",
 		func(context.Context, client.TransactionCheck) client.Outcome { return client.Commit })
+	var err error
 	if ack, err = ann.Produce(t.Context(), client.Message{Subject: "orders.paid.42", Body: []byte("asked"), Terms: client.DeliveryOptions{Producer: "SHOP"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/admin"
 	"geomq/configs"
@@ -288,10 +287,7 @@ func TestFetchFromCluster(t *testing.T) {
 // A team fetches only from the logs that it may read.
 func TestFetchHonoursTeamPermissions(t *testing.T) {
 	t.Parallel()
-	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	text := fmt.Sprintf(`users:
   - {name: ann, team: shop, password: %s}

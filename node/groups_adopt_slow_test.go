@@ -15,7 +15,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/admin"
 	"geomq/configs"
@@ -353,10 +352,7 @@ func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
 func TestSlowAdoptATeamsConsumer(t *testing.T) {
 	t.Parallel()
 	const east = "ORDERS@us-east"
-	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	write := func(groups string) {
 		text := fmt.Sprintf("unlisted: allow\nteams:\n  - {name: shop, read: [ORDERS], groups: [%s]}\nusers:\n  - {name: app, team: shop, password: %s}\n", groups, hash)

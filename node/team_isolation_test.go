@@ -28,7 +28,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/confirm"
 	"geomq/geo/group"
-	"geomq/geo/users"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
@@ -71,10 +70,7 @@ type teamDeployment struct {
 
 // withUsers gives nodes a users file. Its one formatting verb stands for the hash of the password "secret".
 func withUsers(t *testing.T, text string) func(*configs.Config) {
-	hash, err := users.Hash("secret")
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "secret")
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, text, hash), 0o600); err != nil {
 		t.Fatal(err)

@@ -24,10 +24,7 @@ import (
 func TestUsersFileReload(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	hash, err := bcrypt.GenerateFromPassword([]byte("pay me"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	hash := quickHash(t, "pay me")
 	write := func(text string) {
 		t.Helper()
 		if err := os.WriteFile(file, []byte("unlisted: refuse\nusers:\n"+text), 0o600); err != nil {
@@ -104,4 +101,11 @@ func TestUsersFileReload(t *testing.T) {
 	if st := east.Backend().Local(); len(st.Unlisted) != 1 || !st.Unlisted[0].Refuses || len(st.Unlisted[0].Came) > 0 || len(st.Unlisted[0].Refused) == 0 {
 		t.Errorf("unlisted clients in the status: %+v", st.Unlisted)
 	}
+}
+
+// quickHash hashes a password at the lowest cost. With the race detector on a busy machine, a login at the default cost
+// can take more than 2 s. The broker then sends its first PING before the PONG, and the client fails to connect.
+func quickHash(t *testing.T, password string) string {
+	t.Helper()
+	return string(need(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))(t))
 }

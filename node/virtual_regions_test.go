@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/crypto/bcrypt"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -25,7 +24,7 @@ import (
 
 // withTeams returns a change that gives a node a users file. Each team has one user of the same name.
 func withTeams(t *testing.T) func(*configs.Config) {
-	hash := need(bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost))(t)
+	hash := quickHash(t, "secret")
 	text := fmt.Sprintf(`unlisted: allow
 teams:
   - {name: shop, publish: [orders.>], read: [ORDERS], groups: [%s], create_groups: true}
