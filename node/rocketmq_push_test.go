@@ -135,6 +135,7 @@ func TestRocketMQRestartOfANodeIsNoRetry(t *testing.T) {
 	c.startPushConsumer("FIRST", false).receive(1)
 	w.stop("us-east")
 	w.start("us-east")
+	w.await("us-east")
 
 	consumer := w.remoting("us-east").startPushConsumer("FIRST", false)
 	for failures := range 3 {
@@ -165,6 +166,7 @@ func TestRocketMQRetriesSurviveARestartAndAHandover(t *testing.T) {
 	fail(c, 0)
 	w.stop("us-east")
 	w.start("us-east")
+	w.await("us-east")
 	w.awaitState("us-east", states.Up, "us-east")
 	fail(w.remoting("us-east"), 1)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {

@@ -46,6 +46,7 @@ func TestRocketMQShutdownTakesTheLastCommitsAndAnswersPulls(t *testing.T) {
 	}
 
 	w.start("us-east")
+	w.await("us-east")
 	c = w.remoting("us-east")
 	c.send("next", "")
 	consumer = c.startPushConsumer("FIRST", false)
@@ -95,6 +96,7 @@ func TestRocketMQShutdownAnswersEveryStoredSend(t *testing.T) {
 	w.stop("us-east")
 	want := <-answered
 	w.start("us-east")
+	w.await("us-east")
 	if got := len(w.storedBodies("us-east")); got != want {
 		t.Errorf("%d messages are stored, but %d sends have succeeded", got, want)
 	}
