@@ -118,11 +118,29 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 // The members run in a third region, so the logs stay assigned there. They are blocked until after the failback.
 func TestOrderedGroupWithMembersInAThirdRegion(t *testing.T) {
 	t.Parallel()
+	checkBacklogKeepsItsOrder(t, func(w *deployment) error {
+		return w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true})
+	})
+}
+
+// The group of an orderly RocketMQ consumer has several messages in flight. They must not reach past the failback.
+func TestOrderedGroupWithAWindowStopsAtTheFailback(t *testing.T) {
+	t.Parallel()
+	checkBacklogKeepsItsOrder(t, func(w *deployment) error {
+		_, err := w.client("ap-south").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+			Durable: "LEDGER", FilterSubject: "orders.created.*", MaxAckPending: 8, Metadata: map[string]string{group.OrderedMetadata: "true"},
+		})
+		return err
+	})
+}
+
+// checkBacklogKeepsItsOrder drains us-east and fails back, while the member of the group LEDGER is blocked in ap-south.
+func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error) {
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+	if err := createGroup(w); err != nil {
 		t.Fatal(err)
 	}
 	c := &orderRecorder{blockAt: 2, resume: make(chan struct{})}

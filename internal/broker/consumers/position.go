@@ -152,9 +152,9 @@ func (l *Log) Acknowledge(ctx context.Context, name string, acks []group.Ack) (l
 	return response.State.Last, nil
 }
 
-// LimitConsumer keeps a consumer with a MaxAckPending of 1 from delivering messages after an offset, or removes that limit
-// if the offset is 0. A limit must be renewed at least once a second. It has no effect if the consumer's leader runs an
-// earlier release.
+// LimitConsumer keeps a consumer from delivering messages after an offset, or removes that limit if the offset is 0. A limit
+// must be renewed at least once a second. A replicated consumer can exceed it by MaxAckPending-1 messages. It has no effect
+// if the consumer's leader runs an earlier release.
 func (l *Log) LimitConsumer(ctx context.Context, name string, through geo.Offset) error {
 	_, err := atLeader(ctx, l, request{Verb: verbLimit, Consumer: name, Through: through})
 	if err != nil && !errors.Is(err, errEarlierRelease) {

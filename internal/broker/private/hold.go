@@ -17,13 +17,14 @@ const holdKey = "held for a repair"
 
 // consumer is a consumer of a running stream.
 type consumer struct {
-	mu       *sync.RWMutex // guards the fields below
-	cfg      *server.ConsumerConfig
-	next     *uint64
-	ackFloor *uint64
-	pending  *map[uint64]*server.Pending
-	wake     *chan struct{}
-	resets   reflect.Value
+	mu          *sync.RWMutex // guards the fields below
+	cfg         *server.ConsumerConfig
+	next        *uint64
+	ackFloor    *uint64
+	pending     *map[uint64]*server.Pending
+	toRedeliver *[]uint64
+	wake        *chan struct{}
+	resets      reflect.Value
 }
 
 func consumerOf(v reflect.Value) (*consumer, error) {
@@ -33,7 +34,8 @@ func consumerOf(v reflect.Value) (*consumer, error) {
 		return nil, fmt.Errorf("%w: a consumer has no map rsm", ErrUnsupported)
 	}
 	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "cfg", &c.cfg), fieldPtr(parts, "sseq", &c.next),
-		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending), fieldPtr(parts, "mch", &c.wake))
+		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending), fieldPtr(parts, "rdq", &c.toRedeliver),
+		fieldPtr(parts, "mch", &c.wake))
 }
 
 // HoldConsumers stops the deliveries of the consumers that may still read an offset up to through, and resumes the others. Consumers

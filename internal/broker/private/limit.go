@@ -26,9 +26,12 @@ type limit struct {
 	timer   *time.Timer
 }
 
-// Limit keeps a consumer with a MaxAckPending of 1 from delivering messages after the offset through, which must match
-// its filter. An offset of 0 removes the limit. The caller must repeat the call regularly: a redelivery of the last
-// message waits for that. It returns ErrNotLeader if another server leads the consumer.
+// Limit keeps a consumer from delivering messages after the offset through, which must match its filter. An offset of 0
+// removes the limit. The caller must repeat the call regularly, because redeliveries wait for that once the limit is
+// reached. It returns ErrNotLeader if another server leads the consumer.
+//
+// A replicated consumer sends a delivery only after a quorum has stored it, and selects further messages meanwhile. It
+// can therefore exceed the limit by MaxAckPending-1 messages.
 func (c GroupConsumer) Limit(through geo.Offset) error {
 	r, err := c.lockLeader()
 	if err != nil {
@@ -38,12 +41,12 @@ func (c GroupConsumer) Limit(through geo.Offset) error {
 	if previous, ok := limits.LoadAndDelete(r.at); ok {
 		previous.(*limit).timer.Stop()
 	}
-	redelivers := awaitsRedelivery(r.at, uint64(through))
-	r.setHold(limitKey, through > 0 && *r.next > uint64(through) && !redelivers)
 	if through == 0 {
+		r.setHold(limitKey, false)
 		return nil
 	}
 	l := &limit{consumer: r.consumer, through: uint64(through)}
+	l.enforce()
 	l.timer = time.AfterFunc(limitTimeout, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -58,9 +61,14 @@ func (c GroupConsumer) Limit(through geo.Offset) error {
 // enforceLimit is called whenever a consumer has advanced, with its lock held.
 func enforceLimit(consumer unsafe.Pointer) {
 	if value, ok := limits.Load(consumer); ok {
-		l := value.(*limit)
-		l.setHold(limitKey, *l.next > l.through)
+		value.(*limit).enforce()
 	}
+}
+
+// enforce holds the consumer back if its next delivery would be a new message beyond the limit. A consumer makes its
+// redeliveries before it selects a new message.
+func (l *limit) enforce() {
+	l.setHold(limitKey, *l.next > l.through && len(*l.toRedeliver) == 0)
 }
 
 // isHeld reports whether the consumer is held back under a key.

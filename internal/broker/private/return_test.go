@@ -1,6 +1,7 @@
 package private
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -111,4 +112,39 @@ func TestLimitStopsAtAnExactOffset(t *testing.T) {
 	}
 	check(limited.Limit(0))
 	nextDelivery(t, c, 1)
+}
+
+func TestLimitAllowsAllRedeliveriesOfAWindow(t *testing.T) {
+	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 8})
+	check(err)
+	for range 5 {
+		_, err = s.js.Publish(t.Context(), "events.a", nil)
+		check(err)
+	}
+	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
+	check(limited.Limit(3))
+	for range 3 {
+		nextDelivery(t, c, 1)
+	}
+
+	check(limited.Return([]Delivery{{1, 1}, {2, 1}}))
+	check(limited.Limit(3))
+	batch, err := c.Fetch(5, jetstream.FetchMaxWait(time.Second))
+	check(err)
+	var offsets []uint64
+	for m := range batch.Messages() {
+		meta, err := m.Metadata()
+		check(err)
+		offsets = append(offsets, meta.Sequence.Stream)
+	}
+	if want := []uint64{1, 2}; !slices.Equal(offsets, want) {
+		t.Errorf("the offsets %v were delivered, want %v", offsets, want)
+	}
 }

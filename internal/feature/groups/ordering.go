@@ -105,10 +105,7 @@ func (s strict) limit(ctx context.Context, lines group.Lines, v *group.View) err
 	if !v.Here.Exists || v.Waits || v.Worker != v.Self || v.Progress.Turn.Region != v.Self {
 		return nil
 	}
-	var through geo.Offset
-	if s.group.InFlight() == 1 {
-		through = lines.Limit(s.ID.Origin)
-	}
+	through := lines.Limit(s.ID.Origin)
 	if through == 0 && !s.state.limited {
 		return nil
 	}
