@@ -144,7 +144,8 @@ func fullSuites(all testSet) []*suite {
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, all.tagged("load,slow")),
 		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, all.tagged("damage,slow")),
 		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, all.tagged("planned,slow")),
-		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
+		// Some tests run twenty subtests at once on one deployment, whose instrumented brokers then miss deadlines.
+		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}, args: []string{"-test.parallel=5"}},
 			all.where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
 		all.module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
 		all.module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
