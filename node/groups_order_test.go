@@ -58,8 +58,8 @@ func (c *orderRecorder) startMember(w *deployment, region geo.Region, stream str
 	})
 }
 
-// awaitInOrder waits until last messages are processed, and checks their order.
-func (c *orderRecorder) awaitInOrder(t *testing.T, last int) {
+// await waits until last messages are processed.
+func (c *orderRecorder) await(t *testing.T, last int) {
 	t.Helper()
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		c.mu.Lock()
@@ -69,6 +69,12 @@ func (c *orderRecorder) awaitInOrder(t *testing.T, last int) {
 		}
 		return nil
 	})
+}
+
+// awaitInOrder waits until last messages are processed, and checks their order.
+func (c *orderRecorder) awaitInOrder(t *testing.T, last int) {
+	t.Helper()
+	c.await(t, last)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.worked) != last || !slices.IsSorted(c.worked) {
@@ -163,6 +169,41 @@ func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error
 	w.holds("ap-south", "ORDERS@us-east", 20)
 	close(c.resume)
 	c.awaitInOrder(t, 30)
+}
+
+// The last message before a failover is deleted, so the group can never process it. It must not wait for that.
+func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
+	for region := range w.nodes {
+		w.awaitState(region, states.Up, region)
+	}
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+		t.Fatal(err)
+	}
+	w.send("us-east", numbers(1, 10))
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitState("us-east", states.Drained, "eu-west")
+	w.send("eu-west", numbers(11, 20))
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	if _, err := w.delete(geo.Range{First: 10, Last: 10}); err != nil {
+		t.Fatal(err)
+	}
+
+	c := &orderRecorder{blockAt: 12, resume: make(chan struct{})}
+	c.startMember(w, "ap-south", "ORDERS")
+	c.awaitInOrder(t, 10)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
+		return err
+	})
+	w.awaitState("us-east", states.Up, "us-east")
+	w.send("us-east", numbers(21, 30))
+	w.awaitPart("ap-south", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	close(c.resume)
+	c.await(t, 29)
 }
 
 // Without a key, related messages would be spread over several queues.

@@ -7,10 +7,10 @@ import (
 	"geomq/geo"
 )
 
-// Strict ordering follows offsets: a queue has one message in flight, and a key always maps to one queue. When a region
-// fails, its producers continue in the failover region's log. The order is therefore the failed region's log, as far as
-// it was replicated, then the messages that the failover region accepted meanwhile, and then those published after
-// failback.
+// Strict ordering follows offsets: a queue has one message in flight, or a Window that its member keeps in order, and a
+// key always maps to one queue. When a region fails, its producers continue in the failover region's log. The order is
+// therefore the failed region's log, as far as it was replicated, then the messages that the failover region accepted
+// meanwhile, and then those published after failback.
 
 // Ahead is the ordering constraint of a part after failback: its messages after From must wait until the log of Origin,
 // the failover region, is processed through the offset Through. Earlier releases have it instead of Failovers.

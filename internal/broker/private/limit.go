@@ -31,7 +31,8 @@ type limit struct {
 // reached. It returns ErrNotLeader if another server leads the consumer.
 //
 // A replicated consumer sends a delivery only after a quorum has stored it, and selects further messages meanwhile. It
-// can therefore exceed the limit by MaxAckPending-1 messages.
+// can therefore exceed the limit by MaxAckPending-1 messages. If a queued redelivery does not take place, as after the
+// last permitted attempt, any consumer delivers the next message instead.
 func (c GroupConsumer) Limit(through geo.Offset) error {
 	r, err := c.lockLeader()
 	if err != nil {
