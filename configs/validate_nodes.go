@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// maxNodes and maxAsyncLogs follow from the size of the election state.
-	maxNodes     = 7
-	maxAsyncLogs = 63
+	// maxNodes and maxAsyncQueues follow from the size of the election state.
+	maxNodes       = 7
+	maxAsyncQueues = 63
 )
 
 // validateNodes checks the settings of a master-slave region.
@@ -37,9 +37,7 @@ func (c *Config) validateNodes(ps *Problems) {
 	if b.Brokers > 1 {
 		ps.add("broker.brokers", "is %d, a cluster, but each of broker.nodes has a broker of its own; leave brokers and routes out", b.Brokers)
 	}
-	if n := len(c.Logs); n > maxAsyncLogs {
-		ps.add("logs", "lists %d logs, the limit is %d in a region with broker.nodes", n, maxAsyncLogs)
-	}
+	c.validateAsyncQueues(ps)
 	for i, name := range b.Nodes {
 		c.validateNodeName(ps, index("broker.nodes", i), name)
 		if slices.Index(b.Nodes, name) < i {
@@ -52,6 +50,23 @@ func (c *Config) validateNodes(ps *Problems) {
 	c.validateNodeName(ps, "broker.witness", b.Witness)
 	if slices.Contains(b.Nodes, b.Witness) {
 		ps.add("broker.witness", "%s is one of broker.nodes, which vote anyway; name a node outside of the region", quote(b.Witness))
+	}
+}
+
+// validateAsyncQueues checks that the election state has room for the queues that the region writes.
+func (c *Config) validateAsyncQueues(ps *Problems) {
+	queues, limit := 0, maxAsyncQueues
+	for _, log := range c.Logs {
+		if !slices.Contains(log.Regions, c.Region) {
+			continue
+		}
+		queues += max(log.Queues, 1)
+		if log.Queues > 1 {
+			limit = maxAsyncQueues - 1 // the numbers of queues take the place of one queue
+		}
+	}
+	if queues > limit {
+		ps.add("logs", "have %d queues in total, the limit is %d in a region with broker.nodes; use fewer logs or queues", queues, limit)
 	}
 }
 
