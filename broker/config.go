@@ -68,6 +68,7 @@ type Config struct {
 	Confirmer func(geo.CommitLog) Confirmer
 	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
 	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
+	// Looking up such a log fails while the broker cannot enforce this.
 	Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
 	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string

@@ -44,8 +44,8 @@
 // configured peak rate is.
 //
 // The broker asks Reserved before each write. If a master is cut off during a burst and uses up its reservation, further
-// messages wait, and are dropped without a reply when the lease ends. The check is part of group commit, so it is
-// missing for a log whose broker has logged that it could not enable group commit.
+// messages wait, and are dropped without a reply when the lease ends. The check is part of group commit, so a log is
+// not opened until that is enabled.
 //
 // # Leases
 //
