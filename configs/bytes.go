@@ -49,7 +49,8 @@ func ParseBytes(text string) (Bytes, error) {
 		return 0, fmt.Errorf("%w: %s; a fraction needs a unit larger than B, e.g. 1.5GB", ErrBytes, quote(text))
 	}
 	total := new(big.Int).Mul(n.Num(), big.NewInt(int64(unit)))
-	switch total.Quo(total, n.Denom()); {
+	total.Quo(total, n.Denom())
+	switch {
 	case !total.IsInt64():
 		return 0, fmt.Errorf("%w: %s does not fit in 64 bits", ErrBytes, quote(text))
 	case total.Sign() == 0 && n.Sign() != 0: // zero often means no limit

@@ -88,7 +88,8 @@ func (r *csvReader) read() (*csvRow, error) {
 
 // add advances the state by one character, whose encoding is raw.
 func (r *csvReader) add(c rune, raw []byte) {
-	if r.row.length += len(raw); r.row.length <= r.limit {
+	r.row.length += len(raw)
+	if r.row.length <= r.limit {
 		r.row.text = append(r.row.text, raw...)
 	}
 	switch {

@@ -75,7 +75,8 @@ func (r *readiness) report(ready bool, why string) {
 }
 
 func (r *readiness) advance(elapsed, hysteresis time.Duration) {
-	if r.stableFor += elapsed; r.stableFor >= hysteresis {
+	r.stableFor += elapsed
+	if r.stableFor >= hysteresis {
 		r.accepted = r.latest
 	}
 }

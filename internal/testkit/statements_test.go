@@ -42,8 +42,12 @@ func TestStatementsTakeOneStep(t *testing.T) {
 func tooDense(node ast.Node) string {
 	switch node := node.(type) {
 	case *ast.IfStmt:
-		if _, isCall := node.Init.(*ast.ExprStmt); isCall {
-			return "move the call out of the if header"
+		if isSideEffect(node.Init) {
+			return "move the side effect out of the if header"
+		}
+	case *ast.SwitchStmt:
+		if isSideEffect(node.Init) {
+			return "move the side effect out of the switch header"
 		}
 	case *ast.BinaryExpr:
 		if node.Op == token.LOR && (isConjunction(node.X) || isConjunction(node.Y)) {
@@ -55,6 +59,17 @@ func tooDense(node ast.Node) string {
 		}
 	}
 	return ""
+}
+
+// isSideEffect reports whether a statement is a call, or updates a variable as += and ++ do.
+func isSideEffect(statement ast.Stmt) bool {
+	switch statement := statement.(type) {
+	case *ast.ExprStmt, *ast.IncDecStmt:
+		return true
+	case *ast.AssignStmt:
+		return statement.Tok != token.DEFINE && statement.Tok != token.ASSIGN
+	}
+	return false
 }
 
 func isConjunction(e ast.Expr) bool {

@@ -34,7 +34,8 @@ func (l *Locks) use(name string, delta int) *namedLock {
 		lock = new(namedLock)
 		l.inUse[name] = lock
 	}
-	if lock.users += delta; lock.users == 0 {
+	lock.users += delta
+	if lock.users == 0 {
 		delete(l.inUse, name)
 	}
 	return lock

@@ -300,7 +300,8 @@ func (c *committer) collect(messages []*inbound, free int64) {
 			published = m.Subject
 			subject = c.storedSubject(published)
 		}
-		if free -= int64(len(subject) + size + recordOverhead); free < 0 {
+		free -= int64(len(subject) + size + recordOverhead)
+		if free < 0 {
 			return
 		}
 		offset := *c.last + uint64(i+1)

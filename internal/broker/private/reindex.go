@@ -215,7 +215,8 @@ func (r *reindexer) countSubjects(x *index) error {
 		if c != nil {
 			was = subjectCount{uint64(max(int64(was.total)+c.delta, 0)), min(was.first, c.first), max(was.last, c.last)}
 		}
-		if total += was.total; was.total > 0 {
+		total += was.total
+		if was.total > 0 {
 			x.numSubjects, x.subjects = x.numSubjects+1, appendSubject(x.subjects, subject, was)
 		}
 	}

@@ -126,7 +126,8 @@ func (r *Replay) stored(ctx context.Context, wait bool) ([]entry.Entry, error) {
 		written := r.local.Written()
 		complete := !wait && r.log.API.Leads(r.log.ID.Stream()) // a follower may not have applied the newest entries
 		entries, err := r.backlog.read()
-		switch r.recent += len(entries); {
+		r.recent += len(entries)
+		switch {
 		case err != nil:
 			return nil, r.readError(err)
 		case len(entries) > 0 || complete:

@@ -100,7 +100,8 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 				names = append(names, name)
 			}
 		}
-		if offset += len(page.Streams); len(page.Streams) == 0 || offset >= page.Total {
+		offset += len(page.Streams)
+		if len(page.Streams) == 0 || offset >= page.Total {
 			return names, nil
 		}
 	}

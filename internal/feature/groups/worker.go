@@ -137,7 +137,7 @@ func (w *logWorker) pauseOnExit() {
 }
 
 // round reconciles all groups, or only those that have changed, and reports whether any group needs further rounds.
-func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (any bool) {
+func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (active bool) {
 	if !slices.Equal(definitions, w.all) {
 		w.all, w.on = definitions, nil
 		for _, g := range definitions {
@@ -157,7 +157,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		if g.Deleted && state.revision == g.Revision {
 			continue
 		}
-		any = true
+		active = true
 		changed := state.revision != g.Revision || w.share(g).Turn != state.turn
 		due := all || changed || state.inTransition(g)
 		if !due || time.Now().Before(state.retry) {
@@ -166,7 +166,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		r := reconciler{w, g, state}
 		r.reportProblem(ctx, r.update(ctx))
 	}
-	return any
+	return active
 }
 
 // forgetOthers drops the state of the groups that are no longer in w.on.

@@ -172,7 +172,8 @@ func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.
 		return rec.survey(ctx, "")
 	}
 	sys.Sleep(ctx, retryDelay)
-	if rec.waited += time.Since(began); rec.waited < l.openWait() {
+	rec.waited += time.Since(began)
+	if rec.waited < l.openWait() {
 		return rec.survey(ctx, "")
 	}
 	return rec.survey(ctx, fmt.Sprint(cmp.Or(failed, errors.New("the leader's copy is not on this broker"))))

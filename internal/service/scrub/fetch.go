@@ -100,7 +100,8 @@ func (c *comparison) take(entries []entry.Entry) error {
 		if local, ok := c.local.At(e.Offset); ok && local == digest {
 			continue
 		}
-		if c.size += e.Size(); c.size > maxPatch {
+		c.size += e.Size()
+		if c.size > maxPatch {
 			return ErrLarge
 		}
 		c.patch.Entries = append(c.patch.Entries, e.Clone())

@@ -141,7 +141,8 @@ func unpack(entries []entry.Entry, b []byte, size *int) ([]entry.Entry, error) {
 		if !ok || frame.Raw > mirror.MaxRaw {
 			return nil, fmt.Errorf("%w: it contains an unexpected %s", ErrPatch, m.Kind())
 		}
-		if *size += int(frame.Raw); *size > 2*maxPatch || len(entries)+int(frame.Count) > geo.BlockSize {
+		*size += int(frame.Raw)
+		if *size > 2*maxPatch || len(entries)+int(frame.Count) > geo.BlockSize {
 			return nil, fmt.Errorf("%w: it holds more than a block", ErrPatch)
 		}
 		var unpacker mirror.Unpacker // not reused: the entries alias its buffers

@@ -86,7 +86,8 @@ func nextValue(text []byte, from int) (start, end int) {
 		if colon < 0 {
 			return -1, 0
 		}
-		if start += colon + 1; colon < 2 || text[start-2] != '"' {
+		start += colon + 1
+		if colon < 2 || text[start-2] != '"' {
 			continue
 		}
 		if start < len(text) && text[start] == ' ' {
@@ -113,7 +114,8 @@ func endOfString(text []byte, end int) int {
 		if quote < 0 {
 			return len(text)
 		}
-		if end += quote; text[end-1] != '\\' {
+		end += quote
+		if text[end-1] != '\\' {
 			return end
 		}
 	}
