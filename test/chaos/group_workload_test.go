@@ -313,7 +313,8 @@ func (l *groupWorkload) checkRedeliveries(twice []position, away []outage) error
 			}
 			switch {
 			case slices.ContainsFunc(away, func(a outage) bool { return ackedAt.After(a.from) && ackedAt.Before(a.to) }):
-			case s.acked.IsZero(), slices.ContainsFunc(away, again.spans):
+			case s.acked.IsZero(), slices.ContainsFunc(away, s.spans), slices.ContainsFunc(away, again.spans):
+				// If a broker lost its record of a delivery in an outage, a later acknowledgement has no effect.
 				open[at.stream]++
 			default:
 				found.add("I6", "I6: %v was acknowledged in %s at %s, and redelivered in %s at %s", at, s.region, s.acked, again.region, again.began)
