@@ -260,12 +260,23 @@ func (l *Log) MarkConsumer(ctx context.Context, name string, marks Marks) error 
 
 // RemoveConsumer deletes a consumer, if it exists, and notifies waiting members.
 func (l *Log) RemoveConsumer(ctx context.Context, name string) error {
+	l.stopPauseTimer(ctx, name)
 	err := l.api.Call(ctx, "CONSUMER.DELETE."+l.id.Stream()+"."+name, nil, nil)
 	if err != nil && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
 		return fmt.Errorf("remove the consumer %s of %s: %w", name, l.id, err)
 	}
 	l.members.Admit(l.consumer(name)) // their requests now find no responders
 	return nil
+}
+
+// stopTimerTimeout keeps a consumer's unreachable leader from delaying its deletion for long.
+const stopTimerTimeout = time.Second
+
+// stopPauseTimer lets the server free a paused consumer after its deletion. See private.GroupConsumer.StopPauseTimer.
+func (l *Log) stopPauseTimer(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimerTimeout)
+	defer cancel()
+	_, _ = atLeader(ctx, l, request{Verb: verbStopTimer, Consumer: name}) // a failure costs a few kilobytes until the next restart
 }
 
 // ResetConsumer sets a paused consumer's state so that exactly the offsets up to floor are acknowledged, and waits

@@ -27,6 +27,7 @@ const (
 	verbRestore     = "restore"
 	verbAcknowledge = "acknowledge"
 	verbLimit       = "limit"
+	verbStopTimer   = "stop-timer"
 )
 
 type request struct {
@@ -89,6 +90,8 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 		result.State.Last, err = consumer.Acknowledge(req.Acks)
 	case verbLimit:
 		err = consumer.Limit(req.Through)
+	case verbStopTimer:
+		err = consumer.StopPauseTimer()
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}

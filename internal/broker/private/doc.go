@@ -47,6 +47,7 @@
 //	a log's floor and end               tracker.go      TestTrackerFollowsRetention, TestTruncatedStreamReusesNoSequence
 //	holding consumers back              hold.go         TestHeldConsumerWaits
 //	stopping a consumer at an offset    limit.go        TestLimitStopsAtAnExactOffset
+//	the timer of a paused consumer      pause.go        TestDeletedConsumerIsFreedAfterStopPauseTimer
 //	taking deliveries back              return.go       TestServerFunctionSignatures, TestReturnedDeliveryIsNotCounted
 //	stepping down without losses        stepdown.go     TestServerFunctionSignatures, broker.TestHandOverAnswersEveryPublishAndAck
 //	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestPositionConsumerKeepsPendingMessages
