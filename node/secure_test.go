@@ -42,17 +42,21 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 	}
 	east, west := w.cfgs["us-east"], w.nodes["eu-west"]
 	secure := nats.Secure(known.Client())
-	if _, err := dial(t, "nats://"+east.Listen.Gateway, secure).Publish(t.Context(), "orders.created", []byte("1")); err != nil {
+	// A gateway that has just started uses the first backend that becomes ready, so either region may store the message.
+	ack, err := dial(t, "nats://"+east.Listen.Gateway, secure).Publish(t.Context(), "orders.created", []byte("1"))
+	if err != nil {
 		t.Fatal(err)
 	}
-	reader := dial(t, west.NATS(), secure)
-	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		replica, err := reader.Stream(ctx, "ORDERS@us-east")
-		if err == nil && replica.CachedInfo().State.LastSeq != 1 {
-			err = fmt.Errorf("the replica ends at %d", replica.CachedInfo().State.LastSeq)
-		}
-		return err
-	})
+	for region, n := range w.nodes {
+		reader := dial(t, n.NATS(), secure)
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			log, err := reader.Stream(ctx, ack.Stream)
+			if err == nil && log.CachedInfo().State.LastSeq != 1 {
+				err = fmt.Errorf("%s ends at %d in %s", ack.Stream, log.CachedInfo().State.LastSeq, region)
+			}
+			return err
+		})
+	}
 	for _, address := range []string{east.Listen.NATS, east.Listen.Gateway} {
 		nc, err := nats.Connect("nats://"+address, nats.Secure(unknown.Client()), nats.Timeout(5*time.Second))
 		if err == nil {

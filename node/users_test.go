@@ -49,13 +49,18 @@ func TestUsersFileReload(t *testing.T) {
 	}
 	byURL := strings.Replace(east.NATS(), "nats://", "nats://billing:pay%20me@", 1)
 	publish := client.PublishConfig{URL: byURL, Subject: "orders.created", Count: 1}
-	if err := client.Publish(t.Context(), publish, func(client.Ack) error { return nil }); err != nil {
+	var last uint64 // 1 if the gateway, which has just started, sent the first message to eu-west
+	record := func(ack client.Ack) error {
+		last = uint64(ack.Offset)
+		return nil
+	}
+	if err := client.Publish(t.Context(), publish, record); err != nil {
 		t.Fatal(err)
 	}
 	replica := dial(t, w.nodes["eu-west"].NATS(), login...)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		got, err := replica.Stream(ctx, "ORDERS@us-east")
-		if err == nil && got.CachedInfo().State.LastSeq != 2 {
+		if err == nil && got.CachedInfo().State.LastSeq != last {
 			err = fmt.Errorf("the replica ends at %d", got.CachedInfo().State.LastSeq)
 		}
 		return err
