@@ -3,7 +3,6 @@
 package chaos
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,8 +12,8 @@ import (
 	"geomq/internal/testkit"
 )
 
-// BenchmarkMemoryAfterBurst measures the resident memory of a node that has stored a million messages of 200 bytes,
-// and has been idle for at least 30 s.
+// BenchmarkMemoryAfterBurst measures the resident memory of a node 30 s after it has stored a
+// million messages of 200 bytes.
 func BenchmarkMemoryAfterBurst(b *testing.B) {
 	const messages, bound = 1_000_000, 80 << 20
 	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
@@ -31,18 +30,12 @@ func BenchmarkMemoryAfterBurst(b *testing.B) {
 	}
 	busy := resident(b, region.process)
 	after(b, 30*time.Second)
-
-	// A node returns memory 20 s after its last collection. An idle node collects too, which can postpone that.
-	var held uint64
-	testkit.Await(b, 20*time.Second, func(context.Context) error {
-		held = resident(b, region.process)
-		if held > bound {
-			return fmt.Errorf("%d MiB are held, more than %d", held>>20, bound>>20)
-		}
-		return nil
-	})
+	held := resident(b, region.process)
 	b.ReportMetric(float64(busy>>20), "busy-MiB")
 	b.ReportMetric(float64(held>>20), "idle-MiB")
+	if held > bound {
+		b.Errorf("%d MiB are held, more than %d", held>>20, bound>>20)
+	}
 }
 
 // resident returns the resident set size of a process in bytes.
