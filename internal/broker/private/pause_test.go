@@ -13,24 +13,18 @@ import (
 
 func TestDeletedConsumerIsFreedAfterStopPauseTimer(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	const count = 100
 	var deleted []weak.Pointer[byte]
 	until := time.Now().Add(2 * indefinitePause)
 	for i := range count {
 		name := fmt.Sprint("c", i)
 		_, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: name, PauseUntil: &until})
-		check(err)
+		must(t, err)
 		r, err := returnsOf(s.Stream, name)
-		check(err)
+		must(t, err)
 		deleted = append(deleted, weak.Make((*byte)(r.at)))
-		check(GroupConsumer{Stream: s.Stream, Name: name}.StopPauseTimer())
-		check(s.js.DeleteConsumer(t.Context(), stream, name))
+		must(t, GroupConsumer{Stream: s.Stream, Name: name}.StopPauseTimer())
+		must(t, s.js.DeleteConsumer(t.Context(), stream, name))
 	}
 
 	// The runtime discards stopped timers in batches, so a few consumers may remain.

@@ -13,26 +13,20 @@ func TestReturnedDeliveryIsNotCounted(t *testing.T) {
 	for _, tap := range []string{"none", "before", "after"} {
 		t.Run("tap "+tap, func(t *testing.T) {
 			s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-			check := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxDeliver: 3, MaxAckPending: 1})
-			check(err)
+			must(t, err)
 			_, err = s.js.Publish(t.Context(), "events.a", nil)
-			check(err)
+			must(t, err)
 			refuseAll := Tap{OwnInbox: "own.", Check: func(string, func(string) string) Verdict { return Verdict{Refusal: []byte("{}")} }}
 			if tap == "before" {
-				check(refuseAll.Install(s.Stream))
+				must(t, refuseAll.Install(s.Stream))
 			}
 			m := nextDelivery(t, c, 1)
 			for count := uint64(1); count <= 3; count++ {
 				for range 2 {
-					check((GroupConsumer{s.Stream, "c"}).Return([]Delivery{{1, count}, {1, count}, {2, 1}})) // repeated and unknown ones have no effect
+					must(t, (GroupConsumer{s.Stream, "c"}).Return([]Delivery{{1, count}, {1, count}, {2, 1}})) // repeated and unknown ones have no effect
 					if tap == "after" {
-						check(refuseAll.Install(s.Stream))
+						must(t, refuseAll.Install(s.Stream))
 					}
 					probe, err := s.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+stream+".c", []byte(`{"batch":1,"max_bytes":1}`), time.Minute)
 					if err != nil || probe.Header.Get("Status") != "409" {
@@ -41,7 +35,7 @@ func TestReturnedDeliveryIsNotCounted(t *testing.T) {
 					m = nextDelivery(t, c, count)
 				}
 				if count < 3 {
-					check(m.Nak())
+					must(t, m.Nak())
 					nextDelivery(t, c, count+1)
 				}
 			}
@@ -88,60 +82,48 @@ func nextDelivery(t *testing.T, c jetstream.Consumer, count uint64) jetstream.Ms
 
 func TestLimitStopsAtAnExactOffset(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 1})
-	check(err)
+	must(t, err)
 	for range 3 {
 		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		check(err)
+		must(t, err)
 	}
 	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	check(limited.Limit(2))
-	check(nextDelivery(t, c, 1).DoubleAck(t.Context()))
+	must(t, limited.Limit(2))
+	must(t, nextDelivery(t, c, 1).DoubleAck(t.Context()))
 	_, err = s.js.Conn().Request(nextDelivery(t, c, 1).Reply(), []byte("-NAK"), time.Minute)
-	check(err)
-	check(limited.Limit(2))
-	check(nextDelivery(t, c, 2).DoubleAck(t.Context()))
+	must(t, err)
+	must(t, limited.Limit(2))
+	must(t, nextDelivery(t, c, 2).DoubleAck(t.Context()))
 	if m, err := c.Next(jetstream.FetchMaxWait(100 * time.Millisecond)); err == nil {
 		t.Fatalf("%s was delivered beyond the limit", m.Reply())
 	}
-	check(limited.Limit(0))
+	must(t, limited.Limit(0))
 	nextDelivery(t, c, 1)
 }
 
 func TestLimitAllowsAllRedeliveriesOfAWindow(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 8})
-	check(err)
+	must(t, err)
 	for range 5 {
 		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		check(err)
+		must(t, err)
 	}
 	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	check(limited.Limit(3))
+	must(t, limited.Limit(3))
 	for range 3 {
 		nextDelivery(t, c, 1)
 	}
 
-	check(limited.Return([]Delivery{{1, 1}, {2, 1}}))
-	check(limited.Limit(3))
+	must(t, limited.Return([]Delivery{{1, 1}, {2, 1}}))
+	must(t, limited.Limit(3))
 	batch, err := c.Fetch(5, jetstream.FetchMaxWait(time.Second))
-	check(err)
+	must(t, err)
 	var offsets []uint64
 	for m := range batch.Messages() {
 		meta, err := m.Metadata()
-		check(err)
+		must(t, err)
 		offsets = append(offsets, meta.Sequence.Stream)
 	}
 	if want := []uint64{1, 2}; !slices.Equal(offsets, want) {
