@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/configs"
 	"geomq/internal/testkit"
 )
 
@@ -17,7 +18,10 @@ import (
 func BenchmarkMemoryAfterBurst(b *testing.B) {
 	const messages, bound = 1_000_000, 80 << 20
 	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
-	r := StartRegions(b, Options{Regions: []string{"us-east"}})
+	// The scrubber's first round begins 10 s after the start and covers what is stored by then. After a fast burst, that
+	// takes 35 s at the default rate, and the node would not be idle when it is measured.
+	scrubQuickly := func(c *configs.Config) { c.Scrub.Rate = 256 << 20 }
+	r := StartRegions(b, Options{Regions: []string{"us-east"}, Configure: scrubQuickly})
 	region := r.site(b, "us-east")
 	js, body := connect(b, region.Region), make([]byte, 200)
 	for n := range messages {
