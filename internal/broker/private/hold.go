@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -24,6 +25,7 @@ type consumer struct {
 	pending     *map[uint64]*server.Pending
 	toRedeliver *[]uint64
 	wake        *chan struct{}
+	pauseTimer  **time.Timer
 	resets      reflect.Value
 }
 
@@ -35,7 +37,7 @@ func consumerOf(v reflect.Value) (*consumer, error) {
 	}
 	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "cfg", &c.cfg), fieldPtr(parts, "sseq", &c.next),
 		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending), fieldPtr(parts, "rdq", &c.toRedeliver),
-		fieldPtr(parts, "mch", &c.wake))
+		fieldPtr(parts, "mch", &c.wake), fieldPtr(parts, "uptmr", &c.pauseTimer))
 }
 
 // HoldConsumers stops the deliveries of the consumers that may still read an offset up to through, and resumes the others. Consumers

@@ -12,22 +12,14 @@ const indefinitePause = 10 * 365 * 24 * time.Hour
 //
 // The server does not stop this timer when it deletes a consumer, so the timer would keep the consumer in memory.
 func (c GroupConsumer) StopPauseTimer() error {
-	v, err := lockedField(c.Stream.at, "consumers", c.Name)
-	if err != nil {
-		return err
-	}
-	var timer **time.Timer
-	if err := fieldPtr(v.Elem(), "uptmr", &timer); err != nil {
-		return err
-	}
 	r, err := c.lockLeader()
 	if err != nil {
 		return err
 	}
 	defer r.mu.Unlock()
-	until := r.cfg.PauseUntil
-	if *timer != nil && until != nil && time.Until(*until) > indefinitePause {
-		(*timer).Stop()
+	timer, until := *r.pauseTimer, r.cfg.PauseUntil
+	if timer != nil && until != nil && time.Until(*until) > indefinitePause {
+		timer.Stop()
 	}
 	return nil
 }
