@@ -5,6 +5,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/assess"
 	"geomq/internal/feature/alerts"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/failover"
@@ -136,7 +137,7 @@ func (n *Node) newRole() logs.Role {
 }
 
 func (n *Node) newAlerts() *alerts.Watcher {
-	return &alerts.Watcher{Settings: n.settings, Nodes: n.status, Events: n.events, Send: alerts.Send, Log: n.log}
+	return &alerts.Watcher{Settings: n.settings, Nodes: n.status, Critical: assess.Critical, Events: n.events, Send: alerts.Send, Log: n.log}
 }
 
 func (n *Node) newStore() *logs.Store {

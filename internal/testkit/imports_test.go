@@ -33,7 +33,6 @@ var layers = []struct{ name, dirs, imports string }{
 // exceptions lists the imports that the layers do not allow.
 var exceptions = []string{
 	"internal/service/peers imports internal/admin/apiclient", // it connects features to other nodes
-	"internal/feature/alerts imports internal/admin/assess",   // it reports the problems
 	"internal/feature/rocketmq imports client",                // it is a client of the broker
 }
 

@@ -33,7 +33,6 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
-	"geomq/internal/admin/assess"
 	"geomq/internal/service/logs"
 )
 
@@ -58,6 +57,7 @@ type Watcher struct {
 	Settings   Settings
 	Nodes      Nodes
 	Deployment Deployment
+	Critical   func(*api.Status) []api.Problem // finds the problems that need attention
 	Events     logs.Recorder
 	Send       func(context.Context, configs.Alerts, Message) error
 	Log        *slog.Logger
@@ -185,7 +185,7 @@ func (w *Watcher) evaluate(s *api.Status) (due []Alert) {
 		w.scores = map[string]int{}
 	}
 	present := map[string]bool{}
-	for _, t := range assess.Critical(s) {
+	for _, t := range w.Critical(s) {
 		id := alertID(t)
 		if present[id] {
 			continue

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 )
 
 // deployment simulates three single-node regions in fake time. Regions in cut are partitioned from the others.
@@ -88,7 +89,7 @@ func (n fakeNode) Record(r control.Record) <-chan struct{} {
 func (d *deployment) start(t *testing.T, self geo.Region) {
 	node := fakeNode{d, self}
 	w := &Watcher{
-		Settings: node, Nodes: node, Deployment: node, Events: node,
+		Settings: node, Nodes: node, Deployment: node, Critical: assess.Critical, Events: node,
 		Send: func(_ context.Context, _ configs.Alerts, m Message) error {
 			d.Lock()
 			defer d.Unlock()
