@@ -179,7 +179,7 @@ func (s *Service) receivePosition(m *nats.Msg) {
 
 // Run follows the configuration and the other brokers of a cluster until ctx is cancelled.
 func (s *Service) Run(ctx context.Context, conn *nats.Conn) error {
-	if s.Config.Broker.Clustered() {
+	if s.Role.SharesStreams() {
 		sub, err := conn.Subscribe(positionsSubject, s.receivePosition)
 		if err != nil {
 			return fmt.Errorf("subscribe to the positions of replicas: %w", err)

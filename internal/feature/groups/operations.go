@@ -213,7 +213,7 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 // consumerPollInterval is longer in a cluster, where each poll is a broker request: hundreds of polling operations
 // would starve consumer creation.
 func (o Operations) consumerPollInterval() time.Duration {
-	if o.Config.Broker.Clustered() {
+	if o.Role.SharesStreams() {
 		return 4 * createPollInterval
 	}
 	return createPollInterval / 10

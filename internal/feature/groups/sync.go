@@ -101,7 +101,7 @@ func serves(log *logs.Log, g *group.Definition) bool {
 func (c *Coordinator) syncTargets() (targets []geo.Region, changed <-chan struct{}) {
 	now, changed := c.Settings.Now()
 	for _, region := range now.Regions {
-		if region != c.Config.Region || c.Config.Broker.Clustered() {
+		if region != c.Config.Region || c.Role.SharesStreams() {
 			targets = append(targets, region)
 		}
 	}

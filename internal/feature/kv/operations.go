@@ -85,7 +85,7 @@ func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
 
 // checkCreate returns an error if the bucket cannot be created.
 func (o Operations) checkCreate(ctx context.Context, d Definition) error {
-	if o.Config.Broker.Elects() {
+	if o.Role.HasStandbys() {
 		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", api.ErrRefused, d.Home)
 	}
 	if why := o.Role.Full(1); why != "" {

@@ -14,9 +14,14 @@ import (
 	"geomq/internal/testkit"
 )
 
+// masterRole is the role of a node that has a slave.
+type masterRole struct{ logs.StandaloneRole }
+
+func (masterRole) HasStandbys() bool { return true }
+
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
-	cfg := &configs.Config{Region: "us-east", Broker: configs.Broker{Nodes: []string{"us-east-1", "us-east-2"}}}
-	err := Operations{New(Deps{Shared: &service.Shared{Config: cfg}})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
+	shared := &service.Shared{Config: &configs.Config{Region: "us-east"}, Role: masterRole{}}
+	err := Operations{New(Deps{Shared: shared})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
 	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
 		t.Errorf("got %v", err)
 	}

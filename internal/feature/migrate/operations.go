@@ -142,7 +142,7 @@ func (mig *migration) preflight(ctx context.Context, s state, info *jetstream.St
 	}
 	extent, err := held.Extent(ctx)
 	f := preflight{
-		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: migrator.Config.Broker.Elects(),
+		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: migrator.Role.HasStandbys(),
 		queues: len(migrator.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: migrator.MaxEntry(), copied: extent.Bytes,
 	}
 	if s.Phase == cutting { // its subjects have been removed

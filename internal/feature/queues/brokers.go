@@ -32,7 +32,7 @@ func pick(brokers []string, id geo.CommitLog) string {
 
 // BrokerFor returns the broker on which to create a log, or "" if the server may choose.
 func (m *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
-	if log, _ := m.Configured.Named(id.Log); !m.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
+	if log, _ := m.Configured.Named(id.Log); !m.Role.SharesStreams() || log.Mode != configs.ModeMultiMaster {
 		return ""
 	}
 	for {

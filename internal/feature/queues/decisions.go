@@ -49,7 +49,7 @@ func (m *Manager) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 
 // Start loads the layouts of the region's own logs, and returns the logs that the broker holds.
 func (m *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
-	if !m.Config.Broker.Clustered() { // a cluster may have no leader yet
+	if !m.Role.SharesStreams() { // a cluster may have no leader yet
 		held, err = m.Broker.CommitLogs(ctx)
 	}
 	if err != nil {

@@ -25,7 +25,7 @@ func (o Operations) Even(ctx context.Context, op api.RebalanceRequest, report ap
 		return api.Outcome{}, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, op.Region, op.Log)
 	}
 	shared := log.Mode == configs.ModeMultiMaster || log.Mode == configs.ModeSync
-	if !o.Config.Broker.Clustered() || !shared {
+	if !o.Role.SharesStreams() || !shared {
 		return api.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", api.ErrRefused, op.Log, op.Region)
 	}
 	moves, err := o.planMoves(ctx, op.Log, reachable)

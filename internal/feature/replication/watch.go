@@ -134,7 +134,7 @@ func (mgr *Manager) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offse
 	if !c.IsOrigin() {
 		return c.Link.Ended()
 	}
-	if tail := c.Store.Tails.TailOf(id); tail != nil && mgr.Config.Broker.Clustered() {
+	if tail := c.Store.Tails.TailOf(id); tail != nil && mgr.Role.SharesStreams() {
 		if extent, seen := tail.Latest(); time.Since(seen) < maxExtentAge {
 			return extent.Last, seen, true
 		}

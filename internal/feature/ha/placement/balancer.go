@@ -84,7 +84,7 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 		return b.undrain(op, report)
 	}
 	fit := b.eligibleLeaders(ctx)
-	if !b.Config.Broker.Clustered() || len(fit) == 0 {
+	if len(fit) == 0 {
 		return api.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", api.ErrRefused, b.Config.Region, b.Config.Node)
 	}
 	if op.DryRun {
@@ -136,7 +136,7 @@ func (b *Balancer) handOver(ctx context.Context, fit candidates, report api.Repo
 // Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
 // A broker that is drained or has a full disk transfers all.
 func (b *Balancer) Run(ctx context.Context) {
-	if !b.Config.Broker.Clustered() {
+	if !b.Role.SharesStreams() {
 		return
 	}
 	for looked := time.Now(); sys.Tick(ctx, drainInterval); {
@@ -160,15 +160,12 @@ func (b *Balancer) Run(ctx context.Context) {
 
 // Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
 func (b *Balancer) Leave() {
-	if !b.Config.Broker.Clustered() {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	for {
 		fit := b.eligibleLeaders(ctx)
 		if len(fit) == 0 {
-			return // the whole region is stopping
+			return // the region is not a cluster, or all its brokers are stopping
 		}
 		err := b.handOverOnce(ctx, fit)
 		if err == nil {
@@ -193,8 +190,11 @@ type candidates map[string]bool
 
 func (c candidates) has(node string) bool { return c[node] }
 
-// eligibleLeaders returns the region's other brokers that are ready and have free disk space.
+// eligibleLeaders returns the other brokers that share this one's streams, are ready, and have free disk space.
 func (b *Balancer) eligibleLeaders(ctx context.Context) candidates {
+	if !b.Role.SharesStreams() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, drainInterval)
 	defer cancel()
 	return b.others(ctx, func(node *peers.Client) bool {
@@ -236,7 +236,7 @@ func diskIn(ctx context.Context, node *peers.Client, states ...api.DiskState) bo
 
 // HasSuccessor reports whether another broker could take over now.
 func (b *Balancer) HasSuccessor(ctx context.Context) bool {
-	return b.Config.Broker.Clustered() && len(b.eligibleLeaders(ctx)) > 0
+	return len(b.eligibleLeaders(ctx)) > 0
 }
 
 // SpaceElsewhere reports whether another reachable node of the region has free disk space.

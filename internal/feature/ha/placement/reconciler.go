@@ -39,7 +39,7 @@ func NewReconciler(deps ReconcilerDeps) *Reconciler { return &Reconciler{Reconci
 func (r *Reconciler) Run(ctx context.Context) {
 	var before map[geo.CommitLog]broker.OwnCopy
 	quiet := 0 // consecutive rounds without a local change or a finding
-	for r.Config.Broker.Clustered() && sys.Sleep(ctx, compareInterval) {
+	for r.Role.SharesStreams() && sys.Sleep(ctx, compareInterval) {
 		own, err := r.Broker.OwnCopies()
 		quiet++
 		if err != nil || !reflect.DeepEqual(own, before) {

@@ -86,7 +86,7 @@ func (s *stateCache) get(b *broker.Broker) ([]broker.Held, error) {
 // Stalls returns an error for each open log that accepts no writes because brokers are unreachable. Queues pinned to a
 // single broker are ignored, since they do not block the others.
 func (r *Reconciler) Stalls(all []*logs.Log) (errs []error) {
-	if !r.Config.Broker.Clustered() {
+	if !r.Role.SharesStreams() {
 		return nil
 	}
 	leaderless := map[geo.CommitLog]bool{}
