@@ -11,12 +11,6 @@ import (
 
 func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	const mapped = "API.ACK"
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	if err := ShortcutAcks(s.server.GlobalAccount(), mapped); err != nil {
 		t.Fatalf("%v: update ackroute.go", err)
@@ -24,20 +18,20 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	c, replies := pendingMessages(t, s, 4)
 	conn := s.js.Conn()
 	observer, err := conn.SubscribeSync("$JS.ACK." + stream + ".c.>")
-	check(err)
+	must(t, err)
 	selective, err := conn.SubscribeSync("$JS.*.*.c.*.4.>") // by its stream sequence
-	check(err)
+	must(t, err)
 
-	check(conn.Publish(mapped, nil)) // has no effect
+	must(t, conn.Publish(mapped, nil)) // has no effect
 	_, err = conn.RequestMsg(&nats.Msg{Subject: replies[2], Header: nats.Header{"K": {"v"}}, Data: []byte("+ACK")}, time.Minute)
-	check(err)
-	check(conn.Publish(replies[0], nil))
+	must(t, err)
+	must(t, conn.Publish(replies[0], nil))
 	awaitAcks(t, c, 1, 2)
-	check(conn.Publish(replies[3], []byte("-NAK")))
+	must(t, conn.Publish(replies[3], []byte("-NAK")))
 	nextDelivery(t, c, 2)
 
 	m, err := observer.NextMsg(time.Minute)
-	check(err)
+	must(t, err)
 	if m.Subject != replies[2] || m.Reply == "" || m.Header.Get("K") != "v" || string(m.Data) != "+ACK" {
 		t.Errorf("a subscriber received %+v", m)
 	}
@@ -50,8 +44,8 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	}
 
 	witness, err := conn.SubscribeSync(mapped)
-	check(err)
-	check(conn.Publish(replies[1], nil))
+	must(t, err)
+	must(t, conn.Publish(replies[1], nil))
 	if _, err := witness.NextMsg(5 * time.Second); err != nil {
 		t.Errorf("the acknowledgement did not take the shortcut: %v", err)
 	}
