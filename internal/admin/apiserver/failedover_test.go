@@ -19,6 +19,10 @@ func TestGatewayReadinessDoesNotHideARestartingBroker(t *testing.T) {
 		{gateway.StateDead, gateway.StateUp, true},
 		{gateway.StateUnready, gateway.StateUp, true},
 		{gateway.StateDraining, gateway.StateUp, true},
+		{gateway.StateReturning, gateway.StateUp, true},
+		{gateway.StateDead, gateway.StateReturning, true},
+		{gateway.StateDead, gateway.StateRecovering, true},
+		{gateway.StateReturning, gateway.StateReturning, false},
 	} {
 		st := gateway.Status{Region: "us-east", Backends: []gateway.BackendStatus{
 			{Region: "eu-west", State: c.remote}, {Region: "us-east", State: gateway.StateUnready}, {Region: "us-east", State: c.sibling},

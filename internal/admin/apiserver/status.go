@@ -43,16 +43,24 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 // failedOver reports whether a gateway serves clients although no broker of its own region does. While one does, or
 // may, a node that is not ready must say so: a rolling upgrade waits for that node before it stops the next one.
 func failedOver(st gateway.Status) bool {
-	elsewhere := false
+	local, remote := map[gateway.State]bool{}, map[gateway.State]bool{}
 	for _, b := range st.Backends {
-		switch {
-		case b.Region != st.Region:
-			elsewhere = elsewhere || b.State == gateway.StateUp
-		case b.State == gateway.StateUp, b.State == gateway.StateSuspect, b.State == gateway.StateUnknown, b.State == gateway.StateRecovering:
-			return false
+		if b.Region == st.Region {
+			local[b.State] = true
+		} else {
+			remote[b.State] = true
 		}
 	}
-	return elsewhere
+	switch {
+	case local[gateway.StateUp], local[gateway.StateSuspect], local[gateway.StateUnknown], local[gateway.StateRecovering]:
+		return false
+	case remote[gateway.StateUp]:
+		return true
+	case local[gateway.StateReturning]:
+		return false
+	}
+	// The other region may have been catching up when this one failed. It then cannot finish, but it serves the clients.
+	return remote[gateway.StateReturning] || remote[gateway.StateRecovering]
 }
 
 // serve responds with a part of the Status.
