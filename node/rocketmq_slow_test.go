@@ -14,6 +14,17 @@ import (
 	"geomq/internal/testkit"
 )
 
+// awaitDefinition waits until a broker has read the definition of a group that another broker created. Until then, it
+// answers with an error that clients retry.
+func (w *deployment) awaitDefinition(broker geo.Region, group string) {
+	w.t.Helper()
+	js := w.client(broker)
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		_, err := js.Consumer(ctx, "ORDERS", group)
+		return err
+	})
+}
+
 // Routes name one listener per region, but clients with an older route may still use another.
 func TestSlowRocketMQKeepsOrderAcrossListeners(t *testing.T) {
 	t.Parallel()
@@ -22,6 +33,7 @@ func TestSlowRocketMQKeepsOrderAcrossListeners(t *testing.T) {
 	first.send("1", "")
 	one, two := first.consume("ledger", true), second.consume("ledger", true)
 	one.receive("1")
+	w.awaitDefinition(brokers[1], "ledger--orders")
 	// The first listener's pull request expires meanwhile, so the second one receives the later messages.
 	for began, sent := time.Now(), false; time.Since(began) < 9*time.Second; <-time.After(50 * time.Millisecond) {
 		if !sent && time.Since(began) > 7*time.Second {
@@ -47,6 +59,7 @@ func TestSlowRocketMQConsumerMovesToAnotherListenerWithItsMessages(t *testing.T)
 	consumer := first.startPushConsumer("FIRST", true)
 	received := consumer.receive(2)
 
+	w.awaitDefinition(brokers[1], "billing--orders")
 	consumer.remotingClient = w.remoting(brokers[1])
 	consumer.committed = received[1].number
 	first.send("3", "")
@@ -68,6 +81,7 @@ func TestSlowRocketMQMessageIsSentBackToAnotherListener(t *testing.T) {
 	consumer := first.startPushConsumer("FIRST", false)
 	received := consumer.receive(1)[0]
 
+	w.awaitDefinition(brokers[1], "billing--orders")
 	consumer.remotingClient = w.remoting(brokers[1])
 	consumer.sendBack(received, remoting.Success)
 	if got := consumer.receive(1)[0]; got.body != "1" {
