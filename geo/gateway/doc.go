@@ -35,7 +35,8 @@
 // and on cluster changes, but only if CONNECT has protocol 1. The gateway rewrites that to 0, and can then forward
 // bytes without changing them. As a result, clients do not see lame duck notifications; the gateway's probe receives
 // them and moves the clients. With TLS passthrough, CONNECT cannot be rewritten, so clustered servers must set
-// no_advertise (the option broker.no_advertise of a node).
+// no_advertise (the option broker.no_advertise of a node). If the gateway terminates TLS, it repeats its own INFO after
+// the first PONG, because clients wait for one inside TLS.
 //
 // # Moving clients
 //

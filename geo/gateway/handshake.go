@@ -38,8 +38,11 @@ func (s *session) open(ctx context.Context) error {
 			return err
 		}
 	}
+	if _, secured := s.clientStream.(*tls.Conn); !secured {
+		f.greeting = nil // see repeatGreeting
+	}
 	err = s.writeClient(f.lines.rest())
-	f.greeting, f.lines = nil, lines{}
+	f.lines = lines{}
 	return err
 }
 
@@ -53,6 +56,20 @@ func (s *session) greet(f *backendConn) error {
 		return err
 	}
 	return s.writeClient(line)
+}
+
+// repeatGreeting sends the INFO again once the client has received its first PONG, as a server would. A client that
+// has started TLS does not trust the first INFO, and waits for this one. The backend omits it because of quietConnect.
+func (s *session) repeatGreeting(f *backendConn, t *tracker) error {
+	if f.greeting == nil || !t.loggedIn() {
+		return nil
+	}
+	var err error
+	if t.options.Protocol > 0 {
+		err = s.greet(f)
+	}
+	f.greeting = nil
+	return err
 }
 
 // clientGreeting returns a backend's INFO line as the client must see it.

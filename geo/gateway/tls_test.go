@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -177,4 +178,26 @@ func TestOptionalTLS(t *testing.T) {
 			}
 		})
 	}
+}
+
+// nats.go ignores the addresses in an INFO that precedes TLS. It waits for the INFO that follows the first PONG, for
+// as long as its connect timeout.
+func TestGreetingIsRepeatedInsideTLS(t *testing.T) {
+	t.Parallel()
+	const timeout = 20 * time.Second
+	i := newIdentity(t)
+	g := startGateway(t, gateway.Config{
+		Advertise: []string{"gateway.test:4222"},
+		TLS:       gateway.TLS{Server: &tls.Config{Certificates: []tls.Certificate{i.pair}}},
+	}, backendOf("a", startServer(t, "")))
+
+	began := time.Now()
+	nc := connect(t, g.Addr(), i.trusted(), nats.Timeout(timeout))
+	if took := time.Since(began); took >= timeout {
+		t.Errorf("connecting took %s", took)
+	}
+	if found := fmt.Sprint(nc.DiscoveredServers()); !strings.Contains(found, "gateway.test:4222") {
+		t.Errorf("the client discovered %s", found)
+	}
+	works(t, nc)
 }

@@ -34,6 +34,7 @@ type tracker struct {
 	mu            sync.Mutex // guards the fields below
 	fromClient    framer
 	fromBackend   framer
+	sawPong       bool // the backend has answered a PING
 	requests      requestSet
 	subscriptions map[string]*subscription // by the client's ID for them
 	bySubject     map[string]*subscription // the latest one for each subject
@@ -108,6 +109,13 @@ func (t *tracker) observeBackend(p []byte) {
 	if t.requests.empty() {
 		t.answered.Notify()
 	}
+}
+
+// loggedIn reports whether the client has received a PONG, and is not in the middle of receiving an operation.
+func (t *tracker) loggedIn() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.sawPong && t.fromBackend.atBoundary()
 }
 
 // idle reports whether the client has received the complete replies to all of its requests.
@@ -301,6 +309,7 @@ type backendObserver struct{ *tracker }
 
 func (o backendObserver) operation(fields [][]byte) {
 	if !hasPayload(fields[0]) {
+		o.sawPong = o.sawPong || isOp(fields[0], "PONG")
 		return
 	}
 	o.requests.remove(fields[1])

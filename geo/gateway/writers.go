@@ -17,13 +17,17 @@ type downstreamWriter struct {
 func (w *downstreamWriter) Write(p []byte) (int, error) {
 	n, err := w.session.clientStream.Write(p)
 	w.from.counters.sent.Add(int64(n))
-	// The session may be closed as soon as a reply has been observed, so the reply must have been written by then.
-	if t := w.session.tracker.Load(); t != nil {
-		t.observeBackend(p[:n])
-	} else {
+	t := w.session.tracker.Load()
+	if t == nil {
 		w.session.noteTraffic()
+		return n, err
 	}
-	return n, err
+	// The session may be closed as soon as a reply has been observed, so the reply must have been written by then.
+	t.observeBackend(p[:n])
+	if err != nil {
+		return n, err
+	}
+	return n, w.session.repeatGreeting(w.from, t)
 }
 
 // upstreamWriter forwards data from the client to its current backend. It keeps the session's turn until the end of an
