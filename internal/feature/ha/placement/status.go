@@ -115,6 +115,15 @@ func (r *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 	return errs
 }
 
+// silence returns how long an offline copy has been unreachable. A log that has lost its leader keeps the leader's last
+// report, so the age of that report is added.
+func silence(held broker.Held, c broker.Copy) time.Duration {
+	if !c.Offline || held.Silent.IsZero() {
+		return c.Silent
+	}
+	return c.Silent + time.Since(held.Silent)
+}
+
 // Describe returns the state of each broker's copy of a log.
 func (r *Reconciler) Describe(held broker.Held) []api.Copy {
 	var copies []api.Copy
@@ -122,7 +131,7 @@ func (r *Reconciler) Describe(held broker.Held) []api.Copy {
 	for _, c := range held.Copies {
 		behind := min(c.Behind, uint64(held.Extent.Last))
 		shown := api.Copy{
-			Node: c.Broker, Master: c.Leads, InSync: c.InSync, Offline: c.Offline, SilentSeconds: c.Silent.Seconds(),
+			Node: c.Broker, Master: c.Leads, InSync: c.InSync, Offline: c.Offline, SilentSeconds: silence(held, c).Seconds(),
 			Diff: behind, SlaveAckOffset: held.Extent.Last - geo.Offset(behind),
 		}
 		if c.Leads && stale(held) {

@@ -20,3 +20,14 @@ func TestTwoBrokersFailSimultaneously(t *testing.T) {
 		t.Errorf("%q are unreachable", away)
 	}
 }
+
+func TestSilenceOfABrokerGrowsWithoutALeader(t *testing.T) {
+	offline := broker.Copy{Broker: "b", Offline: true, Silent: 13 * time.Second}
+	if got := silence(broker.Held{}, offline); got != offline.Silent {
+		t.Errorf("with a leader, the silence is %s, want %s", got, offline.Silent)
+	}
+	leaderless := broker.Held{Silent: time.Now().Add(-time.Minute)}
+	if got, want := silence(leaderless, offline), time.Minute+offline.Silent; got < want {
+		t.Errorf("a minute after the leader's last report, the silence is %s, want %s", got, want)
+	}
+}
