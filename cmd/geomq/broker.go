@@ -132,7 +132,8 @@ func newBrokerDrain(a *app) *cobra.Command {
 		Short: "Drain a broker so that it can be stopped without disruption",
 		Long: `drain moves all leadership from the broker NODE to the other brokers of its
 region, and gateways gradually move its clients to them. When it finishes, the
-node can be stopped. The drain ends when the node restarts, or with --undo.` + operationHelp,
+node can be stopped. The drain ends when the node restarts, or with --undo.
+Only the brokers of a cluster can be drained.` + operationHelp,
 		Example: `  geomq broker drain us-east-2 --dry-run
   geomq broker drain us-east-2 --yes
   geomq broker drain us-east-2 --undo --yes`,

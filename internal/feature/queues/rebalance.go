@@ -26,7 +26,7 @@ func (o Operations) Even(ctx context.Context, op api.RebalanceRequest, report ap
 	}
 	shared := log.Mode == configs.ModeMultiMaster || log.Mode == configs.ModeSync
 	if !o.Role.SharesStreams() || !shared {
-		return api.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", api.ErrRefused, op.Log, op.Region)
+		return api.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s; only a cluster with mode multi-master or sync can rebalance them", api.ErrRefused, op.Log, op.Region)
 	}
 	moves, err := o.planMoves(ctx, op.Log, reachable)
 	if err != nil {

@@ -83,6 +83,9 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 	if op.Undo {
 		return b.undrain(op, report)
 	}
+	if b.Role.HasStandbys() {
+		return api.Outcome{}, fmt.Errorf("%w: %s has a master and slaves, which need no drain: stop %s, and it hands over by itself", api.ErrRefused, b.Config.Region, b.Config.Node)
+	}
 	fit := b.eligibleLeaders(ctx)
 	if len(fit) == 0 {
 		return api.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", api.ErrRefused, b.Config.Region, b.Config.Node)
