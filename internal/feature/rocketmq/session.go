@@ -3,7 +3,6 @@ package rocketmq
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -97,13 +96,19 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 	if err != nil {
 		return err
 	}
-	defer func() { _ = inbox.Unsubscribe() }()                   // fails only if it has been drained, or the connection is closed
-	defer context.AfterFunc(ctx, func() { _ = inbox.Drain() })() // likewise
-	request.MaxBytes += int(s.nc.MaxPayload()) + 8<<10           // any message fits, with its subjects
-	body, _ := json.Marshal(request)                             // numbers only
-	if err := errors.Join(inbox.SetPendingLimits(-1, -1), s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, inbox.Subject, body)); err != nil {
+	defer func() { _ = inbox.Unsubscribe() }() // fails only if it has been drained, or the connection is closed
+	if err := inbox.SetPendingLimits(-1, -1); err != nil {
 		return err
 	}
+	request.MaxBytes += int(s.nc.MaxPayload()) + 8<<10 // any message fits, with its subjects
+	body, _ := json.Marshal(request)                   // numbers only
+	if err := s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, inbox.Subject, body); err != nil {
+		return err
+	}
+	// If ctx has already ended, the inbox is closed at once. The steps above need it to be open.
+	stop := context.AfterFunc(ctx, func() { _ = inbox.Drain() })
+	defer stop()
+
 	deadline := time.Now().Add(request.Expires + time.Second)
 	for left := request.Batch; left > 0; {
 		m, err := inbox.NextMsg(time.Until(deadline))

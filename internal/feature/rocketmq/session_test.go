@@ -1,0 +1,53 @@
+package rocketmq
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// Creating a reader's consumer can take longer than the pull may wait. The client must then get no messages, and no error.
+func TestPullSucceedsIfItsContextHasAlreadyEnded(t *testing.T) {
+	broker, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	broker.Start()
+	defer broker.Shutdown()
+	if !broker.ReadyForConnections(time.Minute) {
+		t.Fatal("the broker has not started")
+	}
+	nc, err := nats.Connect("", nats.InProcessServer(broker), nats.SyncQueueLen(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	s := &session{nc: nc}
+	request := pullRequest{Batch: 1, Expires: time.Minute}
+	const clients, pulls = 200, 20
+	var wg sync.WaitGroup
+	for range clients { // they delay each other at the connection's lock
+		wg.Go(func() {
+			for range pulls {
+				if err := s.pull(ended, "ORDERS", "reader", request, nil); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+
+	// The error needs a long stall. Its cause, an inbox that is closed too early, is frequent and shows in the number
+	// of replies: the broker answers "no responders" only to an open inbox.
+	if replies := nc.Stats().InMsgs; replies != clients*pulls {
+		t.Errorf("the inbox was open for %d of %d requests", replies, clients*pulls)
+	}
+}
