@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"strconv"
+	"strings"
 )
 
 // framer finds the operations in one direction of a NATS connection. It is given the data in chunks of any size, and
@@ -17,8 +18,8 @@ type framer struct {
 
 // observer receives the operations that a framer finds. It must not keep its arguments.
 type observer interface {
-	// operation receives the fields of a control line. The first one is the operation's name.
-	operation(fields [][]byte)
+	// operation receives a control line.
+	operation(op op, args [][]byte)
 	// payload receives a part of the message that the last control line has announced.
 	payload(part []byte)
 }
@@ -59,38 +60,80 @@ func (f *framer) parse(line []byte, o observer) {
 	if len(f.fields) == 0 {
 		return
 	}
-	if hasPayload(f.fields[0]) {
-		size, err := strconv.ParseUint(string(f.fields[len(f.fields)-1]), 10, 30)
-		if err != nil || len(f.fields) < 3 {
+	op := parseOp(f.fields[0])
+	args := f.fields[1:]
+	if op.hasPayload() {
+		if len(args) < 2 {
+			f.broken = true
+			return
+		}
+		size, err := strconv.ParseUint(string(args[len(args)-1]), 10, 30)
+		if err != nil {
 			f.broken = true
 			return
 		}
 		f.payload = int(size) + len("\r\n")
 	}
-	o.operation(f.fields)
+	o.operation(op, args)
 }
 
 // split divides a line at the separators that a server accepts. bytes.Fields would also split a subject at a Unicode space.
 func (f *framer) split(line []byte) {
 	const maxFields = 6 // of HMSG
+	line = bytes.TrimRight(line, "\r")
+	if bytes.IndexByte(line, '\t') >= 0 || bytes.IndexByte(line, '\r') >= 0 {
+		line = []byte(otherSeparators.Replace(string(line)))
+	}
 	f.fields = f.fields[:0]
-	start := 0
-	for i := 0; i <= len(line) && len(f.fields) < maxFields; i++ {
-		if i < len(line) && line[i] != ' ' && line[i] != '\t' && line[i] != '\r' {
-			continue
+	for len(line) > 0 && len(f.fields) < maxFields {
+		end := bytes.IndexByte(line, ' ')
+		if end < 0 {
+			f.fields = append(f.fields, line)
+			return
 		}
-		if i > start {
-			f.fields = append(f.fields, line[start:i])
+		if end > 0 {
+			f.fields = append(f.fields, line[:end])
 		}
-		start = i + 1
+		line = line[end+1:]
 	}
 }
 
-func hasPayload(name []byte) bool {
-	return isOp(name, "PUB") || isOp(name, "HPUB") || isOp(name, "MSG") || isOp(name, "HMSG")
+// otherSeparators replaces the separators that client libraries do not use.
+var otherSeparators = strings.NewReplacer("\t", " ", "\r", " ")
+
+// op is an operation of the NATS protocol.
+type op int
+
+const (
+	opOther op = iota
+	opPub
+	opHPub
+	opMsg // MSG or HMSG
+	opSub
+	opUnsub
+	opPong
+)
+
+// parseOp returns the operation that has this name. Like servers, it ignores case.
+func parseOp(name []byte) op {
+	switch string(name) {
+	case "PUB":
+		return opPub
+	case "HPUB":
+		return opHPub
+	case "MSG", "HMSG":
+		return opMsg
+	case "SUB":
+		return opSub
+	case "UNSUB":
+		return opUnsub
+	case "PONG":
+		return opPong
+	}
+	if upper := bytes.ToUpper(name); !bytes.Equal(upper, name) {
+		return parseOp(upper)
+	}
+	return opOther
 }
 
-// isOp reports whether name is the operation op. Like servers, it ignores case.
-func isOp(name []byte, op string) bool {
-	return len(name) == len(op) && bytes.EqualFold(name, []byte(op))
-}
+func (o op) hasPayload() bool { return o == opPub || o == opHPub || o == opMsg }

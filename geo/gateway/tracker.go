@@ -270,16 +270,15 @@ func (t *tracker) noteConfig() {
 // clientObserver observes the operations of a client.
 type clientObserver struct{ *tracker }
 
-func (t clientObserver) operation(fields [][]byte) {
-	name, args := fields[0], fields[1:]
+func (t clientObserver) operation(op op, args [][]byte) {
 	switch {
-	case isOp(name, "PUB") && len(args) == 3, isOp(name, "HPUB") && len(args) == 4:
+	case op == opPub && len(args) == 3, op == opHPub && len(args) == 4:
 		t.noteRequest(args[0], args[1])
-	case isOp(name, "SUB") && len(args) == 2:
+	case op == opSub && len(args) == 2:
 		t.subscribe(&subscription{subject: string(args[0]), id: string(args[1])})
-	case isOp(name, "SUB") && len(args) == 3:
+	case op == opSub && len(args) == 3:
 		t.subscribe(&subscription{subject: string(args[0]), queue: string(args[1]), id: string(args[2])})
-	case isOp(name, "UNSUB") && len(args) > 0:
+	case op == opUnsub && len(args) > 0:
 		s := t.subscriptions[string(args[0])]
 		if s == nil {
 			return
@@ -307,17 +306,20 @@ func (t clientObserver) payload(part []byte) {
 // backendObserver observes the operations of a backend.
 type backendObserver struct{ *tracker }
 
-func (o backendObserver) operation(fields [][]byte) {
-	if !hasPayload(fields[0]) {
-		o.sawPong = o.sawPong || isOp(fields[0], "PONG")
+func (o backendObserver) operation(op op, args [][]byte) {
+	if op == opPong {
+		o.sawPong = true
+	}
+	if op != opMsg {
 		return
 	}
-	o.requests.remove(fields[1])
-	s := o.subscriptions[string(fields[2])]
+	subject, id := args[0], args[1]
+	o.requests.remove(subject)
+	s := o.subscriptions[string(id)]
 	if s == nil {
 		return
 	}
-	if s.cancelling && s.pullInbox == string(fields[1]) { // a delivery has the subject of its message instead
+	if s.cancelling && s.pullInbox == string(subject) { // a delivery has the subject of its message instead
 		o.answering = s
 	}
 	s.delivered++
