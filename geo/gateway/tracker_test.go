@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 const movableConnect = `CONNECT {"verbose":false,"headers":true}` + "\r\n"
@@ -35,6 +36,10 @@ func TestTrackerFollowsTheProtocolInAnyChunks(t *testing.T) {
 	}{
 		"an unanswered request":      {lines: []string{"PUB a r 2\r\nhi"}, busy: true},
 		"an answered request":        {lines: []string{"hpub\ta r 2 2\r\nhi", "<MSG r 1 0\r\n"}},
+		"replies in order":           {lines: []string{"PUB a r 0\r\n", "PUB a s 0\r\n", "<MSG r 1 0\r\n", "<MSG s 1 0\r\n"}},
+		"replies in reverse order":   {lines: []string{"PUB a r 0\r\n", "PUB a s 0\r\n", "<MSG s 1 0\r\n", "<MSG r 1 0\r\n"}},
+		"only the second reply":      {lines: []string{"PUB a r 0\r\n", "PUB a s 0\r\n", "<MSG s 1 0\r\n"}, busy: true},
+		"a message that is no reply": {lines: []string{"PUB a r 0\r\n", "<MSG b 1 0\r\n"}, busy: true},
 		"a publish without a reply":  {lines: []string{"PUB a 2\r\nhi", "HPUB a 2 2\r\nhi"}},
 		"operations in a payload":    {lines: []string{"PUB a 9\r\nSUB b 1\r\n"}},
 		"a subject with a wide gap":  {lines: []string{"SUB a\u00a0b 1"}, restart: "SUB a\u00a0b  1\r\n"},
@@ -90,6 +95,40 @@ func TestClientIsNotMovedWithoutACompleteRecord(t *testing.T) {
 	} {
 		if tracker.obstacle() == "" {
 			t.Errorf("a client with %s would be moved", name)
+		}
+	}
+}
+
+func TestUnansweredRequestExpiresAfterTwoPeriods(t *testing.T) {
+	var requests requestSet
+	now := time.Now()
+	requests.expire(now)
+	requests.add([]byte("inbox"))
+	requests.expire(now.Add(requestPeriod))
+	if requests.empty() {
+		t.Error("the request expired after one period")
+	}
+	requests.expire(now.Add(2 * requestPeriod))
+	if !requests.empty() {
+		t.Error("the request has not expired")
+	}
+}
+
+// The gateway repeats the INFO once the client is logged in, which must not be in the middle of a message.
+func TestClientIsLoggedInOnlyBetweenOperations(t *testing.T) {
+	tracker := observed(movableConnect, 1000)
+	for _, step := range []struct {
+		data     string
+		loggedIn bool
+	}{
+		{"MSG a 1 6\r\nPONG\r\n\r\n", false},
+		{"PONG\r\nMSG a", false},
+		{" 1 2\r\nh", false},
+		{"i\r\n", true},
+	} {
+		tracker.observeBackend([]byte(step.data))
+		if got := tracker.loggedIn(); got != step.loggedIn {
+			t.Errorf("after %q, loggedIn is %t", step.data, got)
 		}
 	}
 }

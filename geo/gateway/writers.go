@@ -15,7 +15,7 @@ type downstreamWriter struct {
 }
 
 func (w *downstreamWriter) Write(p []byte) (int, error) {
-	n, err := w.session.clientStream.Write(p)
+	n, err := write(w.session.clientStream, p)
 	w.from.counters.sent.Add(int64(n))
 	t := w.session.tracker.Load()
 	if t == nil {
@@ -57,7 +57,7 @@ func (w *upstreamWriter) Write(p []byte) (written int, err error) {
 		} else {
 			s.noteTraffic()
 		}
-		n, err := s.upstream.stream.Write(part)
+		n, err := write(s.upstream.stream, part)
 		s.upstream.counters.received.Add(int64(n))
 		written += n
 		if err != nil {
