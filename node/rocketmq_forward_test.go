@@ -39,9 +39,13 @@ func (w *deployment) drainUSEast() {
 	w.awaitState("us-east", states.Drained, "eu-west")
 }
 
+// failBackUSEast fails back to us-east, and retries while that is refused.
 func (w *deployment) failBackUSEast() {
 	w.t.Helper()
-	w.mustExecute("us-east", admin.FailbackRequest{Region: "us-east"})
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
+		return err
+	})
 	w.awaitState("us-east", states.Up, "us-east")
 }
 
