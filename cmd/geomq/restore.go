@@ -148,7 +148,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error 
 	}
 	if len(args) < 2 {
 		age := time.Since(index.Began)
-		a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
+		a.notice("the backup is %s old, so each log skips about %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
 			term.Duration(age), term.Count(max(f.skip, uint64(geo.GrowthBound(age)))))
 	}
 	return errors.Join(a.printLines(restoredLines(index, differences, nodes, f.files, f.data, time.Since(started))), incomplete(differences))
