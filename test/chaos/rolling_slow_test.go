@@ -52,6 +52,26 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 	}
 }
 
+func TestSlowBrokerDrainWarnsWhileAnotherBrokerIsDown(t *testing.T) {
+	r := cluster(t, configs.FlushAsync, false)
+	nodes := r.Nodes("us-east")
+	awaitDrain := func(wantWarning bool, flag string) {
+		t.Helper()
+		testkit.Await(t, time.Minute, func(context.Context) error { // until the other brokers are ready
+			out, code := testkit.Run(t, "broker", "drain", nodes[0], flag, "--admin", r.admin("us-east"))
+			if code != 0 || strings.Contains(out, "quorum") != wantWarning {
+				return fmt.Errorf("drain %s: exit code %d\n%s", flag, code, out)
+			}
+			return nil
+		})
+	}
+	awaitDrain(false, "--dry-run")
+	r.site(t, nodes[2]).up = false
+	r.site(t, nodes[2]).process.Interrupt()
+	awaitDrain(true, "--dry-run")
+	awaitDrain(true, "--yes")
+}
+
 // gatewayTo starts a gateway to a region's brokers and returns its address.
 func gatewayTo(t *testing.T, r *Regions, region string) string {
 	t.Helper()
