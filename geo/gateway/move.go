@@ -215,7 +215,7 @@ func (s *session) retire(old *backendConn) error {
 	case <-old.relayed:
 		return nil
 	case <-time.After(maxHold):
-		return errors.New("the backend has not closed its connection")
+		return errors.New("it is not reading, or the backend has not closed its connection")
 	case <-s.ctx.Done():
 		return errEnded
 	}
