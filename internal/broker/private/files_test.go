@@ -449,6 +449,36 @@ func TestSalvageFileWithGapShorterThanARecord(t *testing.T) {
 	}
 }
 
+// The record of a deleted message is corrupt, and no message is. A rebuild would still truncate the file there.
+func TestCheckFindsDamageOutsideOfMessages(t *testing.T) {
+	const timeBit = 8 * 12 // in the first record
+	dir := t.TempDir()
+	s := startFileServer(t, dir, -1)
+	s.publish(t, 100)
+	first, err := s.Check(1)
+	must(t, err)
+	deleted := first.Last + 1
+	_, err = s.RemoveMsg(uint64(deleted))
+	must(t, err)
+	want := s.contents(t)
+	flipBit(t, blockPath(s.files.msgs(), 2), timeBit)
+
+	if check, err := s.Check(deleted); err != nil || !check.Inconsistent || len(check.Corrupt) > 0 {
+		t.Errorf("the damaged file has the result %+v, %v", check, err)
+	}
+	must(t, s.Excise(deleted))
+	if check, err := s.Check(deleted); err != nil || check.Inconsistent {
+		t.Errorf("the rewritten file has the result %+v, %v", check, err)
+	}
+	stop(s.server)
+	must(t, s.files.DropIndex())
+	s = startFileServer(t, dir, -1)
+	defer stop(s.server)
+	if got := s.contents(t); !reflect.DeepEqual(got, want) {
+		t.Errorf("after a rebuild:\n%s\nwant:\n%s", got, want)
+	}
+}
+
 // Whatever happens to older block files, Fill restores the stream, and its result survives a rebuild from the files.
 func TestFillRestoresDamagedBlocks(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
@@ -510,7 +540,8 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		for check, err := s.Check(1); err != server.ErrStoreEOF; check, err = s.Check(check.Last + 1) {
 			must(rt, err)
 			corrupt = geo.Union(corrupt, check.Corrupt)
-			if excise && (len(check.Corrupt) > 0 || check.Inconsistent) {
+			hasCorrupt := len(check.Corrupt) > 0 // Fill then rewrites the file, with or without Excise
+			if (hasCorrupt && excise) || (!hasCorrupt && check.Inconsistent) {
 				must(rt, s.Excise(check.Last))
 			}
 		}

@@ -155,14 +155,14 @@ func (s *search) read(b *block) error {
 	if err := s.progress(geo.Offset(b.first.load())); err != nil {
 		return err
 	}
-	state, records, _, err := s.load(b)
+	state, file, _, err := s.load(b)
 	if err != nil {
 		return err
 	}
 	var hashes []uint32
 	var offsets []geo.Offset
-	for i := range records {
-		r := &records[i]
+	for i := range file.records {
+		r := &file.records[i]
 		if !r.isMessage() || !state.holds(r.seq) {
 			continue
 		}
@@ -172,7 +172,7 @@ func (s *search) read(b *block) error {
 			offsets = append(offsets, geo.Offset(r.seq))
 		}
 	}
-	corrupt := geo.RangesOf(unreadable(&state, records))
+	corrupt := geo.RangesOf(unreadable(&state, file.records))
 	s.found = append(s.found, geo.RangesOf(offsets)...)
 	s.corrupt = append(s.corrupt, corrupt...)
 	s.count += uint64(len(offsets))

@@ -172,17 +172,17 @@ func (b *block) read(files Files) ([]byte, error) {
 	return nil, nil
 }
 
-// load returns the state of a block, and the readable records and the size of its file. A removed block has no messages.
-func (s *Store) load(b *block) (state indexBlock, records []record, size int, err error) {
+// load returns the state of a block, and the readable content and the size of its file. A removed block has no messages.
+func (s *Store) load(b *block) (state indexBlock, file blockFile, size int, err error) {
 	b.mu.Lock()
 	state, removed := b.state(), *b.closed
 	data, err := b.read(s.files)
 	b.mu.Unlock()
 	if removed {
 		state.first = state.last + 1
-		return state, nil, 0, nil
+		return state, blockFile{}, 0, nil
 	}
-	return state, codecOf(s.files.stream(), b.number).decode(data).records, len(data), err
+	return state, codecOf(s.files.stream(), b.number).decode(data), len(data), err
 }
 
 // BlockCheck is the result of checking one block file.
@@ -192,7 +192,8 @@ type BlockCheck struct {
 	Size int
 	// Corrupt are the messages that the store counts but cannot read from the file.
 	Corrupt geo.Ranges
-	// Inconsistent indicates that Store.Excise must rewrite the file: the server cannot load it, or it was removed while it is open.
+	// Inconsistent indicates that Store.Excise must rewrite the file: it has corrupt bytes, even if they belong to no message,
+	// or the server cannot load it, or it was removed while it is open.
 	Inconsistent bool
 }
 
@@ -208,13 +209,13 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	if b == nil {
 		return BlockCheck{}, server.ErrStoreEOF
 	}
-	state, records, size, err := s.load(b)
+	state, file, size, err := s.load(b)
 	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {
-		check.Corrupt = geo.RangesOf(unreadable(&state, records))
+		check.Corrupt = geo.RangesOf(unreadable(&state, file.records))
 		_, err := s.files.Stat(b.number)
 		unlinked := size > 0 && errors.Is(err, fs.ErrNotExist)
-		check.Inconsistent = unlinked || !b.consistent()
+		check.Inconsistent = unlinked || file.corrupt() || !b.consistent()
 	}
 	return check, err
 }
