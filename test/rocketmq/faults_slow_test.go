@@ -102,15 +102,22 @@ func (w *workload) check(t *testing.T) {
 	// therefore causes none.
 	all := w.inbox.all()
 	var pause, latency time.Duration
+	var waiting string // the message that waited during the longest pause
 	for body, acked := range w.acked {
-		if next := sort.Search(len(all), func(i int) bool { return all[i].at.After(acked) }); first[body].After(acked) {
-			pause, latency = max(pause, all[next].at.Sub(acked)), max(latency, first[body].Sub(acked))
+		if !first[body].After(acked) {
+			continue
+		}
+		latency = max(latency, first[body].Sub(acked))
+		next := sort.Search(len(all), func(i int) bool { return all[i].at.After(acked) })
+		if waited := all[next].at.Sub(acked); waited > pause {
+			pause, waiting = waited, body
 		}
 	}
 	t.Logf("%s: %d acknowledged, %d failed sends, %d redeliveries, longest pause %s, highest latency %s",
 		w.topic, len(w.acked), len(w.failures), len(all)-len(first), pause.Round(time.Millisecond), latency.Round(time.Millisecond))
 	if pause > maxPause {
-		t.Errorf("%s: consumption did not resume within %s", w.topic, maxPause)
+		t.Errorf("%s: consumption did not resume within %s after %s had acknowledged message %s at %s",
+			w.topic, maxPause, w.brokers[waiting], waiting, w.acked[waiting].Format(time.StampMilli))
 	}
 }
 
