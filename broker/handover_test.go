@@ -176,3 +176,31 @@ func TestHandOverKeepsAckTimers(t *testing.T) {
 		t.Errorf("the ack wait began %s before the delivery", requested.Sub(since))
 	}
 }
+
+// A drain and the balancer hand over at the same time. Only a leader answers a request to step down, so the second
+// request may get no answer.
+func TestConcurrentHandOversEnd(t *testing.T) {
+	t.Parallel()
+	brokers := openCluster(t)
+	for range 3 {
+		var leader *Broker
+		await(t, func() bool {
+			i := slices.IndexFunc(brokers, func(b *Broker) bool { return b.server().JetStreamIsLeader() })
+			if i >= 0 {
+				leader = brokers[i]
+			}
+			return i >= 0
+		})
+		ctx := deadline(t)
+		var handOvers sync.WaitGroup
+		for range 8 {
+			handOvers.Go(func() {
+				_ = leader.HandOver(ctx, func(string) bool { return true }, func(int, int) {}) // callers retry
+			})
+		}
+		handOvers.Wait()
+		if ctx.Err() != nil {
+			t.Fatal("a handover ended only with its context")
+		}
+	}
+}

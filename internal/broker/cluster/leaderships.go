@@ -189,12 +189,26 @@ func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string)
 	if err := l.transferAll(ctx, handOvers(leads, l.name)); err != nil {
 		return err
 	}
-	if s := l.api.Server(); s != nil && s.JetStreamIsLeader() {
-		if _, err := l.api.System.RequestWithContext(ctx, jsapi.RawPrefix+"META.LEADER.STEPDOWN", nil); err != nil {
-			return fmt.Errorf("transfer the meta leadership of %s: %w", l.api.Cluster, err)
-		}
+	if err := l.transferMeta(ctx); err != nil {
+		return err
 	}
 	return l.stillLeads(ctx)
+}
+
+// transferMeta moves the meta leadership away from this broker, if it has that.
+func (l *Leaderships) transferMeta(ctx context.Context) error {
+	s := l.api.Server()
+	if s == nil || !s.JetStreamIsLeader() {
+		return nil
+	}
+	// If the broker loses the leadership before the request arrives, nobody answers.
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	_, err := l.api.System.RequestWithContext(ctx, jsapi.RawPrefix+"META.LEADER.STEPDOWN", nil)
+	if err != nil && s.JetStreamIsLeader() {
+		return fmt.Errorf("transfer the meta leadership of %s: %w", l.api.Cluster, err)
+	}
+	return nil
 }
 
 // transferAll makes several transfers at a time, because each mostly waits.
