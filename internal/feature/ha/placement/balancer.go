@@ -93,8 +93,8 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 	if op.DryRun {
 		report(api.Step{Name: stepLeave, State: api.StepPlanned, Note: "gateways move them gracefully"})
 		report(api.Step{Name: stepLeads, State: api.StepPlanned})
-		text := fmt.Sprintf("%s would hand over to %d other brokers", b.Config.Node, len(fit))
-		return api.Outcome{Text: text + b.quorumWarning(fit)}, nil
+		text := fmt.Sprintf("%s would hand over its work, and could then be stopped%s", b.Config.Node, b.stopCondition(fit))
+		return api.Outcome{Text: text}, nil
 	}
 	b.drain.set(true)
 	report(api.Step{Name: stepLeave, State: api.StepDone, Note: "gateways now move them gracefully"})
@@ -102,17 +102,18 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 		report(api.Step{Name: stepLeads, State: api.StepFailed, Note: err.Error()})
 		return api.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)
-	return api.Outcome{Text: text + b.quorumWarning(fit)}, nil
+	text := fmt.Sprintf("%s no longer leads anything and may be stopped%s; it returns to service when it is restarted, or with --undo",
+		b.Config.Node, b.stopCondition(fit))
+	return api.Outcome{Text: text}, nil
 }
 
-// quorumWarning returns a sentence for the end of a drain's result, or "" if all other brokers are in service.
-func (b *Balancer) quorumWarning(inService candidates) string {
+// stopCondition returns a clause that says when a drained broker may be stopped, or "" if all other brokers are in service.
+func (b *Balancer) stopCondition(inService candidates) string {
 	others := b.Config.Broker.Brokers - 1
 	if len(inService) >= others {
 		return ""
 	}
-	return fmt.Sprintf(". Check geomq broker ls before you stop it: with %d of the %d other brokers in service, %s could lose its quorum",
+	return fmt.Sprintf(" only after geomq broker ls shows all other brokers in service: with %d of %d, %s could lose its quorum",
 		len(inService), others, b.Config.Region)
 }
 
