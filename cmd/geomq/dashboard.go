@@ -62,6 +62,7 @@ func (a *app) serveDashboard(ctx context.Context, w connectionFlags, listen stri
 			d = a.findAnother(ctx, w, d)
 		}
 	}
+	ignoreBrokenPipes()
 	key := rand.Text()
 	server := &http.Server{Handler: d.login.Forward(key, d.secure, node, gone), ReadHeaderTimeout: requestTimeout}
 	fmt.Fprintf(a.out, "dashboard of %s: http://%s/%s/\nPress Ctrl-C to stop.\n", node(), listener.Addr(), key)

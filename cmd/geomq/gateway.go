@@ -73,6 +73,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if f.check {
 				return a.printLines([]string{fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))})
 			}
+			ignoreBrokenPipes()
 			output := logwriter.New(a.err)
 			defer output.Flush()
 			log, err := f.logs.logger(output)

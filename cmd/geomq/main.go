@@ -9,8 +9,11 @@ import (
 
 func main() {
 	gcpacer.Start()
-	ctx, stop := interruptible(context.Background(), os.Stderr)
-	code := run(ctx, newApp(), os.Args[1:])
+	stderr := duplicateStderr()
+	a := newApp()
+	a.err.Writer = stderr
+	ctx, stop := interruptible(context.Background(), stderr)
+	code := run(ctx, a, os.Args[1:])
 	stop()
 	os.Exit(code)
 }

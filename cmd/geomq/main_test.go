@@ -6,4 +6,7 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.Run(m, 8) }
+func TestMain(m *testing.M) {
+	runMainIfAsked()
+	parallel.Run(m, 8)
+}

@@ -73,6 +73,7 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 			if file == "" {
 				return usagef("geomq server needs -c FILE; examples are in configs/examples")
 			}
+			ignoreBrokenPipes()
 			output := logwriter.New(a.err)
 			defer output.Flush()
 			log, err := logs.logger(output)

@@ -86,6 +86,21 @@ func onHangup(f func()) (stop func()) {
 	}
 }
 
+// ignoreBrokenPipes lets a service outlive the reader of its output, such as a log shipper. Go would end the process at the
+// next write to descriptor 1 or 2, even if the parent process had SIGPIPE ignored.
+func ignoreBrokenPipes() { signal.Ignore(syscall.SIGPIPE) }
+
+// duplicateStderr returns another descriptor for standard error, on which a broken pipe is an ordinary write error. A
+// backup or an import therefore continues without its progress lines, while "geomq sub | head" still ends.
+func duplicateStderr() *os.File {
+	fd, err := syscall.Dup(syscall.Stderr)
+	if err != nil {
+		return os.Stderr
+	}
+	syscall.CloseOnExec(fd)
+	return os.NewFile(uintptr(fd), os.Stderr.Name())
+}
+
 // cancelOnHangup returns a context that is cancelled when the terminal closes or the output pipe breaks, as with "|
 // head". Commands that start nodes use it to shut them down. Under nohup, SIGHUP stays ignored.
 func (a *app) cancelOnHangup(parent context.Context) (ctx context.Context, stop func()) {

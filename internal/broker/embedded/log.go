@@ -7,15 +7,46 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/geo/certs"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
 )
 
-// writeError occurs in every line that the server logs when it stops writing a stream, a consumer, a Raft log or the
-// cluster state. The server then stops responding until it is restarted. The log is the only in-process signal that
-// covers all these cases.
-const writeError = "critical write error"
+// The server's log quotes text that clients choose: bad lines, subjects and connection names. Some of that text is even
+// part of the format, between the connection's address and the server's own words. A line is therefore recognized only
+// by the start or the end of its format, never by its formatted text.
+
+// The server logs one of these formats when it stops writing a stream, a consumer, a Raft log or the cluster state. It
+// then stops responding until it is restarted. The log is the only in-process signal that covers all these cases.
+const (
+	streamWriteError   = "JetStream stream '%s > %s' critical write error: %v"
+	consumerWriteError = "JetStream consumer '%s > %s > %s' critical write error: %v"
+	metaWriteError     = "JetStream cluster meta group critical write error: %v"
+)
+
+// storeWriteError matches the remaining two formats, which include the name of a stream or a Raft group.
+var storeWriteError = regexp.MustCompile(`^(Filestore \[\S*\]|RAFT \[\S* - \S*\]) Critical write error: %v$`)
+
+// ownWriteError begins the formats with which geomq itself reports a write error through the server's log.
+const ownWriteError = "critical write error: "
+
+func isWriteError(format string) bool {
+	switch format {
+	case streamWriteError, consumerWriteError, metaWriteError:
+		return true
+	}
+	return storeWriteError.MatchString(format) || strings.HasPrefix(format, ownWriteError)
+}
+
+var handshakeError = regexp.MustCompile(` - TLS (%s )?handshake error: %v%s$`)
+
+// isHandshakeError reports whether a line is about a failed TLS handshake. A client's bad line can also end a format, but
+// is logged without arguments.
+func isHandshakeError(format string, args []any) bool {
+	return len(args) > 0 && handshakeError.MatchString(format)
+}
 
 // recoveredNotice is logged by Start after the streams are recovered and before any port is opened.
 const recoveredNotice = "Took %s to start JetStream"
@@ -24,9 +55,18 @@ const recoveredNotice = "Took %s to start JetStream"
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
 
-// divergedBucket matches a write error that no restart repairs. When the leader of an empty mirror skips to its source's
+// divergedBucket detects a write error that no restart repairs. When the leader of an empty mirror skips to its source's
 // first offset, nats-server 2.15.3 does not tell the followers. If a gap follows, they fail whenever they replay it.
-var divergedBucket = regexp.MustCompile(`stream '` + datadir.AppAccount + ` > (KV_[^']+)' ` + writeError + `: expected sequence does not match store`)
+func divergedBucket(format string, args []any) (stream string, diverged bool) {
+	if format != streamWriteError || args[0] != datadir.AppAccount {
+		return "", false
+	}
+	stream = fmt.Sprint(args[1])
+	mismatch := strings.HasPrefix(fmt.Sprint(args[2]), server.ErrSequenceMismatch.Error())
+	return stream, mismatch && strings.HasPrefix(stream, "KV_")
+}
+
+const plaintextWarning = "Plaintext passwords detected, use nkeys or bcrypt"
 
 // serverLog forwards the server's log to slog and records write errors and the last error. With a custom logger the
 // server's Fatalf does not exit, so the last error is the only information about a failed start.
@@ -63,11 +103,10 @@ func (l *serverLog) Debugf(format string, args ...any) {}
 func (l *serverLog) Tracef(format string, args ...any) {}
 
 func (l *serverLog) Warnf(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	if strings.Contains(text, "Plaintext passwords detected") {
+	if format == plaintextWarning {
 		return // they are derived, and stored only in a private file
 	}
-	l.log.Warn(text)
+	l.log.Warn(fmt.Sprintf(format, args...))
 	if warning, ok := private.ParseWarning(format, args); ok && l.unloadable != nil {
 		l.unloadable(warning)
 	}
@@ -75,13 +114,13 @@ func (l *serverLog) Warnf(format string, args ...any) {
 
 func (l *serverLog) Errorf(format string, args ...any) {
 	text := l.recordError(fmt.Sprintf(format, args...))
-	if l.identity.ObserveLogLine(text) {
+	if isHandshakeError(format, args) && l.identity.ObserveLogLine(text) {
 		return // identity reports it once instead of at each attempt
 	}
 	l.log.Error(text)
-	if match := divergedBucket.FindStringSubmatch(text); match != nil {
-		l.diverged.Store(match[1], true)
-	} else if strings.Contains(strings.ToLower(text), writeError) {
+	if stream, diverged := divergedBucket(format, args); diverged {
+		l.diverged.Store(stream, true)
+	} else if isWriteError(format) {
 		l.recordWriteFailure(text)
 	}
 }

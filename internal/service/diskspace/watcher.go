@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // watcherConfig describes a watcher.
@@ -26,8 +28,9 @@ func Statfs(dir string) (Usage, error) {
 	if err := syscall.Statfs(dir, &s); err != nil {
 		return Usage{}, fmt.Errorf("get the free space of %s: %w", dir, err)
 	}
-	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
-	// Monitor reserved for root counts as neither free nor usable.
+	block := sys.BlockSize(&s)
+	available := uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
+	// Space reserved for root counts as neither free nor usable.
 	reserved := s.Bfree - min(available, s.Bfree)
 	return Usage{Free: available * block, Total: (s.Blocks - min(reserved, s.Blocks)) * block}, nil
 }

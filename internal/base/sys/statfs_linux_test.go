@@ -1,0 +1,14 @@
+package sys
+
+import (
+	"syscall"
+	"testing"
+)
+
+func TestBlockSizeIsTheFragmentSize(t *testing.T) {
+	for _, s := range []syscall.Statfs_t{{Bsize: 1 << 20, Frsize: 4096}, {Bsize: 4096}} {
+		if got := BlockSize(&s); got != 4096 {
+			t.Errorf("Bsize %d and Frsize %d: got %d, want 4096", s.Bsize, s.Frsize, got)
+		}
+	}
+}
