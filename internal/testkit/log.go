@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"geomq/internal/testkit/parallel"
 )
 
 // shownLines is the number of first and of last log lines that a failed test prints.
@@ -16,7 +18,7 @@ func Log(t testing.TB) *slog.Logger {
 	t.Cleanup(func() {
 		output.mu.Lock()
 		defer output.mu.Unlock()
-		if all := output.all; t.Failed() {
+		if all := output.all; parallel.Failed(t) {
 			if len(all) > 2*shownLines {
 				all = append(append(all[:shownLines:shownLines], "…\n"), all[len(all)-shownLines:]...)
 			}

@@ -73,20 +73,15 @@ func Run(t testing.TB, args ...string) (output string, code int) {
 	return p.Output(), p.ExitCode()
 }
 
-// Wait waits for the process to exit, and fails the test after timeout.
-func (p *Process) Wait(t testing.TB, timeout time.Duration) {
+// Wait waits for the process to exit. It checks the time bound like Await.
+func (p *Process) Wait(t testing.TB, bound time.Duration) {
 	t.Helper()
-	select {
-	case <-p.Done():
-	case <-time.After(timeout):
-		t.Fatalf("geomq %v still runs after %s; its output ends:\n%s", p.Cmd.Args[1:], timeout, p.Output())
-	}
-}
-
-// Await waits until condition returns nil. After timeout it fails the test with the last error.
-func Await(t testing.TB, timeout time.Duration, condition func(ctx context.Context) error) {
-	t.Helper()
-	if err := lab.Until(t.Context(), timeout, condition); err != nil {
-		t.Fatal(err)
-	}
+	Await(t, bound, func(ctx context.Context) error {
+		select {
+		case <-p.Done():
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("geomq %v still runs; its output ends:\n%s", p.Cmd.Args[1:], p.Output())
+		}
+	})
 }

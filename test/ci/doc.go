@@ -16,7 +16,7 @@
 // # Retries
 //
 // A failed test is retried once, with the same flags and environment (and therefore the same
-// seed), only if it started real nodes or processes and reported a timeout. It is never retried
-// if its output shows a data race, a crash, a failed property or a violated invariant. The
-// report lists every retried test.
+// seed), only if it started real nodes or processes and reported every failure with
+// parallel.FailedStart or parallel.MissedBound. It is never retried if its output shows a data
+// race, a crash, a failed property or a violated invariant. The report lists every retried test.
 package main

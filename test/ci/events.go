@@ -21,7 +21,7 @@ type outcome struct {
 	output    strings.Builder
 	skips     []skip
 	realNodes bool              // the test started real nodes or processes
-	timedOut  bool              // one of its messages reports a timeout
+	marked    bool              // it reported a failed start or a missed time bound, which action does not reflect
 	last      map[string]string // the last message of the test and of each subtest
 	messages  []string          // the first line of each message
 }
@@ -71,10 +71,10 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 		switch e.Action {
 		case "attr":
 			o.realNodes = o.realNodes || e.Key == parallel.RealNodesAttr
+			o.marked = o.marked || e.Key == parallel.MarkedAttr
 		case "output":
 			if m := message.FindStringSubmatch(e.Output); m != nil {
 				o.last[e.Test], o.messages = m[1], append(o.messages, strings.TrimSpace(m[0]))
-				o.timedOut = o.timedOut || timeout.MatchString(m[1])
 			}
 			if !strings.HasPrefix(e.Output, "=== ") {
 				o.output.WriteString(e.Output)
@@ -101,14 +101,12 @@ func entry[K comparable](m map[K]*outcome, key K) *outcome {
 	return m[key]
 }
 
-// timeout matches the messages of testkit.Await, of contexts, of nats.go and of the network.
-var timeout = regexp.MustCompile(`not within |deadline exceeded|timeout|timed out|no responders|still runs after|has not ended after`)
-
 // counterexample matches output that proves a bug, however busy the machine was: a data race, a
 // crash, a failed property, or a violation of an invariant of docs/ARCHITECTURE.md ("I4: ...").
 var counterexample = regexp.MustCompile(`(?m)DATA RACE|race detected during execution|^\s*(panic|fatal error): |\[rapid\] (failed|flaky|panic)|\bI\d+(/I\d+)?: `)
 
-// retryable reports whether the failure may be a missed deadline on a busy machine.
+// retryable reports whether the test failed only in ways that it marked as possible effects of a busy machine.
 func (o *outcome) retryable() bool {
-	return o.action == "fail" && o.realNodes && o.timedOut && !counterexample.MatchString(o.output.String())
+	onlyMarked := o.marked && (o.action == "pass" || o.action == "skip")
+	return onlyMarked && o.realNodes && !counterexample.MatchString(o.output.String())
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"geomq/internal/testkit/parallel"
 )
 
 const (
@@ -171,6 +173,9 @@ func (r *runner) command(ctx context.Context, dir string, args ...string) *exec.
 func (r *runner) execute(cmd *exec.Cmd, expected []test, progress io.Writer) (results []result) {
 	events, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
+	if !r.fuzz { // the fuzzing engine discards the attributes of generated inputs
+		cmd.Env = append(cmd.Environ(), parallel.RunnerEnv+"=1")
+	}
 	exited := make(chan error, 1)
 	go func() {
 		exited <- cmd.Run()
@@ -195,6 +200,12 @@ func (r *runner) execute(cmd *exec.Cmd, expected []test, progress io.Writer) (re
 			explained[t.Dir] = true
 		}
 	}
+	for key, o := range tr.tests {
+		isExpected := slices.ContainsFunc(expected, func(t test) bool { return key == [2]string{t.Dir, t.Name} })
+		if o.marked && !isExpected { // go test has passed it, so nothing else would report it
+			results = append(results, r.failure(test{Dir: key[0], Name: key[1]}, "failed", o.output.String()))
+		}
+	}
 	unexplained := err != nil
 	for _, dir := range slices.Sorted(maps.Keys(tr.packages)) {
 		if pkg := tr.packages[dir]; pkg.action == "fail" {
@@ -217,7 +228,7 @@ func (r *runner) evaluate(t test, o *outcome) result {
 		return r.failure(t, "did not run", "")
 	case o.action == "":
 		return r.failure(t, "did not finish", o.output.String())
-	case o.action == "fail":
+	case o.action == "fail" || o.marked:
 		res := r.failure(t, "failed", o.output.String())
 		res.Seconds = o.seconds
 		res.retryable = o.retryable()

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,26 +14,42 @@ import (
 func runTestdata(t *testing.T, dir string, s suite) ([]result, string) {
 	t.Helper()
 	t.Setenv("ATTEMPTS", t.TempDir())
-	tests, err := inventory(os.DirFS("testdata"))
+	dir = "test/ci/testdata/" + dir
+	tests, err := inventory(os.DirFS("../../" + dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.name, s.packages = "sample", []string{"./" + dir}
-	s.tests = slices.DeleteFunc(tests, func(t test) bool { return t.Dir != dir })
+	for i := range tests {
+		tests[i].Dir = dir
+	}
+	s.name = "sample"
+	s.packages = []string{"./" + dir}
+	s.tests = tests
+	s.build = append(s.build, "-vet=off")
 	var out strings.Builder
-	results := (&runner{suite: &s, root: "testdata", scratch: t.TempDir(), out: &out}).run(t.Context())
+	results := (&runner{suite: &s, root: "../..", scratch: t.TempDir(), out: &out}).run(t.Context())
 	return results, out.String()
 }
 
-func TestOnlyTimeoutsOfRealNodesAreRetryable(t *testing.T) {
+func TestOnlyMarkedFailuresAreRetryable(t *testing.T) {
 	want := map[string]status{"TestPasses": passed, "TestAllowedSkip": skipped}
 	results, out := runTestdata(t, "sample", suite{})
-	if len(results) != 11 {
-		t.Errorf("got %d results, want one for each of the 11 tests:\n%s", len(results), out)
+	if len(results) != 19 {
+		t.Errorf("got %d results, want one for each of the 19 tests:\n%s", len(results), out)
 	}
 	for _, res := range results {
-		if res.Status != cmp.Or(want[res.Name], failed) || res.retryable || res.Retried {
+		retryable := strings.HasPrefix(res.Name, "TestRetryable")
+		if res.Status != cmp.Or(want[res.Name], failed) || res.retryable != retryable || res.Retried {
 			t.Errorf("unexpected result %#v", res)
+		}
+	}
+}
+
+func TestMarkedFailuresFailPlainGoTest(t *testing.T) {
+	out, _ := exec.Command("go", "test", "-vet=off", "-run=TestRetryable", "./testdata/sample").CombinedOutput()
+	for _, name := range []string{"Start", "LostRequest", "ChildProcess"} {
+		if !strings.Contains(string(out), "--- FAIL: TestRetryable"+name) {
+			t.Errorf("TestRetryable%s did not fail:\n%s", name, out)
 		}
 	}
 }
@@ -57,7 +74,7 @@ func TestRetryRepeatsTheProcessWithItsFlags(t *testing.T) {
 			}
 			var summary strings.Builder
 			report(&summary, 20, stored)
-			for _, line := range append(c.want, "TestOnce: ok on the second attempt", "TestOnlyWithItsFlag: FAIL on the second attempt", "_test.go:24: seed 150 timed out") {
+			for _, line := range append(c.want, "TestOnce: ok on the second attempt", "TestOnlyWithItsFlag: FAIL on the second attempt", "_test.go:26: missed time bound: seed 150 timed out") {
 				if !strings.Contains(summary.String(), line) {
 					t.Errorf("the report does not contain %q:\n%s\n%s", line, &summary, out)
 				}

@@ -9,8 +9,8 @@ import (
 // RealNodesAttr is the key of the test attribute that RealNodes sets.
 const RealNodesAttr = "real-nodes"
 
-// RealNodes records that t runs nodes or processes in real time. Such a test can miss a deadline
-// on a busy machine, so CI retries it once after a timeout. Deploy and testkit.Start call it.
+// RealNodes records that t runs nodes or processes in real time. CI retries no other test, because a busy
+// machine cannot delay a simulation. See MissedBound. Deploy and testkit.Start call it.
 func RealNodes(t testing.TB) { t.Attr(RealNodesAttr, "true") }
 
 // inShort is the set of top-level test names that called RunInShort.

@@ -1,4 +1,4 @@
-// Package timeouts has tests of real nodes that time out.
+// Package timeouts has tests of real nodes that miss time bounds.
 package timeouts
 
 import (
@@ -6,22 +6,24 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"geomq/internal/testkit/parallel"
 )
 
 var runs = flag.Int("runs", 20, "number of simulated seeds")
 
-func startNodes(t *testing.T) { t.Attr("real-nodes", "true") }
+func startNodes(t *testing.T) { parallel.RealNodes(t) }
 
 func TestOnce(t *testing.T) {
 	t.Run("subtest", startNodes)
 	if os.Mkdir(filepath.Join(os.Getenv("ATTEMPTS"), t.Name()), 0o700) == nil {
-		t.Error("not within 30s")
+		parallel.MissedBound(t, "not within 30s")
 	}
 }
 
 func TestOnlyWithItsFlag(t *testing.T) {
 	if startNodes(t); *runs >= 150 {
-		t.Error("seed 150 timed out")
+		parallel.MissedBound(t, "seed 150 timed out")
 	}
 }
 
@@ -31,6 +33,6 @@ func TestLeaks(t *testing.T) { leaked = true }
 
 func TestOnlyAfterAnotherTest(t *testing.T) {
 	if startNodes(t); leaked {
-		t.Error("not within 30s")
+		parallel.MissedBound(t, "not within 30s")
 	}
 }

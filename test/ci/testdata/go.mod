@@ -1,3 +1,0 @@
-module geomq
-
-go 1.26.0
