@@ -45,9 +45,9 @@ need() {
   DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y -qq --no-install-recommends "${missing[@]}" </dev/null >/dev/null
 }
 
-# prepare_slow provides what the upgrade tests and the slow-N suites need.
+# prepare_slow provides what the upgrade tests and the suites with fault tests need.
 prepare_slow() {
-  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs strace:strace script:bsdutils
+  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs strace:strace script:bsdutils
   [ -d test/chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix test/chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
   timeout 600 go tool -modfile=test/chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
   if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
