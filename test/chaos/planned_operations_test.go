@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
@@ -38,7 +37,7 @@ var plannedOperations = []plannedOperation{
 	{name: "add", title: "Add a region", perform: (*generated).addNorth},
 	{name: "remove", title: "Remove a region", prepare: (*generated).addNorth, perform: (*generated).removeNorth},
 	{name: "all", title: "All of these in turn", perform: (*generated).performAll},
-	{name: "upgrade", title: "Upgrade from the previous release", from: "4e5b894c", perform: (*generated).upgrade},
+	{name: "upgrade", title: "Upgrade from the previous release", from: releases[len(releases)-1].commit, perform: (*generated).upgrade},
 }
 
 // stepTimeout limits each step of an operation.
@@ -104,10 +103,7 @@ func (g *generated) restartWest() {
 	g.failBack("west")
 }
 
-// noAdvertise is an option that geomq init generates and the previous release rejects.
-const noAdvertise = "no_advertise: true"
-
-// upgrade restarts every process with this version. The previous release needs a broker drain before its restart.
+// upgrade restarts every process with this version.
 func (g *generated) upgrade() {
 	g.binary = testkit.Binary(g.t)
 	for _, region := range []string{"east", "west"} {
@@ -118,13 +114,7 @@ func (g *generated) upgrade() {
 	g.terminate(witness)
 	g.start(witness)
 	g.awaitReady(witness)
-	for _, s := range g.nodes("east") {
-		g.await(func() error { return g.try("broker", "drain", s.name, "--yes") })
-		g.terminate(s)
-		g.editFile(g.path(s.name, "geomq.yaml"), func(config string) string { return strings.Replace(config, "#"+noAdvertise, noAdvertise, 1) })
-		g.start(s)
-		g.awaitReady(s)
-	}
+	g.restartEast()
 	g.restartWest()
 }
 

@@ -62,9 +62,6 @@ func (op plannedOperation) measure(t *testing.T, clients []plannedClient) (rows 
 	options := generatedOptions{edit: withTwoQueues, groups: plannedGroups(), gatewayTLS: *plannedGatewayTLS}
 	if op.from != "" {
 		options.binary = released(t, op.from)
-		options.edit = func(config string) string {
-			return strings.Replace(withTwoQueues(config), noAdvertise, "#"+noAdvertise, 1)
-		}
 	}
 	g := startGenerated(t, options)
 	byClient := map[string][]*trackedApp{}

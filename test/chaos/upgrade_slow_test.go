@@ -31,7 +31,8 @@ var releases = []release{
 	{"c7b992d", []string{"own"}},
 	{"e5fa6fb", nil},
 	{"673c428", nil},
-	{"4e5b894c", nil},
+	{"4e5b894c", nil}, // 0.3.0
+	{"350e47f1", nil}, // 0.4.0
 }
 
 func TestSlowUpgradeFromInterimReleases(t *testing.T) {
