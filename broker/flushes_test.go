@@ -33,11 +33,11 @@ func TestAppenderUsesGroupCommit(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
 			cfg.SyncAlways = true
 			l := openReplica(t, openBroker(t, cfg), 1).as(w)
-			store, each := l.broker.api.Store(l.id.Stream()), l.flusher().OnWrite
+			each := l.flusher().OnWrite
 			var flushed, reported atomic.Uint64
 			l.appending.Flusher = func() *private.Flusher {
 				f := l.flusher()
-				f.Store = flushSpy{store, &flushed}
+				f.Store = flushSpy{f.Store, &flushed}
 				return f
 			}
 			a, err := l.Appender(deadline(t), AppendConfig{Plain: w == single, OnApplied: func(o geo.Offset) {

@@ -101,8 +101,8 @@ func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
 }
 
 func (b *Broker) removeStream(ctx context.Context, stream string) error {
-	// The server leaves the files in place while an earlier removal is running.
-	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)); err != nil {
+	// nats-server 2.15.3 leaves the files in place while an earlier removal is running.
+	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)...); err != nil {
 		return err
 	}
 	err := jsapi.Retry(ctx, func() error { return b.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) })
@@ -116,7 +116,11 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	if err != nil {
 		return err
 	}
-	if err := datadir.AwaitGone(ctx, datadir.Stream(b.cfg.Data, stream), datadir.Removed(b.cfg.Data, stream)); err != nil {
+	if err := datadir.AwaitGone(ctx, datadir.Stream(b.cfg.Data, stream)); err != nil {
+		return err
+	}
+	// Only now is it certain that the server has renamed the directory.
+	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)...); err != nil {
 		return err
 	}
 	b.blocks.Forget(stream)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"geomq/internal/base/sys"
@@ -58,7 +59,10 @@ func CompleteRemovals(data string) error {
 	}
 	for _, marker := range markers {
 		stream := marker.Name()
-		err = errors.Join(err, os.RemoveAll(Stream(data, stream)), os.RemoveAll(Removed(data, stream)))
+		err = errors.Join(err, os.RemoveAll(Stream(data, stream)))
+		for _, dir := range Removed(data, stream) {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
 		if err == nil {
 			err = ForgetRemoval(data, stream)
 		}
@@ -66,8 +70,20 @@ func CompleteRemovals(data string) error {
 	return err
 }
 
-// Removed returns the directory to which the server moves a stream's files before it removes them.
-func Removed(data, stream string) string { return Stream(data, "."+stream) }
+// Removed returns the directories in which the server is still removing files of a deleted stream. nats-server 2.15.3 calls such
+// a directory .STREAM, and 2.15.4 calls it .STREAM.RANDOM. The name of a stream has no dot.
+func Removed(data, stream string) []string {
+	var dirs []string
+	all, _ := os.ReadDir(Streams(data)) // Check reports an unreadable directory
+	for _, dir := range all {
+		rest, hidden := strings.CutPrefix(dir.Name(), ".")
+		name, _, _ := strings.Cut(rest, ".")
+		if hidden && name == stream {
+			dirs = append(dirs, filepath.Join(Streams(data), dir.Name()))
+		}
+	}
+	return dirs
+}
 
 // AwaitGone waits until the given directories no longer exist.
 func AwaitGone(ctx context.Context, dirs ...string) error {

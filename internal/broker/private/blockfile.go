@@ -52,6 +52,15 @@ func (r *record) isMessage() bool  { return r.seq&(skipped|tombstone) == 0 }
 func (r *record) sequence() uint64 { return r.seq &^ (skipped | tombstone) }
 func (r *record) size() uint64     { return recordSize(len(r.subject), len(r.header), len(r.body)) }
 
+// recordSize returns the stored size of a message, given the lengths of its parts.
+func recordSize(subject, header, body int) uint64 {
+	size := minRecord + subject + body
+	if header > 0 {
+		size += 4 + header
+	}
+	return uint64(size)
+}
+
 func recordOf(m *entry.Entry) record {
 	return record{seq: uint64(m.Offset), time: m.Time, subject: m.Subject, header: m.Header, body: m.Body}
 }

@@ -20,7 +20,7 @@ type Confirmer interface {
 
 // HeldAck is the acknowledgement of a stored message, which its producer has not received yet.
 type HeldAck struct {
-	// Offset is that of the message, or of the original if the message is a duplicate.
+	// Offset is that of the message, or of the original if the message is a duplicate. For a batch, it is the stream's last offset.
 	Offset geo.Offset
 
 	sender Sender
@@ -49,14 +49,14 @@ const (
 	heldSubject = verdictPrefix + "HELD"
 )
 
-// hold passes an outbound message to the Confirmer if it is the acknowledgement of a publish.
-func (t Tap) hold(m *outbound, sender Sender) {
+// hold passes an outbound message to the Confirmer if it is the acknowledgement of a publish. end is the stream's last offset.
+func (t Tap) hold(m *outbound, sender Sender, end geo.Offset) {
 	reply := AsMessage(&m.Message)
 	isReply := m.Consumer == nil && reply.Sequence == 0 && reply.Subject == ""
 	if !isReply || strings.HasPrefix(m.Destination, t.OwnInbox) {
 		return
 	}
-	offset := acknowledgedOffset(reply.Body)
+	offset := acknowledgedOffset(reply.Body, end)
 	if offset == 0 {
 		return
 	}
@@ -65,11 +65,24 @@ func (t Tap) hold(m *outbound, sender Sender) {
 	}
 }
 
-// acknowledgedOffset returns the sequence in a publish acknowledgement, or 0 for an error or another reply.
-func acknowledgedOffset(reply []byte) (offset geo.Offset) {
-	if !bytes.HasPrefix(reply, []byte(`{"stream":`)) {
+// acknowledgedOffset returns the offset up to which a reply reports messages as stored, or 0 for an error or another reply.
+//
+// The progress of a fast-ingest batch counts the batch's own messages, and the sequence in its final acknowledgement ignores
+// duplicates. Neither has the highest offset that it covers, so both count as acknowledgements of end.
+func acknowledgedOffset(reply []byte, end geo.Offset) geo.Offset {
+	switch {
+	case bytes.HasPrefix(reply, []byte(`{"type":"ack"`)) && sequenceIn(reply) > 0: // 0 only opens the batch
+		return end
+	case !bytes.HasPrefix(reply, []byte(`{"stream":`)):
 		return 0
+	case bytes.Contains(reply, []byte(`,"batch":`)):
+		return end
 	}
+	return sequenceIn(reply)
+}
+
+// sequenceIn returns the value of the field seq in a reply.
+func sequenceIn(reply []byte) (offset geo.Offset) {
 	_, digits, _ := bytes.Cut(reply, []byte(`"seq":`))
 	for _, digit := range digits {
 		if digit < '0' || digit > '9' {

@@ -45,26 +45,17 @@ func NewDirSyncer(s *server.Server, data string) *DirSyncer {
 
 // Scan hooks the streams of all accounts and the Raft logs that are new since the last call.
 func (d *DirSyncer) Scan() error {
-	var accounts *sync.Map
-	groups, err := RaftNodes(d.server)
-	if err := errors.Join(err, fieldPtr(reflect.ValueOf(d.server).Elem(), "accounts", &accounts)); err != nil {
+	groups, groupsErr := RaftNodes(d.server)
+	streams, streamsErr := allStreams(d.server)
+	if err := errors.Join(groupsErr, streamsErr); err != nil {
 		return err
 	}
 	var owners []reflect.Value
 	for _, group := range groups {
 		owners = append(owners, reflect.ValueOf(group))
 	}
-	for _, account := range accounts.Range {
-		jetStream, err := lockedField(reflect.ValueOf(account), "js")
-		if err != nil {
-			continue // the account has no JetStream
-		}
-		mu := lockOf(jetStream)
-		pollRLock(mu)
-		for _, stream := range field(jetStream.Elem(), "streams").Seq2() {
-			owners = append(owners, stream)
-		}
-		mu.RUnlock()
+	for _, stream := range streams {
+		owners = append(owners, stream.at)
 	}
 	var errs []error
 	done := make(map[unsafe.Pointer]bool, len(owners))

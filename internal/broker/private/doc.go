@@ -20,7 +20,7 @@
 //	writing entries in batches          blockwriter.go  TestServerFunctionSignatures, TestServerStoreLayout
 //	skipping a range of offsets         skip.go         TestServerFunctionSignatures, TestServerStoreLayout
 //	a store's sync policy               policy.go       TestServerStoreLayout
-//	syncing a replica once per batch    flusher.go      TestServerStoreLayout
+//	syncing a replica once per batch    flusher.go      TestServerStoreLayout, TestFlushSyncsEveryWrittenBlock
 //	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer, TestDiscardQueuedDoesNotWaitForTheStream
 //	group commit for producers          groupcommit.go  TestGroupCommitMatchesServer, TestServerFunctionSignatures
 //	checking and timing publishes       tap.go          TestTapAppliesVerdicts, TestSampledLatencyIncludesStall
@@ -41,7 +41,8 @@
 //	Raft groups and their heartbeats    raft.go         broker.TestCluster
 //	block files and index.db            blockfile.go    TestFilesMatchServer
 //	updating an index after a kill      reindex.go      TestReindexMatchesFullRebuild
-//	checking and compressing blocks     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	checking blocks                     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	compressing blocks                  compress.go     TestTruncationKeepsCompressedMessages, TestNothingIsAppendedToACompressedFile
 //	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	padding corrupt files               salvage.go      TestSalvageKeepsIntactMessages, TestServerReportsCorruptFileBeforeTruncation
 //	a log's floor and end               tracker.go      TestTrackerFollowsRetention, TestTruncatedStreamReusesNoSequence
@@ -55,8 +56,8 @@
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
-// To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file
-// to update. The linked functions are in functions.go.
+// The linked functions are in functions.go, and testdata/imitated.txt lists the server's other declarations on which geomq
+// relies. TestServerSourceIsReviewed reports those that a new version changes. CONTRIBUTING.md has the steps of an upgrade.
 //
 // # Group commit
 //
@@ -109,7 +110,9 @@
 //
 // # Concurrency and failure
 //
-// Every access takes the same locks as the server. A Writer belongs to one goroutine at a time, and everything else is
-// safe for concurrent use. A handle is valid until its server stops or its stream is removed. It then fails and must be
-// looked up again.
+// A write takes the server's locks in the server's order: the stream's writeMu, isolateMu and mu, then the store's, then a
+// block's. Group commit omits writeMu, which only a cluster locks for writing.
+//
+// A Writer belongs to one goroutine at a time, and everything else is safe for concurrent use. A handle is valid until its
+// server stops or its stream is removed. It then fails and must be looked up again.
 package private

@@ -7,10 +7,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// storeMsg stores a message after sequence last, with the timestamp at.
+// storeMsg stores a message after sequence last, with the timestamp at. Unless isolate is set, the caller must hold the
+// stream's isolateMu.
 //
 //go:linkname storeMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamMsg
-func storeMsg(stream unsafe.Pointer, subject, reply string, header, body []byte, last uint64, at int64, trace unsafe.Pointer, sourced, alone bool) error
+func storeMsg(stream unsafe.Pointer, subject, reply string, header, body []byte, last uint64, at int64, trace unsafe.Pointer, sourced, isolate bool) error
 
 // encodeMsg encodes a message as a Raft proposal.
 //
@@ -134,11 +135,6 @@ func removeHeader(header []byte, name string) []byte
 //go:linkname RaftID github.com/nats-io/nats-server/v2/server.getHash
 func RaftID(name string) string
 
-// recordSize returns the stored size of a message, given the lengths of its parts.
-//
-//go:linkname recordSize github.com/nats-io/nats-server/v2/server.fileStoreMsgSizeRaw
-func recordSize(subject, header, body int) uint64
-
 // writeIndex writes a store's index, unless it is current.
 //
 //go:linkname writeIndex github.com/nats-io/nats-server/v2/server.(*fileStore).forceWriteFullState
@@ -154,10 +150,23 @@ func newBlock(store unsafe.Pointer, number uint32) unsafe.Pointer
 //go:linkname sumBlocks github.com/nats-io/nats-server/v2/server.(*fileStore).rebuildStateLocked
 func sumBlocks(store unsafe.Pointer, lost *server.LostStreamData)
 
-// flushBlock writes a block's buffered records. The caller must hold the block's lock, as for the next two functions.
+// stopWrites makes a store reject all further writes with err. The caller must hold the store's lock, as for the next function.
+//
+//go:linkname stopWrites github.com/nats-io/nats-server/v2/server.(*fileStore).setWriteErr
+func stopWrites(store unsafe.Pointer, err error)
+
+// resetPolicy restores a store's own sync policy, which depends on whether it has a Raft log.
+//
+//go:linkname resetPolicy github.com/nats-io/nats-server/v2/server.(*fileStore).resetDurabilitySettingsLocked
+func resetPolicy(store unsafe.Pointer)
+
+// flushBlock writes a block's buffered records. The caller must hold the block's lock, as for the next three functions.
 //
 //go:linkname flushBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).flushPendingMsgsLocked
 func flushBlock(block unsafe.Pointer) (*server.LostStreamData, error)
+
+//go:linkname syncBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).syncFile
+func syncBlock(block unsafe.Pointer) error
 
 // overwriteBlock syncs data to a temporary file, and renames that to the block's.
 //
@@ -211,8 +220,22 @@ func resetAckTimer(consumer unsafe.Pointer, delay time.Duration)
 //go:linkname recordDelivery github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
 func recordDelivery(consumer unsafe.Pointer, consumerSeq, seq, count uint64, at int64)
 
-//go:linkname recordAck github.com/nats-io/nats-server/v2/server.(*consumer).updateAcks
-func recordAck(consumer unsafe.Pointer, consumerSeq, seq uint64, reply string)
+// recordAck stores an acknowledgement, or proposes it in a cluster.
+func recordAck(consumer unsafe.Pointer, consumerSeq, seq uint64) {
+	if oldServer {
+		recordAckOld(consumer, consumerSeq, seq, "")
+	} else {
+		recordAckNew(consumer, consumerSeq, seq, "", false)
+	}
+}
+
+// A function whose signature depends on oldServer has two declarations, with the suffixes Old and New.
+//
+//go:linkname recordAckOld github.com/nats-io/nats-server/v2/server.(*consumer).updateAcks
+func recordAckOld(consumer unsafe.Pointer, consumerSeq, seq uint64, reply string)
+
+//go:linkname recordAckNew github.com/nats-io/nats-server/v2/server.(*consumer).updateAcks
+func recordAckNew(consumer unsafe.Pointer, consumerSeq, seq uint64, reply string, ignoreAckAll bool)
 
 // countUndelivered recomputes a consumer's backlog.
 //

@@ -53,8 +53,7 @@ type committer struct {
 	original, queue *inboundQueue
 	stopped         <-chan struct{}
 	acks            Sender
-	isolation       *sync.RWMutex // the stream's; excludes purges and deletions; acquired before mu
-	idsMu           *sync.Mutex   // the stream's; guards serverIDs and idWindow; acquired after mu
+	idsMu           *sync.Mutex // the stream's; guards serverIDs and idWindow; acquired after mu
 
 	// The server has the IDs of the messages that it has stored itself, or found at its start. recent has the others.
 	serverIDs *map[string]*ID
@@ -123,7 +122,7 @@ func (c *committer) bind(stream Stream) (err error) {
 	if c.serverIDs, err = stream.ids(); err != nil {
 		return err
 	}
-	return errors.Join(c.EnableBatching(recordOverhead), fieldPtr(parts, "isolateMu", &c.isolation),
+	return errors.Join(c.EnableBatching(recordOverhead),
 		fieldPtr(parts, "ddMu", &c.idsMu), fieldPtr(parts, "ddwin", &c.idWindow),
 		fieldPtr(parts, "pubAck", &c.ackPrefix), fieldPtr(parts, "lmsgId", &c.lastID))
 }

@@ -16,10 +16,12 @@ import (
 
 // storeHook wraps the update handler of a store, which is called after each write and before its acknowledgement.
 type storeHook struct {
-	next    server.StorageUpdateHandler   // nil for a Raft log
-	dirs    atomic.Pointer[dirHook]       // nil unless directories are synced
-	tracker atomic.Pointer[Tracker]       // nil unless the store is a log's
-	written atomic.Pointer[chan struct{}] // closed by the next write; nil without waiters
+	next      server.StorageUpdateHandler          // nil for a Raft log
+	dirs      atomic.Pointer[dirHook]              // nil unless directories are synced
+	tracker   atomic.Pointer[Tracker]              // nil unless the store is a log's
+	written   atomic.Pointer[chan struct{}]        // closed by the next write; nil without waiters
+	last      atomic.Uint64                        // the sequence of the newest message
+	suspended atomic.Pointer[suspendedCompression] // resumed by the next write
 }
 
 // hooks maps stores to their storeHook. Keys and values are weak, so that a closed store can be collected.
@@ -39,7 +41,9 @@ func hookOf(store reflect.Value) (*storeHook, error) {
 	}
 	var mu *sync.RWMutex
 	var handler *server.StorageUpdateHandler
-	if err := errors.Join(fieldPtr(store.Elem(), "mu", &mu), fieldPtr(store.Elem(), "scb", &handler)); err != nil {
+	var state *server.StreamState
+	parts := store.Elem()
+	if err := errors.Join(fieldPtr(parts, "mu", &mu), fieldPtr(parts, "scb", &handler), fieldPtr(parts, "state", &state)); err != nil {
 		return nil, err
 	}
 	mu.Lock()
@@ -47,6 +51,7 @@ func hookOf(store reflect.Value) (*storeHook, error) {
 	h := find()
 	if h == nil {
 		h = &storeHook{next: *handler}
+		h.last.Store(state.LastSeq)
 		*handler = h.updated
 		hooks.Store(key, weak.Make(h))
 		runtime.AddCleanup(h, hooks.Delete, any(key))
@@ -60,6 +65,8 @@ func (h *storeHook) updated(msgs, bytes int64, seq uint64, subject string) {
 		t.updated(msgs, seq, subject)
 	}
 	if msgs > 0 { // a write
+		h.last.Store(seq)
+		h.resumeCompression()
 		if dirs := h.dirs.Load(); dirs != nil {
 			dirs.syncNewBlock()
 		}

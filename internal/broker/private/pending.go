@@ -130,7 +130,7 @@ func (r *returns) skipThrough(last uint64) {
 		return
 	}
 	recordDelivery(r.at, *r.sequence, last, 1, time.Now().UnixNano())
-	recordAck(r.at, *r.sequence, last, "")
+	recordAck(r.at, *r.sequence, last)
 	*r.sequence++
 	*r.next = last + 1
 }

@@ -77,7 +77,7 @@ func TestStreamStopsAtItsReservation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := acknowledgedOffset(reply.Data); got != end+1 {
+	if got := acknowledgedOffset(reply.Data, 0); got != end+1 {
 		t.Errorf("I4: the exempt message has offset %d, want %d", got, end+1)
 	}
 }

@@ -1,9 +1,7 @@
 package private
 
 import (
-	"errors"
 	"reflect"
-	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -14,34 +12,25 @@ import (
 // sync policy. If r does not follow the stream's end, the error is an *EndError. Skip does nothing for a replicated
 // stream; use Writer.Skip.
 func (s Stream) Skip(r geo.Range) (done bool, err error) {
-	store, err := s.Store()
+	w, err := s.writer()
 	if err != nil {
 		return false, err
 	}
-	var (
-		mu   *sync.RWMutex // guards the others
-		end  *uint64
-		cfg  *server.StreamConfig
-		raft *server.RaftNode
-	)
-	parts := s.at.Elem()
-	err = errors.Join(fieldPtr(parts, "mu", &mu), fieldPtr(parts, "lseq", &end), fieldPtr(parts, "cfg", &cfg), fieldPtr(parts, "node", &raft))
-	if err != nil {
-		return false, err
-	}
-	mu.Lock() // blocks concurrent writes
-	defer mu.Unlock()
-	if isReplicated(cfg, *raft) {
+	w.mode.RLock()
+	defer w.mode.RUnlock()
+	w.mu.Lock() // blocks concurrent writes
+	defer w.mu.Unlock()
+	if w.replicated() {
 		return false, nil
 	}
-	if last := geo.Offset(*end); last != r.First-1 {
+	if last := geo.Offset(*w.last); last != r.First-1 {
 		return false, &EndError{Offset: r.First, End: last}
 	}
-	if err := store.SkipMsgs(uint64(r.First), r.Len()); err != nil {
+	if err := w.store.SkipMsgs(uint64(r.First), r.Len()); err != nil {
 		return false, err
 	}
-	*end = uint64(r.Last)
-	if hook, err := hookOf(reflect.ValueOf(store)); err == nil && hook.tracker.Load() != nil {
+	*w.last = uint64(r.Last)
+	if hook, err := hookOf(reflect.ValueOf(w.store)); err == nil && hook.tracker.Load() != nil {
 		hook.tracker.Load().end.Store(uint64(r.Last)) // the store does not report a skip
 	}
 	return true, nil

@@ -95,6 +95,8 @@ type block struct {
 	bytes       *uint64
 	deleted     *avl.SequenceSet
 	closed      *bool
+	unsynced    *bool
+	compression *server.StoreCompression                // of the file
 	file        **os.File                               // nil unless the block was written recently
 	subjects    **stree.SubjectTree[server.SimpleState] // nil unless they are in memory
 }
@@ -109,7 +111,8 @@ func blockOf(v reflect.Value) (*block, error) {
 	var number *uint32
 	err := errors.Join(fieldPtr(parts, "index", &number), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
 		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed),
-		fieldPtr(parts, "fss", &b.subjects), fieldPtr(parts, "mfd", &b.file))
+		fieldPtr(parts, "fss", &b.subjects), fieldPtr(parts, "mfd", &b.file),
+		fieldPtr(parts, "needSync", &b.unsynced), fieldPtr(parts, "cmp", &b.compression))
 	for name, id := range map[string]**messageID{"first": &b.first, "last": &b.last} {
 		f := field(parts, name)
 		if err != nil || !f.IsValid() || !sameLayout(f.Type(), reflect.TypeFor[messageID]()) {
@@ -281,18 +284,4 @@ func (s *Store) BlockNumbers() (oldest, newest uint32) {
 		return s.block(0).number, s.block(n - 1).number
 	}
 	return 0, 0
-}
-
-// Compress makes the store compress each block that becomes full from now on. The server reads the stream's own setting only
-// when it loads the stream.
-func (s *Store) Compress() {
-	pollRLock(s.mu)
-	on := s.cfg.Compression != server.NoCompression
-	s.mu.RUnlock()
-	if on {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.cfg.Compression = server.S2Compression // blocks read it without s.mu, but only in goroutines that a setting has started
 }

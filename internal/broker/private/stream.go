@@ -47,6 +47,27 @@ func Names(s *server.Server, account string) (names []string, err error) {
 	return names, nil
 }
 
+// allStreams returns the server's copies of the streams of all accounts.
+func allStreams(s *server.Server) (streams []Stream, err error) {
+	var accounts *sync.Map
+	if err := fieldPtr(reflect.ValueOf(s).Elem(), "accounts", &accounts); err != nil {
+		return nil, err
+	}
+	for _, account := range accounts.Range {
+		jetStream, err := lockedField(reflect.ValueOf(account), "js")
+		if err != nil {
+			continue // the account has no JetStream
+		}
+		mu := lockOf(jetStream)
+		pollRLock(mu)
+		for _, stream := range field(jetStream.Elem(), "streams").Seq2() {
+			streams = append(streams, Stream{stream})
+		}
+		mu.RUnlock()
+	}
+	return streams, nil
+}
+
 // StoreUsed returns the number of bytes that the server counts against its max_file_store: those of its own copies
 // of the streams of all accounts. account may be any account with JetStream.
 func StoreUsed(s *server.Server, account string) (uint64, error) {

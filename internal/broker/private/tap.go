@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
 )
 
 // Each of a stream's queues passes a new element to a function that returns its size. A Tap wraps those functions, and
@@ -58,7 +60,8 @@ func (t Tap) Install(s Stream) error {
 	inSize, inErr := sizeFuncOf[inbound](in.at, "func(*server.inMsg) uint64")
 	outMu, outSize, outErr := s.outboundHook()
 	sender, senderErr := s.Sender()
-	if err := errors.Join(inErr, outErr, senderErr); err != nil {
+	stored, copyErr := s.Copy()
+	if err := errors.Join(inErr, outErr, senderErr, copyErr); err != nil {
 		return err
 	}
 
@@ -84,7 +87,7 @@ func (t Tap) Install(s Stream) error {
 	*outSize = func(m *outbound) uint64 {
 		applyVerdict(m)
 		if t.confirms() {
-			t.hold(m, sender)
+			t.hold(m, sender, geo.Offset(stored.hook.last.Load()))
 		}
 		sampler.replied(m.Destination)
 		return correctCount(m)
@@ -141,7 +144,9 @@ func (t Tap) check(m *inbound) {
 	default:
 		return
 	}
-	if m.Reply != "" && !strings.HasSuffix(m.Reply, server.FastBatchSuffix) { // the server parses the reply subject of a batch
+	// The followers of a cluster remember the reply subject of a batch, and may use it later. They never see a refused message.
+	remembered := verdict.Refusal == nil && strings.HasSuffix(m.Reply, server.FastBatchSuffix)
+	if m.Reply != "" && !remembered {
 		m.Reply = prefix + m.Reply
 	}
 }
@@ -156,7 +161,11 @@ func applyVerdict(m *outbound) {
 	if rest, ok := strings.CutPrefix(m.Destination, refusalPrefix); ok {
 		var encoded string
 		encoded, m.Destination, _ = strings.Cut(rest, ".")
-		body, _ = base64.RawURLEncoding.DecodeString(encoded) // check has encoded it
+		refusal, _ := base64.RawURLEncoding.DecodeString(encoded) // check has encoded it
+		if strings.HasSuffix(m.Destination, server.FastBatchSuffix) {
+			refusal = withErrorOf(body, refusal)
+		}
+		body = refusal
 	} else if rest, ok := strings.CutPrefix(m.Destination, aliasPrefix); ok {
 		var alias string
 		alias, m.Destination, _ = strings.Cut(rest, ".")
@@ -167,6 +176,16 @@ func applyVerdict(m *outbound) {
 	reply.Buffer = append(bytes.Clone(reply.Header), body...)
 	reply.Header = reply.Buffer[:split:split]
 	reply.Body = reply.Buffer[split:]
+}
+
+// withErrorOf replaces the error in a reply, if it has one, with that of refusal. A refused message of a fast-ingest batch can
+// cause several replies, which also report the batch's progress.
+func withErrorOf(reply, refusal []byte) []byte {
+	var old, next struct{ Error json.RawMessage }
+	if json.Unmarshal(reply, &old) != nil || json.Unmarshal(refusal, &next) != nil || old.Error == nil {
+		return reply
+	}
+	return bytes.Replace(reply, old.Error, next.Error, 1)
 }
 
 // withStreamName returns a publish acknowledgement of a log's stream with another name.

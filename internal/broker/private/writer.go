@@ -42,16 +42,21 @@ type Writer struct {
 	blocks *blockWriter // nil if entries are written individually
 	newest int64        // timestamp of the last entry; timestamps never decrease within a stream
 
-	mu     *sync.RWMutex // the stream's; guards the fields below; acquired before clMu
+	// The stream's locks are acquired in the order of their declaration.
+	mode      *sync.RWMutex // read-locked during a write, so that the stream does not change between one copy and several
+	isolation *sync.RWMutex // excludes other writes, purges and deletions
+
+	mu     *sync.RWMutex // guards the fields below
 	last   *uint64       // last stored sequence
 	active *bool         // the stream accepts messages
 	cfg    *server.StreamConfig
 	raft   *server.RaftNode
+	local  *bool // writes bypass raft, because the number of copies is changing from or to one
 	term   *uint64
 
 	clMu     *sync.Mutex // guards the fields below
 	proposed *uint64     // last proposed sequence, including failed proposals
-	failed   *uint64
+	failed   *uint64     // messages that were refused when they were applied; a single copy counts them too
 }
 
 // WriterOf returns a Writer for a stream.
@@ -60,14 +65,7 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{stream: found.at.UnsafePointer()}
-	if w.store, err = found.Store(); err != nil {
-		return nil, err
-	}
-	parts := found.at.Elem()
-	err = errors.Join(fieldPtr(parts, "mu", &w.mu), fieldPtr(parts, "lseq", &w.last), fieldPtr(parts, "active", &w.active),
-		fieldPtr(parts, "cfg", &w.cfg), fieldPtr(parts, "node", &w.raft), fieldPtr(parts, "term", &w.term),
-		fieldPtr(parts, "clMu", &w.clMu), fieldPtr(parts, "clseq", &w.proposed), fieldPtr(parts, "clfs", &w.failed))
+	w, err := found.writer()
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +73,19 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 		return nil, ErrNotLeader
 	}
 	return w, nil
+}
+
+func (s Stream) writer() (w *Writer, err error) {
+	w = &Writer{stream: s.at.UnsafePointer()}
+	if w.store, err = s.Store(); err != nil {
+		return nil, err
+	}
+	parts := s.at.Elem()
+	err = errors.Join(fieldPtr(parts, "mu", &w.mu), fieldPtr(parts, "lseq", &w.last), fieldPtr(parts, "active", &w.active),
+		fieldPtr(parts, "cfg", &w.cfg), fieldPtr(parts, "node", &w.raft), fieldPtr(parts, "term", &w.term),
+		fieldPtr(parts, "clMu", &w.clMu), fieldPtr(parts, "clseq", &w.proposed), fieldPtr(parts, "clfs", &w.failed),
+		fieldPtr(parts, "writeMu", &w.mode), fieldPtr(parts, "isolateMu", &w.isolation), fieldPtr(parts, "local", &w.local))
+	return w, err
 }
 
 // EnableBatching makes Write store many entries per file write. Form
@@ -88,16 +99,19 @@ func (w *Writer) EnableBatching(added int) (err error) {
 func (w *Writer) Replicated() bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	return isReplicated(w.cfg, *w.raft)
+	return w.replicated()
 }
 
-// isReplicated reports whether a stream has other copies.
+// replicated is Replicated for a caller that holds w.mu.
 //
 // A restarted broker loads its copies from disk, and attaches them to their Raft groups only later. In between, only the
 // configuration shows that a copy is not the only one. An entry that is written to it directly would be missing from the
 // others, and this copy would skip the entry that the group commits at that offset.
-func isReplicated(cfg *server.StreamConfig, raft server.RaftNode) bool {
-	return raft != nil || cfg.Replicas > 1
+func (w *Writer) replicated() bool {
+	if *w.raft == nil {
+		return w.cfg.Replicas > 1
+	}
+	return !*w.local
 }
 
 // leads reports whether this broker leads the stream.
@@ -131,15 +145,24 @@ func EndOf(store server.StreamStore) geo.Offset {
 
 // Write stores entries in a single-copy stream. After an error, those before the offset in the error are stored.
 func (w *Writer) Write(form Form, entries []entry.Entry) error {
+	w.mode.RLock()
+	defer w.mode.RUnlock()
+	w.isolation.Lock()
+	defer w.isolation.Unlock()
 	first, now := entries[0].Offset, time.Now().UnixNano()
 	if end := w.End(); end != first-1 || w.Replicated() { // an empty stream would accept any first sequence
 		return &EndError{Offset: first, End: end}
 	}
+	// The server subtracts its count of refusals from an explicit sequence. That count is stable while w.isolation is held.
+	w.clMu.Lock()
+	failed := *w.failed
+	w.clMu.Unlock()
 	for len(entries) > 0 {
 		// The stream validates the first entry, and the following ones go directly to the store.
 		e := &entries[0]
 		subject, header, body := form.Stored(e)
-		err := storeMsg(w.stream, form.TakenAt(subject), "", header, body, uint64(e.Offset)-1, w.timestamp(e, now), nil, true, true)
+		previous := uint64(e.Offset) - 1 + failed
+		err := storeMsg(w.stream, form.TakenAt(subject), "", header, body, previous, w.timestamp(e, now), nil, true, false)
 		if err != nil {
 			return w.refused(e.Offset, err)
 		}
@@ -170,15 +193,18 @@ func (w *Writer) Propose(form Form, e *entry.Entry, reply string) error {
 
 // propose proposes a record that covers the offsets in r. record receives the last proposed sequence.
 func (w *Writer) propose(r geo.Range, record func(before uint64) []byte) error {
+	w.mode.RLock()
+	defer w.mode.RUnlock()
 	w.mu.RLock()
 	raft := *w.raft
+	local := *w.local
 	last := *w.last
 	term := *w.term
 	active := *w.active
 	w.clMu.Lock() // before the stream can advance
 	defer w.clMu.Unlock()
 	w.mu.RUnlock()
-	if raft == nil || !active || !raft.Leader() {
+	if raft == nil || local || !active || !raft.Leader() {
 		return ErrNotLeader
 	}
 	if *w.proposed == 0 || *w.proposed < last+*w.failed {

@@ -1,0 +1,91 @@
+package private
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"testing"
+
+	"geomq/geo"
+)
+
+// stoppedWithCompressedBlocks returns a stopped server with 100 messages, whose full blocks are compressed.
+func stoppedWithCompressedBlocks(t *testing.T) *fileServer {
+	s := startFileServer(t, t.TempDir(), -1)
+	s.Compress()
+	s.publish(t, 100)
+	s.awaitCompressed(t, 1)
+	stop(s.server)
+	return s
+}
+
+// checkAppends stores several blocks of messages, and checks that the files then have every message of the stream.
+func (s *fileServer) checkAppends(t *testing.T) {
+	t.Helper()
+	s.publish(t, 1)
+	_, newest := s.BlockNumbers()
+	s.publish(t, 100)
+	s.awaitCompressed(t, newest)
+	end := EndOf(s)
+	stop(s.server)
+	numbers, err := s.files.Blocks()
+	must(t, err)
+	var offsets []geo.Offset
+	for _, number := range numbers {
+		file, err := s.files.read(s.files.msgs(), number)
+		must(t, err)
+		for _, r := range file.records {
+			offsets = append(offsets, geo.Offset(r.seq))
+		}
+	}
+	if found := geo.RangesOf(offsets); !reflect.DeepEqual(found, geo.Ranges{{First: 1, Last: end}}) {
+		t.Errorf("I1: the files have offsets %s of %d", found.List(), end)
+	}
+}
+
+func TestTruncationKeepsCompressedMessages(t *testing.T) {
+	for name, last := range map[string]uint64{"in a full block": 35, "in the newest block": 99} {
+		for _, early := range []bool{false, true} { // a client's stream has compression in its settings
+			t.Run(fmt.Sprint(name, ", compression on from the start ", early), func(t *testing.T) {
+				s := startFileServer(t, stoppedWithCompressedBlocks(t).dir, -1)
+				defer stop(s.server)
+				if early {
+					s.Compress()
+				}
+				must(t, PrepareReplay(s.server))
+				if !early {
+					s.Compress()
+				}
+				must(t, s.Truncate(last))
+				s.checkAppends(t)
+			})
+		}
+	}
+}
+
+func TestNothingIsAppendedToACompressedFile(t *testing.T) {
+	for name, crash := range map[string]func(newest string) error{
+		"missing successor": os.Remove,
+		"empty successor":   func(newest string) error { return os.Truncate(newest, 0) },
+		"torn successor":    func(newest string) error { return os.Truncate(newest, minRecord+1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := stoppedWithCompressedBlocks(t)
+			numbers, err := s.files.Blocks()
+			must(t, err)
+			newest := numbers[len(numbers)-1]
+			must(t, s.files.DecompressNewest())
+			if !s.files.Compressed(newest - 1) {
+				t.Fatal("a file with an intact successor was decompressed")
+			}
+			must(t, crash(blockPath(s.files.msgs(), newest)))
+			must(t, s.files.DropIndex())
+
+			must(t, s.files.DecompressNewest())
+			s = startFileServer(t, s.dir, -1)
+			defer stop(s.server)
+			s.Compress()
+			s.checkAppends(t)
+		})
+	}
+}
