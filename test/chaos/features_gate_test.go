@@ -4,9 +4,10 @@ package chaos
 
 import "testing"
 
-// TestSlowFeatureLab runs the feature mix in CI. Its seed is fixed, so that every commit is tested with the same
-// faults. TestSlowCampaign explores other seeds.
+// TestSlowFeatureLab runs the feature mix in the gate. Its seeds are fixed, so that every commit is tested with the same
+// faults. TestSlowFeatureLabOnEveryTopology and TestSlowCampaign explore other seeds.
 func TestSlowFeatureLab(t *testing.T) {
-	const seed = 4
-	featureMix(seed).run(t, seed, labTime(t))
+	for topology, seed := range map[string]uint64{"single brokers": 4, "cluster": 1} {
+		t.Run(topology, func(t *testing.T) { featureMix(seed).run(t, seed, labTime(t)) })
+	}
 }

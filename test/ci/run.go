@@ -236,7 +236,7 @@ func (r *runner) evaluate(t test, o *outcome) result {
 		return res
 	}
 	for _, s := range o.skips {
-		if !r.allowsSkip(s.Reason) {
+		if !r.allowsSkip(t, s.Reason) {
 			return r.failure(t, fmt.Sprintf("%s was skipped for a reason that this suite does not allow: %q", s.Name, s.Reason), "")
 		}
 	}

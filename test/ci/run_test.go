@@ -33,7 +33,7 @@ func runTestdata(t *testing.T, dir string, s suite) ([]result, string) {
 
 func TestOnlyMarkedFailuresAreRetryable(t *testing.T) {
 	want := map[string]status{"TestPasses": passed, "TestAllowedSkip": skipped}
-	results, out := runTestdata(t, "sample", suite{})
+	results, out := runTestdata(t, "sample", suite{skips: []string{"GEOMQ_EVENTS is not set"}})
 	if len(results) != 19 {
 		t.Errorf("got %d results, want one for each of the 19 tests:\n%s", len(results), out)
 	}

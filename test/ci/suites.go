@@ -39,12 +39,13 @@ type suite struct {
 	skips []string
 }
 
-// commonSkips are skip reasons that every suite allows: CI cannot control their causes.
-var commonSkips = []string{
-	"GEOMQ_EVENTS is not set",   // real events are not part of the repository
-	"GEOMQ_CAMPAIGN is not set", // a campaign takes hours, and repeats TestSlowLab with more seeds
-	"the kernel has no cachestat",
-	"another process released port 4222",
+// optionalTests may be skipped in every suite, each for a reason that CI cannot control. No guarantee may depend on them.
+var optionalTests = map[string]string{
+	"TestRealEventsAreSmallOnTheWire":    "GEOMQ_EVENTS is not set", // real events are not part of the repository
+	"TestRealEventsAreSmallInLiveStream": "GEOMQ_EVENTS is not set",
+	"TestSlowCampaign":                   "GEOMQ_CAMPAIGN is not set", // it takes hours, and repeats the lab with more seeds
+	"TestPowerCutKeepsSyncedWrites":      "the kernel has no cachestat",
+	"TestDevAvoidsBusyDefaultPort":       "another process released port 4222",
 }
 
 // A testSet is the inventory from which suites select their tests.
@@ -188,6 +189,9 @@ func suites(all []test) ([]*suite, error) {
 }
 
 // allowsSkip reports whether a test of the suite may be skipped for this reason.
-func (s *suite) allowsSkip(reason string) bool {
-	return slices.ContainsFunc(slices.Concat(s.skips, commonSkips), func(allowed string) bool { return strings.HasPrefix(reason, allowed) })
+func (s *suite) allowsSkip(t test, reason string) bool {
+	if allowed, ok := optionalTests[t.Name]; ok && strings.HasPrefix(reason, allowed) {
+		return true
+	}
+	return slices.ContainsFunc(s.skips, func(allowed string) bool { return strings.HasPrefix(reason, allowed) })
 }
