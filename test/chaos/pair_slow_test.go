@@ -9,40 +9,62 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"geomq/internal/testkit"
 )
 
-// The master is paused until it is replaced. Messages that it acknowledges on resuming must be in its ledger.
+// The master is paused until it is replaced. Its ledger must have the messages that only it had stored before the pause, and
+// any that it acknowledges on resuming.
 func TestSlowPausedMasterIsReplaced(t *testing.T) {
+	const batch = 50
 	p := startPair(t, true)
 	master, slave := p.master()
 	p.connectVia(slave)
 	p.publishFor(2 * time.Second)
 	direct := connect(t, p.nodes[master].Region)
+
+	// A master usually notices its expired lease before it reads its sockets, which would leave the ledger empty.
+	// So it also acknowledges a batch while neither the slave nor the other region replicates its log.
+	west := p.nodes["eu-west-1"].Admin
+	mustRun(t, "link", "pause", "us-east:eu-west", "--anyway", "--yes", "--admin", west)
+	p.paths[slave].Reset()
+	if acked := p.awaitAnswers(p.send(direct, batch)); acked != batch {
+		t.Fatalf("the master acknowledged %d of %d messages", acked, batch)
+	}
 	p.nodes[master].process.Pause()
-	late := p.send(direct, 50) // buffered in its socket, and read first when it resumes
-	took := p.publishFor(6 * time.Second)
-	t.Logf("the first new acknowledgement took %s", took)
+	late := p.send(direct, batch) // buffered in its socket until it resumes
+	t.Logf("the first new acknowledgement took %s", p.resumes())
 	p.nodes[master].process.Resume()
-	zombie := 0
-	for _, f := range late {
-		select {
-		case ack := <-f.Ok():
-			p.Acked(f.Msg().Header.Get("Nats-Msg-Id"), ack.Sequence)
-			zombie++
-		case <-f.Err():
-		case <-time.After(5 * time.Second):
-			t.Fatal("a message was never answered")
-		}
-	}
+	p.paths[slave].Heal()
+	ackedLate := p.awaitAnswers(late)
+	mustRun(t, "link", "resume", "us-east:eu-west", "--yes", "--admin", west)
 	p.publishFor(time.Second)
-	if lost := p.checkConverged(); lost < zombie {
-		t.Errorf("I8: %d were acknowledged by a master that had been replaced, and the ledger has %d", zombie, lost)
+	if inLedger := p.checkConverged(); inLedger < batch+ackedLate {
+		t.Errorf("I8: the ledger has %d messages, want %d from before the pause and %d from after it", inLedger, batch, ackedLate)
 	}
-	t.Logf("%d were acknowledged on waking", zombie)
 	if now, _ := p.master(); now != slave {
 		t.Errorf("%s is master", now)
 	}
+}
+
+// awaitAnswers waits until every publish has been answered, records the acknowledged ones, and returns their number.
+func (p *pair) awaitAnswers(futures []jetstream.PubAckFuture) (acked int) {
+	p.t.Helper()
+	for _, f := range futures {
+		testkit.Await(p.t, 5*time.Second, func(ctx context.Context) error {
+			select {
+			case ack := <-f.Ok():
+				p.Acked(f.Msg().Header.Get(jetstream.MsgIDHeader), ack.Sequence)
+				acked++
+			case <-f.Err():
+			case <-ctx.Done():
+				return errors.New("a publish has no answer")
+			}
+			return nil
+		})
+	}
+	return acked
 }
 
 // throughout fails the test unless condition holds for the whole duration.
