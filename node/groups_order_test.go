@@ -140,6 +140,16 @@ func TestOrderedGroupWithAWindowStopsAtTheFailback(t *testing.T) {
 	})
 }
 
+// awaitFailback fails back to us-east, and retries while that is refused.
+func (w *deployment) awaitFailback() {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
+		return err
+	})
+	w.awaitState("us-east", states.Up, "us-east")
+}
+
 // checkBacklogKeepsItsOrder drains us-east and fails back, while the member of the group LEDGER is blocked in ap-south.
 func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error) {
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
@@ -157,7 +167,7 @@ func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error
 	w.drainUSEast()
 	w.send("eu-west", numbers(11, 20))
 	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
-	w.failBackUSEast()
+	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
 	w.holds("ap-south", "ORDERS@us-east", 20)
 	close(c.resume)
@@ -185,7 +195,7 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 	c := &orderRecorder{blockAt: 12, resume: make(chan struct{})}
 	c.startMember(w, "ap-south", "ORDERS")
 	c.awaitInOrder(t, 10)
-	w.failBackUSEast()
+	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
 	w.awaitPart("ap-south", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
 	close(c.resume)

@@ -39,13 +39,9 @@ func (w *deployment) drainUSEast() {
 	w.awaitState("us-east", states.Drained, "eu-west")
 }
 
-// failBackUSEast fails back to us-east, and retries while that is refused.
 func (w *deployment) failBackUSEast() {
 	w.t.Helper()
-	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
-		return err
-	})
+	w.mustExecute("us-east", admin.FailbackRequest{Region: "us-east"})
 	w.awaitState("us-east", states.Up, "us-east")
 }
 

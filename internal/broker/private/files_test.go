@@ -537,12 +537,15 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		}
 		excise := rapid.Bool().Draw(rt, "excise")
 		var corrupt geo.Ranges
+		var inconsistent []geo.Offset // the ends of the blocks that Fill gets in that state, although they have no corrupt message
 		for check, err := s.Check(1); err != server.ErrStoreEOF; check, err = s.Check(check.Last + 1) {
 			must(rt, err)
 			corrupt = geo.Union(corrupt, check.Corrupt)
-			hasCorrupt := len(check.Corrupt) > 0 // Fill then rewrites the file, with or without Excise
-			if (hasCorrupt && excise) || (!hasCorrupt && check.Inconsistent) {
+			switch {
+			case excise && (len(check.Corrupt) > 0 || check.Inconsistent):
 				must(rt, s.Excise(check.Last))
+			case len(check.Corrupt) == 0 && check.Inconsistent:
+				inconsistent = append(inconsistent, check.Last)
 			}
 		}
 		// A changed length of the subject or header does not change the checksum. Only a seal reveals it.
@@ -572,6 +575,15 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		stop(s.server)
 		s = startFileServer(rt, dir, 0)
 		same("after a restart", true)
+		// If the corrupt bytes of a file belong to no message, Fill has no reason to rewrite it, but a rebuild would truncate it.
+		for _, last := range inconsistent {
+			number := s.block(s.Store.search(uint64(last))).number
+			data, err := os.ReadFile(blockPath(s.files.msgs(), number))
+			must(rt, err)
+			if file := codecOf(s.files.stream(), number).decode(data); file.corrupt() {
+				must(rt, s.Excise(last))
+			}
+		}
 		stop(s.server)
 		must(rt, s.files.DropIndex())
 		s = startFileServer(rt, dir, 0)
