@@ -69,7 +69,7 @@ func startAll(t testing.TB, cfgs []*configs.Config) (all []*region) {
 	defer cancel()
 	for i, r := range all {
 		r.Node = must(runners[i].AwaitReady(ctx))(t)
-		r.js = must(jetstream.New(must(nats.Connect(r.NATS()))(t)))(t)
+		r.js = must(testkit.JetStream(must(testkit.Connect(r.NATS()))(t)))(t)
 	}
 	return all
 }
@@ -123,7 +123,7 @@ func (r *region) as(t *testing.T, user string) jetstream.JetStream {
 	t.Helper()
 	nc := must(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
 	t.Cleanup(nc.Close)
-	return must(jetstream.New(nc))(t)
+	return must(testkit.JetStream(nc))(t)
 }
 
 // work consumes n messages as the group BILLING, and returns the last offset.
@@ -283,7 +283,7 @@ func expectIsolated(t *testing.T, live, again *region) {
 	for _, pair := range [][2]*region{{live, again}, {again, live}} {
 		one, other := pair[0], pair[1]
 		secret := must(other.cfg.Gossip.Key.Derived())(t)
-		if nc, err := nats.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
+		if nc, err := testkit.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
 			nc.Close()
 			t.Error("one deployment accepts a link from the other")
 		}
@@ -516,11 +516,12 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 
 func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for late := time.Now().Add(time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(late) {
-			t.Fatalf("not within a minute: %s", what)
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		if !condition() {
+			return errors.New(what)
 		}
-	}
+		return nil
+	})
 }
 
 // awaitSeals waits until a region's copy of a log is sealed up to an offset.

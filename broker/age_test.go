@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit"
 )
 
 // It covers a replica and a restored origin.
@@ -53,7 +54,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	if _, err := l.broker.OpenOrigin(deadline(t), LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.replicas}); err != nil {
 		t.Fatal(err)
 	}
-	js, err := connect(t, l.broker).JetStream()
+	js, err := connect(t, l.broker).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

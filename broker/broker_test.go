@@ -38,7 +38,7 @@ func openBroker(t testing.TB, cfg Config) *Broker {
 // deadline returns a context with the timeout for one test step.
 func deadline(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -63,7 +63,7 @@ func openReplica(t testing.TB, b *Broker, first geo.Offset) *CommitLog {
 
 func connect(t testing.TB, b *Broker, opts ...nats.Option) *nats.Conn {
 	t.Helper()
-	c, err := nats.Connect(b.URL(), append(opts, Secure(b.LocalTLS()))...)
+	c, err := testkit.Connect(b.URL(), append(opts, Secure(b.LocalTLS()))...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
+	"geomq/internal/testkit"
 )
 
 // conf is the log of a bucket whose home is us-east.
@@ -41,7 +42,7 @@ func openHomeBucket(t *testing.T) (*Broker, *CommitLog) {
 
 func keyValue(t *testing.T, b *Broker) jetstream.KeyValue {
 	t.Helper()
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +137,7 @@ func TestBucketMirrorsReplica(t *testing.T) {
 func TestClientsCannotChangeMultiRegionBucket(t *testing.T) {
 	t.Parallel()
 	b, _ := openHomeBucket(t)
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +170,7 @@ func TestClientsCannotChangeMultiRegionBucket(t *testing.T) {
 func TestClientBucketConflictsWithMultiRegionBucket(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err == nil {
 		_, err = js.CreateKeyValue(deadline(t), jetstream.KeyValueConfig{Bucket: "conf"})
 	}

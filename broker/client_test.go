@@ -16,6 +16,7 @@ import (
 	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit"
 )
 
 // region returns a broker with an origin and a replica, both with entries.
@@ -33,7 +34,7 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 		t.Fatal(err)
 	}
 	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
-	js, err := connect(t, b).JetStream()
+	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func refused(t *testing.T, what string, errs chan error) {
 		if !errors.Is(err, nats.ErrPermissionViolation) {
 			t.Errorf("%s: %v", what, err)
 		}
-	case <-time.After(2 * time.Second):
+	case <-time.After(testkit.RequestTimeout):
 		t.Errorf("%s is allowed", what)
 	}
 }
@@ -103,7 +104,7 @@ func checkAdminRequestsRefused(t *testing.T, c *nats.Conn, prefix string) {
 		"STREAM.CANCEL_MOVE.ORDERS@us-east", "CONSUMER.LEADER.STEPDOWN.ORDERS@us-east.C", "CONSUMER.PEER.REMOVE.ORDERS@us-east.C",
 		"META.LEADER.STEPDOWN", "META.RESCUE", "SERVER.REMOVE", "SERVER.EVACUATE", "ACCOUNT.PURGE.APP", "ACCOUNT.STREAM.MOVE.APP.S",
 	} {
-		answer, err := c.Request(prefix+endpoint, []byte("{}"), 5*time.Second)
+		answer, err := c.Request(prefix+endpoint, []byte("{}"), testkit.RequestTimeout)
 		if err != nil {
 			t.Fatalf("%s: %v", prefix+endpoint, err)
 		}
@@ -117,7 +118,7 @@ func checkAdminRequestsRefused(t *testing.T, c *nats.Conn, prefix string) {
 func TestOrdinaryClientsReadEverything(t *testing.T) {
 	b, _, _ := region(t)
 	c, errs := plainClient(t, b)
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,14 +136,14 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := pull.Fetch(10, nats.MaxWait(5*time.Second)); err != nil || len(got) != 10 || got[0].AckSync() != nil {
+		if got, err := pull.Fetch(10, nats.MaxWait(testkit.RequestTimeout)); err != nil || len(got) != 10 || got[0].AckSync() != nil {
 			t.Errorf("%d messages, %v", len(got), err)
 		}
 		ordered, err := js.SubscribeSync("orders.>", nats.BindStream(stream), nats.OrderedConsumer())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ordered.NextMsg(5 * time.Second); err != nil {
+		if _, err := ordered.NextMsg(testkit.RequestTimeout); err != nil {
 			t.Error(err)
 		}
 	}
@@ -206,7 +207,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 			"$JS.API.CONSUMER.CREATE." + stream: `{"stream_name":"` + stream + `","config":{"ack_policy":"none"}}`,
 			"$JS.API.CONSUMER.LIST." + stream:   "",
 		} {
-			if answer, err := c.Request(subject, []byte(body), 5*time.Second); err != nil {
+			if answer, err := c.Request(subject, []byte(body), testkit.RequestTimeout); err != nil {
 				t.Errorf("%s: %v", subject, err)
 			} else {
 				inspect(answer)
@@ -228,7 +229,7 @@ func TestConsumerCannotDeliverToAPISubjects(t *testing.T) {
 	target := "$JS.API.STREAM.PURGE." + orders.Stream()
 	consumer := func(name, deliver string) string {
 		body := `{"stream_name":"ORDERS@us-east","config":{"durable_name":"` + name + `","ack_policy":"none","deliver_policy":"all"` + deliver + `}}`
-		m, err := c.Request("$JS.API.CONSUMER.DURABLE.CREATE.ORDERS@us-east."+name, []byte(body), 5*time.Second)
+		m, err := c.Request("$JS.API.CONSUMER.DURABLE.CREATE.ORDERS@us-east."+name, []byte(body), testkit.RequestTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -245,7 +246,7 @@ func TestConsumerCannotDeliverToAPISubjects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Request("$JS.API.INFO", nil, 5*time.Second); err != nil {
+	if _, err := c.Request("$JS.API.INFO", nil, testkit.RequestTimeout); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.LastError(); err == nil || !strings.Contains(err.Error(), "Permissions Violation for Publish with Reply") {
@@ -263,7 +264,7 @@ func TestLinksAndClientsAreIsolated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := nats.Connect(b.URL(), nats.UserInfo(LinkUser, "wrong")); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := testkit.Connect(b.URL(), nats.UserInfo(LinkUser, "wrong")); !errors.Is(err, nats.ErrAuthorization) {
 		t.Fatalf("a wrong password gave %v", err)
 	}
 	conn, err := wire.Dial(deadline(t), wire.Config{URL: b.URL(), User: LinkUser, Password: LinkPassword(secret)})
@@ -280,7 +281,7 @@ func TestLinksAndClientsAreIsolated(t *testing.T) {
 	if err := c.Publish("mine", nil); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := seen.NextMsg(5 * time.Second); err != nil || m.Subject != "mine" {
+	if m, err := seen.NextMsg(testkit.RequestTimeout); err != nil || m.Subject != "mine" {
 		t.Fatalf("the client saw %+v, %v", m, err)
 	}
 }

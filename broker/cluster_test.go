@@ -151,7 +151,7 @@ func TestCluster(t *testing.T) {
 			})
 		}
 		all.Wait()
-		js, err := connect(t, brokers[1]).JetStream()
+		js, err := connect(t, brokers[1]).JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -266,7 +266,7 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 // checkFetchLimit checks that only one broker serves a fetch, whichever receives it. Clients drop excess messages.
 func checkFetchLimit(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
-		js, err := connect(t, b).JetStream()
+		js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}

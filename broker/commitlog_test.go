@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/testkit"
 )
 
 func TestReplicaMayBeginAnywhere(t *testing.T) {
@@ -62,7 +63,7 @@ func TestTrimLiveOrigin(t *testing.T) {
 	origin := openOrigin(t, b)
 	publish := func() {
 		t.Helper()
-		if _, err := b.Conn().Request("orders.created", []byte("x"), time.Second); err != nil {
+		if _, err := b.Conn().Request("orders.created", []byte("x"), testkit.RequestTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}

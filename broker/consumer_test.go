@@ -28,7 +28,7 @@ var billing = ConsumerConfig{Name: "BILLING", Topic: "orders.>", AckWait: time.M
 // member fetches up to n entries from a group's consumer with a standard NATS client.
 func member(t *testing.T, b *Broker, log geo.CommitLog, n int) []jetstream.Msg {
 	t.Helper()
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 
 func TestMakeConsumerRejectsForeignConsumer(t *testing.T) {
 	b, _, replica := region(t)
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestMakeConsumerRejectsForeignConsumer(t *testing.T) {
 // Acked must decode the server's state file correctly for any mix of acks, naks and terminations.
 func TestAckedMatchesClientAcks(t *testing.T) {
 	b, origin, _ := region(t)
-	js, err := connect(t, b).JetStream()
+	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +251,7 @@ func TestPositionConsumerKeepsPendingMessages(t *testing.T) {
 	if err := replica.ResumeConsumer(deadline(t), cfg.Name); err != nil {
 		t.Fatal(err)
 	}
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,7 +316,7 @@ func TestPositionConsumerSetsExactPosition(t *testing.T) {
 	cfg.Groups = []string{billing.Name}
 	b := openBroker(t, cfg)
 	log := openOrigin(t, b)
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -495,7 +495,7 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 	origin := openOrigin(t, b)
 	producer := connect(t, b)
 	for range 10 {
-		if _, err := producer.Request("orders.a", nil, time.Second); err != nil {
+		if _, err := producer.Request("orders.a", nil, testkit.RequestTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}

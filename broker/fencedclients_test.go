@@ -12,6 +12,7 @@ import (
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
+	"geomq/internal/testkit"
 )
 
 // While a log is fenced, restored and skipped, clients can neither write to it nor learn its subjects.
@@ -32,7 +33,7 @@ func TestClientsCannotWriteFencedLog(t *testing.T) {
 	appendAll(t, origin, AppendConfig{Last: 10}, makeEntries(11, 20))
 	skip(t, origin, 20, 600)
 
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +89,7 @@ func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	if err := publishes(c, "other.a"); err != nil {
 		t.Fatal(err)
 	}
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/testkit"
 )
 
 // fencedCopiesAgree checks that every copy stores entries under their original subjects, even if the log was fenced or
@@ -27,7 +28,7 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	if err := brokers[0].Spread("KEYED", topics, s); err != nil {
 		t.Fatal(err)
 	}
-	js, err := connect(t, brokers[0]).JetStream()
+	js, err := connect(t, brokers[0]).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

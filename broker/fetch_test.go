@@ -2,11 +2,11 @@ package broker
 
 import (
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/group"
+	"geomq/internal/testkit"
 )
 
 // Other teams cannot fetch for the group. A Sender's delivery looks like JetStream's.
@@ -35,7 +35,7 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 		if team == "stock" {
 			continue // dropped, so the next team's request arrives first
 		}
-		m, err := asked.NextMsg(5 * time.Second)
+		m, err := asked.NextMsg(testkit.RequestTimeout)
 		if err != nil || string(m.Data) != "shop" {
 			t.Fatalf("%+v, %v", m, err)
 		}
@@ -51,7 +51,7 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 		}
 		const ack = "$JS.ACK.ORDERS@us-east.billing.1.1.1.0.0"
 		sender.SendMsg(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})
-		got, err := inbox.NextMsg(5 * time.Second)
+		got, err := inbox.NextMsg(testkit.RequestTimeout)
 		if err != nil || got.Subject != "orders.created.1" || got.Reply != ack || string(got.Data) != "x" || len(got.Header["total"]) != 2 {
 			t.Errorf("%+v, %v", got, err)
 		}

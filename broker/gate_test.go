@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // wildTopics, and a matching subject for each.
@@ -21,7 +22,7 @@ var (
 )
 
 func publishes(c *nats.Conn, subject string) error {
-	_, err := c.Request(subject, []byte("body"), 5*time.Second)
+	_, err := c.Request(subject, []byte("body"), testkit.RequestTimeout)
 	return err
 }
 
@@ -67,7 +68,7 @@ func TestBlockedTopicRejectsPublishes(t *testing.T) {
 
 func checkReadsWork(t *testing.T, c *nats.Conn) {
 	t.Helper()
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

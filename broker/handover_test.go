@@ -16,6 +16,7 @@ import (
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
+	"geomq/internal/testkit"
 )
 
 // Each broker has a producer and a member. The brokers hand over their leaderships in turn.
@@ -34,7 +35,7 @@ func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
 	defer producers.Wait()
 	defer stop()
 	for _, b := range brokers {
-		js, err := jetstream.New(connect(t, b))
+		js, err := testkit.JetStream(connect(t, b))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +102,7 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 		_ = nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+orders.Stream()+".billing", "inbox", []byte(`{"no_wait":true}`)) // otherwise there is no reply
 	}
 	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectHandler(pull))
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +134,7 @@ func TestHandOverKeepsAckTimers(t *testing.T) {
 	if _, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
 	}
-	js, err := jetstream.New(connect(t, brokers[0]))
+	js, err := testkit.JetStream(connect(t, brokers[0]))
 	if err != nil {
 		t.Fatal(err)
 	}

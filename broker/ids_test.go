@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // A producer whose ack was lost with the origin's tail retries after the tail has been restored.
@@ -20,7 +21,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 	topics := []geo.Topic{"orders.>"}
 	sent := func(id string) *nats.PubAck {
 		t.Helper()
-		js, err := connect(t, b).JetStream()
+		js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +98,7 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	if err := l.Unfence(deadline(t), cfg.Topics); err != nil {
 		t.Fatal(err)
 	}
-	js, err := connect(t, brokers[1]).JetStream()
+	js, err := connect(t, brokers[1]).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

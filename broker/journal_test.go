@@ -15,6 +15,7 @@ import (
 
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/storage"
+	"geomq/internal/testkit"
 )
 
 func openJournal(t testing.TB, b *Broker, cfg JournalConfig) *Journal {
@@ -328,14 +329,14 @@ func TestJournalsAreReadOnlyForClients(t *testing.T) {
 		"$JS.API.DIRECT.GET.GEOMQ-LEDGER":     `{"seq":1}`,
 		"$JS.API.CONSUMER.LIST.GEOMQ-LEDGER":  "",
 	} {
-		answer, err := c.Request(subject, []byte(body), 5*time.Second)
+		answer, err := c.Request(subject, []byte(body), testkit.RequestTimeout)
 		if err != nil {
 			t.Errorf("%s: %v", subject, err)
 			continue
 		}
 		inspect(answer)
 	}
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

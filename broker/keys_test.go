@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/access"
+	"geomq/internal/testkit"
 )
 
 // Links authenticate with the current keys, and ordinary clients are unaffected.
@@ -19,7 +20,7 @@ func TestKeyRotation(t *testing.T) {
 	cfg.Keys = [][]byte{old}
 	b := openBroker(t, cfg)
 	connect := func(user, password string) (*nats.Conn, error) {
-		nc, err := nats.Connect(b.URL(), nats.UserInfo(user, password), nats.NoReconnect())
+		nc, err := testkit.Connect(b.URL(), nats.UserInfo(user, password), nats.NoReconnect())
 		if err == nil {
 			t.Cleanup(nc.Close)
 		}

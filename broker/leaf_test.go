@@ -71,14 +71,14 @@ func plainServer(t testing.TB, domain string, remotes ...*server.RemoteLeafOpts)
 // clientOf connects to a plain server, and returns JetStream contexts for its own domain and the region's.
 func clientOf(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.JetStream) {
 	t.Helper()
-	nc, err := nats.Connect(s.ClientURL())
+	nc, err := testkit.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	own, err = jetstream.New(nc)
+	own, err = testkit.JetStream(nc)
 	if err == nil {
-		region, err = jetstream.NewWithDomain(nc, "us-east")
+		region, err = jetstream.NewWithDomain(nc, "us-east", jetstream.WithDefaultTimeout(testkit.RequestTimeout))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -269,7 +269,7 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 		t.Fatal(err)
 	}
 	await(t, func() bool { info, err := mirror.Info(deadline(t)); return err == nil && info.State.Msgs > 0 })
-	js, err := connect(t, b).JetStream()
+	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // Unmodified nats.go works as with any NATS server.
@@ -19,7 +20,7 @@ func TestClientsCanCreateOwnStreams(t *testing.T) {
 	t.Parallel()
 	b, _, _ := region(t)
 	c, errs := plainClient(t, b)
-	js, err := jetstream.New(c)
+	js, err := testkit.JetStream(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +34,7 @@ func TestClientsCanCreateOwnStreams(t *testing.T) {
 func TestClusterClientsCanCreateOwnStreams(t *testing.T) {
 	t.Parallel()
 	for i, b := range openBrokers(t, clusterConfigs(t)) {
-		js, err := jetstream.New(connect(t, b))
+		js, err := testkit.JetStream(connect(t, b))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +153,7 @@ func TestClientStreamsCannotOverlapLogs(t *testing.T) {
 	t.Parallel()
 	b, origin, replica := region(t)
 	c, _ := plainClient(t, b)
-	js, err := jetstream.New(c)
+	js, err := testkit.JetStream(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +207,7 @@ func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 func TestOpenOriginNamesOverlappingStream(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}

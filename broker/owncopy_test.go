@@ -6,8 +6,11 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/testkit"
 )
 
 // A block in the middle of one broker's copy is corrupt. JetStream continues with a hole and reports the copy as
@@ -19,7 +22,7 @@ func TestRenewOwnCopyRepairsHole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	js, err := connect(t, brokers[0]).JetStream()
+	js, err := connect(t, brokers[0]).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/testkit"
 )
 
 // A plain client requests stored messages and statuses with administrative endpoints as the reply subject. JetStream
@@ -15,7 +16,7 @@ import (
 func TestAPIReplySubjectsHaveNoEffect(t *testing.T) {
 	b, origin, replica := region(t)
 	nc, _ := plainClient(t, b)
-	js, err := nc.JetStream()
+	js, err := nc.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

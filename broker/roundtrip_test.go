@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit"
 )
 
 // writer is a method of writing a replica. The same tests run for each.
@@ -147,7 +149,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 func stable(t *testing.T, l *CommitLog) geo.Offset {
 	t.Helper()
 	c := connect(t, l.broker)
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +175,7 @@ func await(t testing.TB, holds func() bool) {
 func TestReaderDeliversNewEntriesImmediately(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
-	js, err := connect(t, b).JetStream()
+	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -21,6 +20,7 @@ import (
 	"geomq/internal/broker/gate"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit"
 )
 
 var byCustomer = geo.Spread{Queues: 4, Header: "Customer"}
@@ -62,7 +62,7 @@ func publishWith(c *nats.Conn, subject string, header ...string) (answer stored,
 	for i := 0; i < len(header); i += 2 {
 		m.Header.Add(header[i], header[i+1])
 	}
-	got, err := c.RequestMsg(m, 20*time.Second)
+	got, err := c.RequestMsg(m, testkit.RequestTimeout)
 	if err == nil {
 		err = json.Unmarshal(got.Data, &answer)
 	}
@@ -196,7 +196,7 @@ func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused(t, "publishing to a queue", errs)
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

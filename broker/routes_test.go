@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // The brokers switch to TLS one at a time. While one is down, a write succeeds only if the other two are connected.
@@ -20,12 +21,12 @@ func TestRollingSwitchToTLS(t *testing.T) {
 	published := 0
 	publish := func(at *Broker, when string) {
 		t.Helper()
-		nc, err := nats.Connect(at.LocalURL(), Secure(at.LocalTLS()))
+		nc, err := testkit.Connect(at.LocalURL(), Secure(at.LocalTLS()))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer nc.Close()
-		js, err := nc.JetStream()
+		js, err := nc.JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}

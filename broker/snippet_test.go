@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // The snippet is applied to a server without geomq.
@@ -44,7 +44,7 @@ func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 	if !plain.ReadyForConnections(10 * time.Second) {
 		t.Fatal("the server does not start")
 	}
-	c, err := nats.Connect(plain.ClientURL())
+	c, err := testkit.Connect(plain.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 			continue
 		}
 		name, _, _ := strings.Cut(stream[strings.Index(stream, `"name":"`)+8:], `"`)
-		if answer, err := c.Request("$JS.API.STREAM.CREATE."+name, []byte("{"+stream), 5*time.Second); err != nil || strings.Contains(string(answer.Data), `"error"`) {
+		if answer, err := c.Request("$JS.API.STREAM.CREATE."+name, []byte("{"+stream), testkit.RequestTimeout); err != nil || strings.Contains(string(answer.Data), `"error"`) {
 			t.Fatalf("%s: %s, %v", line, answer.Data, err)
 		}
 	}

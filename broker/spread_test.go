@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/broker/gate"
 	"geomq/internal/broker/streams"
+	"geomq/internal/testkit"
 )
 
 // spreadOrders opens a log of four queues whose key is the third token.
@@ -39,7 +40,7 @@ func publishKey(c *nats.Conn, subject string) (stream string, err error) {
 	m.Header.Set("Source", "test")
 	m.Header.Set("Customer", subject[strings.LastIndexByte(subject, '.')+1:])
 	m.Data = []byte("body")
-	answer, err := c.RequestMsg(m, 5*time.Second)
+	answer, err := c.RequestMsg(m, testkit.RequestTimeout)
 	if err != nil {
 		return "", err
 	}
@@ -146,7 +147,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 			t.Fatalf("a client published into queue %d: %v", k, err)
 		}
 	}
-	js, err := c.JetStream()
+	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // refuser refuses all messages.
@@ -34,7 +35,7 @@ func TestLeaderThatHasNotOpenedALogUsesItsConfirmer(t *testing.T) {
 		}
 		return leader == brokers[1].Name()
 	})
-	js, err := jetstream.New(connect(t, brokers[0]))
+	js, err := testkit.JetStream(connect(t, brokers[0]))
 	if err != nil {
 		t.Fatal(err)
 	}

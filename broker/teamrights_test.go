@@ -14,6 +14,7 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/testkit"
 )
 
 var (
@@ -36,7 +37,7 @@ func withPayments(t *testing.T, b *Broker, replicas int) *CommitLog {
 // publishUnlisted publishes as a client without a team.
 func publishUnlisted(t *testing.T, b *Broker, subject string) {
 	t.Helper()
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err == nil {
 		_, err = js.Publish(deadline(t), subject, nil, jetstream.WithRetryAttempts(40)) // the log's leader may not have propagated yet
 	}
@@ -215,7 +216,7 @@ func checkRefusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 // consumerOf creates a consumer outside all teams, with five unacknowledged deliveries.
 func consumerOf(t *testing.T, b *Broker, name string) jetstream.Consumer {
 	t.Helper()
-	js, err := jetstream.New(connect(t, b))
+	js, err := testkit.JetStream(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}

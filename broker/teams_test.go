@@ -17,6 +17,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/testkit"
 )
 
 // shop may use the log of these tests, stock may not.
@@ -43,7 +44,7 @@ func teamed(t testing.TB, teams ...users.Team) *users.Directory {
 func inTeam(t testing.TB, b *Broker, team string) (*nats.Conn, jetstream.JetStream) {
 	t.Helper()
 	c := connect(t, b, nats.UserInfo("of-"+team, "secret"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
-	js, err := jetstream.New(c)
+	js, err := testkit.JetStream(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +102,7 @@ func fetchOneByOne(t *testing.T, js jetstream.JetStream, name string) {
 	for n := 0; n < entries && err == nil; n++ {
 		_, err = consumer.Next(jetstream.FetchMaxWait(10 * time.Second))
 		if n == 0 && err != nil { // see useLog
-			_, err = consumer.Next(jetstream.FetchMaxWait(10 * time.Second))
+			_, err = consumer.Next(jetstream.FetchMaxWait(testkit.RequestTimeout))
 		}
 	}
 	if err != nil {
@@ -191,7 +192,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 // pushed consumes a log with the legacy push API.
 func pushed(t *testing.T, c *nats.Conn, from uint64) {
 	t.Helper()
-	old, err := c.JetStream()
+	old, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func pushed(t *testing.T, c *nats.Conn, from uint64) {
 			t.Fatalf("%s: %v", what, err)
 		}
 		for i := range uint64(10) {
-			m, err := sub.NextMsg(10 * time.Second)
+			m, err := sub.NextMsg(testkit.RequestTimeout)
 			if err != nil {
 				t.Fatalf("%s: %v after %d messages", what, err, i)
 			}
@@ -214,7 +215,7 @@ func pushed(t *testing.T, c *nats.Conn, from uint64) {
 			}
 			if what != "push, flow control" {
 				await(t, func() bool { // the first reply may overtake the client's interest
-					err = m.AckSync()
+					err = m.AckSync(nats.AckWait(5 * time.Second))
 					return !errors.Is(err, nats.ErrTimeout)
 				})
 				if err != nil && !errors.Is(err, nats.ErrMsgAlreadyAckd) {

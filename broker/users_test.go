@@ -14,6 +14,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit"
 )
 
 // hashed returns a bcrypt hash of minimum cost.
@@ -52,7 +53,7 @@ func login(t *testing.T, b *Broker, opts ...nats.Option) (person, error) {
 	t.Helper()
 	p := person{out: make(chan struct{})}
 	var err error
-	p.Conn, err = nats.Connect(b.URL(), append(opts, nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(p.out) }))...)
+	p.Conn, err = testkit.Connect(b.URL(), append(opts, nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(p.out) }))...)
 	if err == nil {
 		t.Cleanup(p.Close)
 	}
@@ -87,7 +88,7 @@ func (p person) expectDisconnected(t *testing.T, who string) {
 
 func (p person) expectConnected(t *testing.T, who string) {
 	t.Helper()
-	if err := p.FlushTimeout(5 * time.Second); err != nil {
+	if err := p.FlushTimeout(testkit.RequestTimeout); err != nil {
 		t.Errorf("%s: %v", who, err)
 	}
 }
@@ -121,7 +122,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 	byPassword := nats.UserInfo("billing", "pay me")
 	bill, bot := mustLogin(t, b, byPassword), mustLogin(t, b, byKey)
 	for who, p := range map[string]person{"an unlisted client": plain, "billing": bill, "robot": bot} {
-		js, err := p.JetStream()
+		js, err := p.JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -219,7 +220,7 @@ func TestCertificateLogin(t *testing.T) {
 func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		secure := Secure(b.LocalTLS())
-		js, err := mustLogin(t, b, secure, nats.UserInfo("billing", "pay me")).JetStream()
+		js, err := mustLogin(t, b, secure, nats.UserInfo("billing", "pay me")).JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/gate"
+	"geomq/internal/testkit"
 )
 
 // It covers every way of reading until the stream is released. The broker itself can still read it.
@@ -17,11 +18,11 @@ func TestClientsCannotReadWithheldStream(t *testing.T) {
 	l := openReplica(t, b, 1)
 	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	nc := connect(t, b)
-	plain, err := jetstream.New(nc)
+	plain, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	domain, err := jetstream.NewWithDomain(nc, "eu-west")
+	domain, err := jetstream.NewWithDomain(nc, "eu-west", jetstream.WithDefaultTimeout(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

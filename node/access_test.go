@@ -386,7 +386,7 @@ func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) 
 	if _, err := f.owner.CreateOrUpdateConsumer(ctx, "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "foreign", MemoryStorage: true}); err != nil {
 		t.Fatal(err)
 	}
-	js, err := jetstream.NewWithDomain(nc, "us-east")
+	js, err := jetstream.NewWithDomain(nc, "us-east", jetstream.WithDefaultTimeout(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,18 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/confirm"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
 
 // requestConfirm sends a confirmation request as a plain NATS client.
 func (w *deployment) requestConfirm(region geo.Region, stream, request string) confirm.Answer {
 	w.t.Helper()
-	nc, err := nats.Connect(w.nodes[region].NATS())
+	nc, err := testkit.Connect(w.nodes[region].NATS())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -98,7 +97,7 @@ func TestConfirmLatency(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
 		request, _ := json.Marshal(confirm.Request{Offset: geo.Offset(ack.Sequence)})
 		reply, err := nc.RequestWithContext(ctx, confirm.Subject(ack.Stream), request)
 		cancel()
@@ -111,6 +110,6 @@ func TestConfirmLatency(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("after the acknowledgement: p50 %s, p99 %s", took[len(took)/2], took[len(took)*99/100])
 	if median := took[len(took)/2]; median > 500*time.Millisecond {
-		t.Errorf("the median is %s", median)
+		parallel.MissedBound(t, "the median is %s", median)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -43,7 +44,7 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 		return
 	}
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	nc, err := nats.Connect(w.nodes["us-east"].NATS(), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	nc, err := testkit.Connect(w.nodes["us-east"].NATS(), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

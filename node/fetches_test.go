@@ -54,7 +54,7 @@ func (b fetcher) fetchRequest(name, request string) *nats.Subscription {
 func (b fetcher) receive(inbox *nats.Subscription) (entries []*nats.Msg, reply group.Fetched) {
 	b.t.Helper()
 	for {
-		m, err := inbox.NextMsg(20 * time.Second)
+		m, err := inbox.NextMsg(testkit.RequestTimeout)
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func (b fetcher) receiveAndAck(inbox *nats.Subscription) (got []string, reply gr
 	entries, reply := b.receive(inbox)
 	for _, m := range entries {
 		got = append(got, m.Subject+" "+string(m.Data))
-		if _, err := b.conn.Request(m.Reply, nil, 5*time.Second); err != nil {
+		if _, err := b.conn.Request(m.Reply, nil, testkit.RequestTimeout); err != nil {
 			b.t.Fatal(err)
 		}
 	}
@@ -85,7 +85,7 @@ func (b fetcher) publish(totals ...int) {
 	b.t.Helper()
 	for _, total := range totals {
 		m := &nats.Msg{Subject: fmt.Sprintf("orders.created.%d", total), Data: []byte("x"), Header: nats.Header{"total": {fmt.Sprint(total)}}}
-		if _, err := b.conn.RequestMsg(m, 5*time.Second); err != nil {
+		if _, err := b.conn.RequestMsg(m, testkit.RequestTimeout); err != nil {
 			b.t.Fatal(err)
 		}
 	}
@@ -218,7 +218,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 	}
 	home, away := w.newFetcher("us-east"), w.newFetcher("eu-west")
 	for _, header := range []nats.Header{{"Nats-Msg-Id": {"a"}}, {"Nats-Msg-Id": {"b"}}, {"Nats-Msg-Id": {"b2"}, "total": {"5"}}, {"total": {"7"}}} {
-		if _, err := home.conn.RequestMsg(&nats.Msg{Subject: "orders.created.1", Data: []byte(header.Get("Nats-Msg-Id")), Header: header}, 5*time.Second); err != nil {
+		if _, err := home.conn.RequestMsg(&nats.Msg{Subject: "orders.created.1", Data: []byte(header.Get("Nats-Msg-Id")), Header: header}, testkit.RequestTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}

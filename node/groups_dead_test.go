@@ -77,7 +77,7 @@ func TestLargeDeadLetters(t *testing.T) {
 		if size != largest {
 			t.Errorf("the large message is returned with %d bytes", size)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(testkit.RequestTimeout):
 		t.Error("the large message is not returned")
 	}
 }

@@ -27,7 +27,7 @@ func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 	check := func(name string) {
 		t.Helper()
 		js := w.client("us-east")
-		domain, err := jetstream.NewWithDomain(js.Conn(), "us-east")
+		domain, err := jetstream.NewWithDomain(js.Conn(), "us-east", jetstream.WithDefaultTimeout(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}

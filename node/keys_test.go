@@ -14,6 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/testkit"
 	"geomq/node"
 )
 
@@ -74,7 +75,7 @@ func TestGossipKeyRotation(t *testing.T) {
 	replica.await(producer.stop())
 
 	for key, passes := range map[configs.GossipKey]bool{old: false, next: true} {
-		nc, err := nats.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(broker.LinkUser, node.LinkPasswordOf(key)))
+		nc, err := testkit.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(broker.LinkUser, node.LinkPasswordOf(key)))
 		if (err == nil) != passes {
 			t.Errorf("link accepted with the old key: %v; with the new key: %v, %v", !passes, passes, err)
 		}

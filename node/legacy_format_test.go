@@ -15,7 +15,7 @@ import (
 func TestOldClientKeepsLegacyReplicaFormat(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
-	older, err := nats.Connect(w.nodes["eu-west"].NATS(), nats.Name("geomq group BILLING"))
+	older, err := testkit.Connect(w.nodes["eu-west"].NATS(), nats.Name("geomq group BILLING"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 	w := newPairDeployment(t)
 	master, slave := w.master()
 	if master != "us-east-1" {
-		t.Errorf("not within the startup grace period: us-east-1 is preferred, but %s became master", master)
+		parallel.FailedStart(t, "the preferred node us-east-1 missed the startup grace period, and %s became master", master)
 	}
 	at := w.nodes[slave].Backend() // redirects operations to the master
 	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east", DryRun: true}, ignoreSteps)

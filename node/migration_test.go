@@ -130,7 +130,7 @@ func TestStreamMigration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := next.Next(jetstream.FetchMaxWait(5 * time.Second))
+	m, err := next.Next(jetstream.FetchMaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,9 @@ func deploy(t testing.TB, names []geo.Region, cfgs []*configs.Config, changes ..
 		w.start(names[i])
 	}
 	for _, name := range names {
-		w.await(name)
+		if err := w.ready(name); err != nil {
+			parallel.FailedStart(t, "%v", err)
+		}
 	}
 	return w
 }
@@ -123,11 +125,19 @@ func (w *deployment) awaitRestart(region geo.Region) {
 	w.await(region)
 }
 
+// await waits until a restarted node is ready.
 func (w *deployment) await(region geo.Region) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(context.Context) error { return w.ready(region) })
+}
+
+// ready blocks until a node is ready, or returns an error after startTimeout.
+func (w *deployment) ready(region geo.Region) error {
 	select {
 	case <-w.nodes[region].Ready():
+		return nil
 	case <-time.After(startTimeout):
-		w.t.Fatalf("not within %s: region %s is not ready", startTimeout, region)
+		return fmt.Errorf("region %s is not ready after %s", region, startTimeout)
 	}
 }
 
@@ -144,7 +154,7 @@ func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream 
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}

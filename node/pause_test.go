@@ -11,6 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/testkit/parallel"
 )
 
 // Link settings survive a restart. When a temporary rate limit expires, the previous one applies again.
@@ -95,7 +96,7 @@ func TestPauseLinks(t *testing.T) {
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps))
 	w.holds("eu-west", log, w.publish(js, 10)) // resumes automatically
 	if time.Since(began) > 20*time.Second {
-		t.Errorf("the link resumed after %s", time.Since(began))
+		parallel.MissedBound(t, "the link resumed after %s", time.Since(began))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"geomq/admin"
 	"geomq/internal/service/lifecycle"
+	"geomq/internal/testkit/parallel"
 )
 
 // An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not
@@ -37,7 +38,7 @@ func TestOperationWaitsForElection(t *testing.T) {
 					t.Errorf("%v after %s, with %d reports", err, time.Since(began), reports)
 				}
 				if time.Since(began) > time.Minute {
-					t.Errorf("it took %s", time.Since(began))
+					parallel.MissedBound(t, "it took %s", time.Since(began))
 				}
 			})
 		})

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"geomq/admin"
 	"geomq/configs"
@@ -120,7 +119,7 @@ func TestTornOriginConfiguration(t *testing.T) {
 	}
 	w.restartWithout("us-east", dataDir)
 	js := w.client("us-east")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
 	defer cancel()
 	s, err := js.Stream(ctx, orders.Stream())
 	if err == nil {

@@ -31,7 +31,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	w.stop("eu-west")
 
 	publish := func() error { // one plain publish
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
 		defer cancel()
 		_, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0))
 		return err

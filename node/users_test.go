@@ -66,7 +66,7 @@ func TestUsersFileReload(t *testing.T) {
 		return err
 	})
 	for _, url := range []string{east.NATS(), gateway} {
-		if _, err := nats.Connect(url); err == nil || !strings.Contains(err.Error(), "only listed users may connect") {
+		if _, err := testkit.Connect(url); err == nil || !strings.Contains(err.Error(), "only listed users may connect") {
 			t.Errorf("without a login %s reports %v", url, err)
 		}
 	}
@@ -94,7 +94,7 @@ func TestUsersFileReload(t *testing.T) {
 	write(ann)
 	awaitFinding("")
 	<-cut
-	if _, err := nats.Connect(byURL); err == nil || !strings.Contains(err.Error(), "no user has this name and password") {
+	if _, err := testkit.Connect(byURL); err == nil || !strings.Contains(err.Error(), "no user has this name and password") {
 		t.Errorf("a removed user can reconnect: %v", err)
 	}
 	if err := client.Publish(t.Context(), publish, nil); !client.Refused(err) {

@@ -168,7 +168,7 @@ func TestApplicationsConsumeAtALeafNode(t *testing.T) {
 	t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
 	nc := need(nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startTimeout)))(t)
 	t.Cleanup(nc.Close)
-	js := need(jetstream.NewWithDomain(nc, "eu-west"))(t)
+	js := need(jetstream.NewWithDomain(nc, "eu-west", jetstream.WithDefaultTimeout(testkit.RequestTimeout)))(t)
 	awaitMessages(t, js, "ORDERS", 0)
 	consumeEverywhere(t, w, js, "us-east", "eu-west")
 }

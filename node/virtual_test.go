@@ -161,7 +161,7 @@ var applications = map[string]func(t *testing.T, js jetstream.JetStream, name st
 }
 
 func legacy(t testing.TB, js jetstream.JetStream) nats.JetStreamContext {
-	return need(js.Conn().JetStream(nats.Domain(js.Options().Domain)))(t)
+	return need(js.Conn().JetStream(nats.Domain(js.Options().Domain), nats.MaxWait(testkit.RequestTimeout)))(t)
 }
 
 // consumeEverywhere runs all applications at a connection, and checks that each receives the old and new messages of all producers.

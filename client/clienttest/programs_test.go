@@ -51,7 +51,7 @@ func produce(t *testing.T, p *client.Producer, subject string) client.Ack {
 // ask returns a region's reply.
 func ask(t *testing.T, url, subject, request string) string {
 	t.Helper()
-	nc, err := nats.Connect(url)
+	nc, err := testkit.Connect(url)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/gateway"
+	"geomq/internal/testkit"
 	"geomq/mirror/verify"
 )
 
@@ -266,7 +267,7 @@ func (b *safeBuffer) await(t *testing.T, text string) {
 
 func awaitTrue(t *testing.T, condition func() bool, otherwise func() string) {
 	t.Helper()
-	late := time.After(10 * time.Second)
+	late := time.After(testkit.RequestTimeout)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for !condition() {

@@ -81,7 +81,7 @@ func startGateway(t *testing.T, args ...string) (stop func() result) {
 
 func until(t *testing.T, condition func() error) {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(testkit.RequestTimeout)
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	for {

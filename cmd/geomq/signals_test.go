@@ -133,7 +133,7 @@ func TestBrokenPipeCancelsTheCommand(t *testing.T) {
 	a.notice("all regions are up")
 	select {
 	case <-ctx.Done():
-	case <-time.After(10 * time.Second):
+	case <-time.After(testkit.RequestTimeout):
 		t.Error("not cancelled after the pipe was closed")
 	}
 }

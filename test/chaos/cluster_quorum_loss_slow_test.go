@@ -26,10 +26,7 @@ func TestSlowTwoOfThreeBrokersLosePower(t *testing.T) {
 	lagging := lost[at]
 	lost = slices.Delete(lost, at, at+1)
 	r.Stop(t, lagging)
-	end, err := load.end(t.Context(), "eu-west", "us-east")
-	if err != nil {
-		t.Fatal(err)
-	}
+	end := load.mustEnd(t, "eu-west", "us-east")
 	reached(t, load, "eu-west", "us-east", end+5000) // longer than maxRollback
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...)
 	load.RecordDiskLoss("us-east", since)

@@ -21,6 +21,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
 
@@ -156,7 +157,7 @@ func (c *compatRun) injectFaults() {
 		r.Launch(t, node)
 	}
 	c.awaitServedBy(true)
-	if err := lab.Until(t.Context(), failbackTimeout, c.allAtHome); err != nil {
+	if err := testkit.Eventually(t, failbackTimeout, c.allAtHome); err != nil {
 		t.Error(err)
 	}
 	c.movedHome = time.Now()
@@ -173,7 +174,7 @@ func (c *compatRun) kill(nodes ...string) {
 
 // awaitServedBy waits until the home region has failed back, or until it has failed over.
 func (c *compatRun) awaitServedBy(home bool) {
-	err := lab.Until(c.t.Context(), failbackTimeout, func(ctx context.Context) error {
+	err := testkit.Eventually(c.t, failbackTimeout, func(ctx context.Context) error {
 		s, err := c.regions.RegionStatus(ctx, "eu-west", compatHome)
 		if err == nil && (s.StandIn == compatHome) != home {
 			err = fmt.Errorf("eu-west reports: %s", s)
@@ -207,7 +208,7 @@ func (c *compatRun) allAtHome(ctx context.Context) error {
 // awaitProgress waits until every application has received a message that each origin publishes from now on.
 func (c *compatRun) awaitProgress(event string, origins ...string) {
 	since := time.Now()
-	err := lab.Until(c.t.Context(), resumeTimeout, func(context.Context) (err error) {
+	err := testkit.Eventually(c.t, resumeTimeout, func(context.Context) (err error) {
 		acked := c.acknowledged()
 		maps.DeleteFunc(acked, func(_ string, sent time.Time) bool { return sent.Before(since) })
 		for _, a := range c.apps {
@@ -243,7 +244,7 @@ func (c *compatRun) restartStalled() {
 
 // awaitAll waits until every application has received every acknowledged message.
 func (c *compatRun) awaitAll() {
-	err := lab.Until(c.t.Context(), resumeTimeout, func(context.Context) (err error) {
+	err := testkit.Eventually(c.t, resumeTimeout, func(context.Context) (err error) {
 		for _, a := range c.apps {
 			if missing := c.missing(a.has); len(missing) > 0 {
 				err = errors.Join(err, fmt.Errorf("%s has not received %d messages, such as %v", a, len(missing), missing[:min(len(missing), 10)]))
@@ -343,7 +344,7 @@ func (c *compatRun) checkCommands(cli natsCLI) {
 			continue
 		}
 		// Counts may lag while positions are replicated, but a command must never fail.
-		err := lab.Until(t.Context(), 20*time.Second, func(ctx context.Context) error {
+		err := testkit.Eventually(t, 20*time.Second, func(ctx context.Context) error {
 			out, err := cli.runInTerminal(ctx, line)
 			if err != nil && ctx.Err() == nil {
 				t.Errorf("%s: %v\n%s", line, err, out)

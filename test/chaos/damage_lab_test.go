@@ -15,7 +15,6 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
-	"geomq/internal/tool/lab"
 )
 
 // damageMix damages one file of one node, and checks that the deployment recovers without an operator.
@@ -235,7 +234,7 @@ func (l *damageLab) operate(at, command string) {
 func (l *damageLab) await(what string, check func(context.Context) error) {
 	l.t.Helper()
 	began := time.Now()
-	err := lab.Until(l.t.Context(), convergeTimeout, func(ctx context.Context) error {
+	err := testkit.Eventually(l.t, convergeTimeout, func(ctx context.Context) error {
 		l.require(l.regions.Failed())
 		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 		defer cancel()

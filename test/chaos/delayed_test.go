@@ -200,7 +200,7 @@ func (p *delayedLoad) arrivals(ctx context.Context, t testing.TB, at, origin str
 	if err != nil {
 		return delivered
 	}
-	batch, err := c.Fetch(n, jetstream.FetchMaxWait(10*time.Second))
+	batch, err := c.Fetch(n, jetstream.FetchMaxWait(testkit.RequestTimeout))
 	if err != nil {
 		return delivered
 	}

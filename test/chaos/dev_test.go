@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 func TestDevResumesAfterRestart(t *testing.T) {
@@ -33,7 +34,7 @@ func TestDevResumesAfterRestart(t *testing.T) {
 	began := time.Now()
 	d.Process.Interrupt()
 	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("Ctrl-C took %s", took)
+		parallel.MissedBound(t, "Ctrl-C took %s", took)
 	}
 	if code := d.Process.ExitCode(); code != 0 {
 		t.Errorf("after Ctrl-C the exit code is %d:\n%s", code, d.Process.Output())

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
@@ -38,7 +37,7 @@ func (r *Regions) replace(t *testing.T, region string) *site {
 
 // publish publishes n messages to the process.
 func (s *site) publish(ctx context.Context, key string, n int) error {
-	nc, err := nats.Connect(s.NATS)
+	nc, err := testkit.Connect(s.NATS)
 	if err != nil {
 		return err
 	}

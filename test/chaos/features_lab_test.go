@@ -12,7 +12,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
-	"geomq/internal/tool/lab"
 )
 
 // shapes are the deployments of the feature mix, as the number of brokers by region. Two are a master and a slave.
@@ -209,7 +208,7 @@ func (l *faultLab) checkFeatures() {
 	}
 	w.finish()
 	var violated error
-	err := lab.Until(l.t.Context(), resumeTimeout, func(ctx context.Context) error {
+	err := testkit.Eventually(l.t, resumeTimeout, func(ctx context.Context) error {
 		if err := errors.Join(w.readFinalBucket(ctx), l.readLossReports(ctx), l.checkGroupsExist(ctx)); err != nil {
 			return err
 		}

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/states"
@@ -20,7 +19,7 @@ func TestSlowFrozenBrokerLeavesQueueGroups(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": 3}})
 	nodes := r.Nodes("us-east")
-	nc, err := nats.Connect(r.site(t, nodes[0]).NATS)
+	nc, err := testkit.Connect(r.site(t, nodes[0]).NATS)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // A link moves data within a second after a partition of ten seconds heals, with or without a reset. The test allows
@@ -28,10 +29,7 @@ func TestSlowLabLinksResumeAfterHeal(t *testing.T) {
 			<-time.After(cutFor)
 			next := map[string]uint64{} // the first offset that each link must deliver
 			for origin, replica := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
-				stuck, err := load.end(t.Context(), replica, origin)
-				if err != nil {
-					t.Fatal(err)
-				}
+				stuck := load.mustEnd(t, replica, origin)
 				next[origin] = stuck + 1
 			}
 			began := time.Now()
@@ -40,13 +38,14 @@ func TestSlowLabLinksResumeAfterHeal(t *testing.T) {
 			took := time.Since(began)
 			t.Logf("after a %s of %s both links moved data %s after the heal", how, cutFor, took.Round(time.Millisecond))
 			if took > limit {
-				t.Errorf("the links moved data only %s after the heal; they should within 1s", took)
+				parallel.MissedBound(t, "the links moved data only %s after the heal; they should within 1s", took)
 			}
 			load.Finish(t, convergeTimeout)
-			ends, err := load.Ends(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			var ends map[string]uint64
+			testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
+				ends, err = load.Ends(ctx)
+				return err
+			})
 			testkit.Await(t, convergeTimeout, func(ctx context.Context) error { return load.Reached(ctx, ends) })
 			if err := load.Check(t.Context()); err != nil {
 				t.Error(err)

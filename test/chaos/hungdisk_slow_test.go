@@ -25,6 +25,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 )
 
@@ -248,7 +249,7 @@ func TestSlowHungDiskOfOneBroker(t *testing.T) {
 				c.awaitSteady(t, "us-east")
 			}
 			if took := time.Since(frozen); took > maxStallOutage {
-				t.Errorf("the clients publish again after %s", took)
+				parallel.MissedBound(t, "the clients publish again after %s", took)
 			}
 			l.awaitReported(t, hung, "eu-west")
 			for _, c := range clients {

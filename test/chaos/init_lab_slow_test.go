@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/tool/lab"
+	"geomq/internal/testkit"
 )
 
 const (
@@ -148,7 +148,7 @@ func (l *initLab) awaitProgress(what string) time.Duration {
 		if _, ok := app.(*rocketMQApp); ok {
 			timeout = rocketMQResumeTimeout
 		}
-		err := lab.Until(l.t.Context(), timeout-time.Since(began), func(context.Context) error {
+		err := testkit.Eventually(l.t, timeout-time.Since(began), func(context.Context) error {
 			for n := range app.deliveries() {
 				if n > inFlight[app] {
 					return nil
@@ -174,7 +174,7 @@ func (l *initLab) check() {
 		acknowledged[app] = app.acknowledged()
 	}
 	for _, app := range l.apps {
-		err := lab.Until(l.t.Context(), rocketMQResumeTimeout, func(context.Context) error {
+		err := testkit.Eventually(l.t, rocketMQResumeTimeout, func(context.Context) error {
 			deliveries := app.deliveries()
 			var missing []int
 			for n := 1; n <= acknowledged[app]; n++ {
@@ -203,7 +203,7 @@ func (l *initLab) check() {
 		}
 		app.mu.Unlock()
 	}
-	if err := lab.Until(l.t.Context(), convergeTimeout, func(context.Context) error { return l.try("verify") }); err != nil {
+	if err := testkit.Eventually(l.t, convergeTimeout, func(context.Context) error { return l.try("verify") }); err != nil {
 		l.fail("I9: %v", err)
 	}
 }

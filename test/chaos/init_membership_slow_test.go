@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/tool/lab"
+	"geomq/internal/testkit"
 )
 
 const (
@@ -103,7 +103,7 @@ func (g *generated) must(err error) {
 // await waits until check succeeds. Each check starts a process.
 func (g *generated) await(check func() error) {
 	g.t.Helper()
-	g.must(lab.Until(g.t.Context(), membershipTimeout, func(context.Context) error {
+	g.must(testkit.Eventually(g.t, membershipTimeout, func(context.Context) error {
 		err := check()
 		if err != nil {
 			time.Sleep(time.Second / 2)

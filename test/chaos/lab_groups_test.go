@@ -13,7 +13,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
-	"geomq/internal/tool/lab"
 )
 
 // failbackTimeout is how long regions may take to fail back after the last heal. It covers log convergence and the
@@ -88,7 +87,7 @@ func (l *faultLab) awaitFailback() {
 		}
 	}
 	l.commands = nil
-	l.recordError(lab.Until(l.t.Context(), failbackTimeout, func(ctx context.Context) error {
+	l.recordError(testkit.Eventually(l.t, failbackTimeout, func(ctx context.Context) error {
 		var errs []error
 		for _, about := range l.names() {
 			for _, node := range l.regions.sites { // each node applies region add by itself

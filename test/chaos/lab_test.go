@@ -9,7 +9,6 @@ import (
 
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
-	"geomq/internal/tool/lab"
 )
 
 // TestLab runs the mix of all faults for a few seconds. TestSlowLab runs every mix for longer.
@@ -156,7 +155,7 @@ func (l *faultLab) recover() {
 	l.t.Helper()
 	began := time.Now()
 	var ends map[string]uint64
-	err := lab.Until(l.t.Context(), convergeTimeout, func(ctx context.Context) error {
+	err := testkit.Eventually(l.t, convergeTimeout, func(ctx context.Context) error {
 		if ends == nil {
 			found, err := l.load.Ends(ctx)
 			if err != nil {
@@ -182,7 +181,7 @@ func (l *faultLab) resetNetwork() {
 
 // verified runs `geomq verify` until all holders are equal.
 func (l *faultLab) verified() error {
-	return lab.Until(l.t.Context(), convergeTimeout, func(context.Context) error {
+	return testkit.Eventually(l.t, convergeTimeout, func(context.Context) error {
 		out, code := testkit.Run(l.t, "verify", "--admin", l.regions.All()[0].Admin)
 		if code != 0 {
 			return fmt.Errorf("geomq verify exits with %d:\n%s", code, out)

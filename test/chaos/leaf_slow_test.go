@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
@@ -35,7 +34,7 @@ func TestSlowExistingServerAsLeafNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer old.Close()
-	nc, err := nats.Connect(old.URL())
+	nc, err := testkit.Connect(old.URL())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -96,12 +96,12 @@ func produceUntil(ctx context.Context, one func(n int) error) error {
 // checkView reads a region's view as a plain client, until it has every key.
 func checkView(t *testing.T, region Region, keys map[string]bool) {
 	t.Helper()
-	nc, err := nats.Connect(region.NATS)
+	nc, err := testkit.Connect(region.NATS)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}

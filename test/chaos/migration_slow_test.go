@@ -118,12 +118,12 @@ func asOps(t *testing.T, s *server.Server) jetstream.JetStream {
 
 func dialTo(t *testing.T, url string, options ...nats.Option) jetstream.JetStream {
 	t.Helper()
-	nc, err := nats.Connect(url, options...)
+	nc, err := testkit.Connect(url, options...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}

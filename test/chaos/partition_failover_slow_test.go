@@ -28,10 +28,7 @@ func TestSlowFailoverAfterKillAndPartition(t *testing.T) {
 	r.Cut(t, "ap-south", "us-east", CutBlackHole)
 	r.Cut(t, "ap-south", "eu-west", CutBlackHole)
 	t.Logf("ap-south was partitioned, and declared down after %v", r.AwaitFailover(t, 30*time.Second, "ap-south", "us-east", "us-east", "eu-west"))
-	end, err := load.end(t.Context(), "ap-south", "ap-south")
-	if err != nil {
-		t.Fatal(err)
-	}
+	end := load.mustEnd(t, "ap-south", "ap-south")
 	reached(t, load, "ap-south", "ap-south", end+100)
 	for _, other := range all[:2] {
 		if s, err := r.RegionStatus(t.Context(), "ap-south", other); err != nil || s.State != states.Suspect || string(s.StandIn) != other {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit"
 )
 
 // publishLoad tries every message up to twice, with the client library's defaults.
@@ -23,12 +25,12 @@ type publishLoad struct {
 // publishTo publishes rate messages a second from one client until ctx ends.
 func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string, options ...nats.Option) *publishLoad {
 	t.Helper()
-	nc, err := nats.Connect(url, append(options, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+	nc, err := testkit.Connect(url, append(options, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // The number of queues changes repeatedly under load, and one of three brokers is killed during each change. Every
@@ -153,7 +154,7 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	all := <-written
 	t.Logf("%d entries are acknowledged in %d streams, none for %s at most", all.count(), len(all.streams), all.pause)
 	if all.pause > 10*time.Second {
-		t.Errorf("publishing stalled for %s", all.pause)
+		parallel.MissedBound(t, "publishing stalled for %s", all.pause)
 	}
 	checkLocalCopies(t, r.site(t, lost).Region, all)
 	for _, region := range r.All() {

@@ -37,10 +37,7 @@ func TestOriginRecoversTailFromReplica(t *testing.T) {
 	since := powerCutLosingTail(t, r, load, rng, "us-east", "eu-west")
 	lost.to = time.Now().Add(ackSyncDelay)
 	left := r.InspectDisk(t, "us-east", load.Histories)["us-east"]
-	ahead, err := load.end(t.Context(), "eu-west", "us-east")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ahead := load.mustEnd(t, "eu-west", "us-east")
 	if end := lastOf(left); end >= ahead {
 		t.Fatalf("us-east ends at %d after the power cut and eu-west at %d: the replica is not ahead", end, ahead)
 	}

@@ -145,7 +145,9 @@ func StartRegions(t testing.TB, o Options) *Regions {
 		}
 	}
 	for _, s := range r.sites {
-		s.awaitReady(t)
+		if err := testkit.Eventually(t, readyTimeout, s.readiness(t)); err != nil {
+			parallel.FailedStart(t, "%v", err)
+		}
 	}
 	return r
 }
@@ -235,14 +237,22 @@ func (s *site) launch(t testing.TB) {
 // insecureClient probes readiness without verifying certificates.
 var insecureClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
+// readyTimeout is how long a node may take to become ready.
+const readyTimeout = time.Minute
+
 // awaitReady waits until the region's own logs are open. A master or slave only has to be live.
 func (s *site) awaitReady(t testing.TB) {
 	t.Helper()
+	testkit.Await(t, readyTimeout, s.readiness(t))
+}
+
+// readiness returns the condition of awaitReady. It stops the test if the process has exited.
+func (s *site) readiness(t testing.TB) func(context.Context) error {
 	ready := s.Admin + "/readyz"
 	if s.direct != nil {
 		ready = s.Admin + "/healthz"
 	}
-	testkit.Await(t, 60*time.Second, func(ctx context.Context) error {
+	return func(ctx context.Context) error {
 		if s.process.Ended() {
 			t.Fatalf("region %s exited with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
 		}
@@ -250,7 +260,7 @@ func (s *site) awaitReady(t testing.TB) {
 			return fmt.Errorf("%w; output of %s:\n%s", err, s.Name, s.process.Output())
 		}
 		return nil
-	})
+	}
 }
 
 // All returns the regions in the order of Options. A multi-broker region has the NATS URLs of all brokers and the admin
@@ -321,7 +331,7 @@ const logsVariable = "GEOMQ_LAB_LOGS"
 
 // dumpLogs prints the node logs of a failed test.
 func (r *Regions) dumpLogs(t testing.TB) {
-	if !t.Failed() {
+	if !parallel.Failed(t) {
 		return
 	}
 	for _, s := range r.sites {

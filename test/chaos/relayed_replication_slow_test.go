@@ -10,6 +10,7 @@ import (
 
 	"geomq/admin"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // relayTimeout is how soon replication resumes through another region after a cut, plus half a second for a busy
@@ -27,16 +28,17 @@ func TestSlowReplicationIsRelayedAroundCut(t *testing.T) {
 			reached(t, load, "ap-south", "us-east", 200)
 			began := time.Now()
 			r.Cut(t, "us-east", "ap-south", how)
-			ends, err := load.Ends(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			var ends map[string]uint64
+			testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
+				ends, err = load.Ends(ctx)
+				return err
+			})
 			for sink, origin := range map[string]string{"ap-south": "us-east", "us-east": "ap-south"} {
 				reached(t, load, sink, origin, ends[origin]+1) // published after the cut
 				took := time.Since(began)
 				t.Logf("%s received %s's log through eu-west %s after the cut", sink, origin, took.Round(time.Millisecond))
 				if took > relayTimeout {
-					t.Errorf("%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
+					parallel.MissedBound(t, "%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
 				}
 				r.AwaitLink(t, 5*time.Second, sink, origin, "from eu-west", func(l admin.Link) bool { return l.From == "eu-west" })
 			}

@@ -32,7 +32,7 @@ func TestReplayedSessionIsRejected(t *testing.T) {
 		t.Fatalf("the captures are %d and %d messages with tokens %s and %s", len(old.toSink), len(old.toSource), old.token, live.token)
 	}
 	before := refusals(t, r)
-	nc, err := nats.Connect(r.site(t, "us-east").NATS, nats.UserInfo(old.user, old.password))
+	nc, err := testkit.Connect(r.site(t, "us-east").NATS, nats.UserInfo(old.user, old.password))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,10 +58,7 @@ func TestReplayedSessionIsRejected(t *testing.T) {
 	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming after it refused something", func(l admin.Link) bool {
 		return l.State == admin.LinkStreaming && total(l.Refused) > before
 	})
-	end, err := load.end(t.Context(), "eu-west", "us-east")
-	if err != nil {
-		t.Fatal(err)
-	}
+	end := load.mustEnd(t, "eu-west", "us-east")
 	reached(t, load, "eu-west", "us-east", end+100)
 	checkConverged(t, r, load)
 }
@@ -87,10 +84,7 @@ func capture(t *testing.T, r *Regions, load *Workload, path *lab.Proxy) captured
 	end := path.Capture()
 	path.Reset()
 	path.Heal()
-	from, err := load.end(t.Context(), "eu-west", "us-east")
-	if err != nil {
-		t.Fatal(err)
-	}
+	from := load.mustEnd(t, "eu-west", "us-east")
 	reached(t, load, "eu-west", "us-east", from+200)
 	r.AwaitLink(t, 10*time.Second, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
 	var best captured

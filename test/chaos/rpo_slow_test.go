@@ -16,7 +16,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
-	"geomq/internal/tool/lab"
 )
 
 // lostRegion is the region that the rpo mix destroys.
@@ -138,7 +137,7 @@ func (l *rpoLab) destroyUnderLoad() *rpoHistory {
 	l.regions.Heal(l.t, survivingRegions[0], survivingRegions[1])
 	testkit.Await(l.t, rpoTimeout, l.checkFailedOver)
 	l.logf("failed over")
-	if err := lab.Until(l.t.Context(), rpoTimeout, l.checkReplicasEqual); err != nil {
+	if err := testkit.Eventually(l.t, rpoTimeout, l.checkReplicasEqual); err != nil {
 		l.t.Fatalf("I17: %v", err)
 	}
 	testkit.Await(l.t, rpoTimeout, func(ctx context.Context) error { return l.readCopies(ctx, history) })
@@ -311,7 +310,7 @@ func (l *rpoLab) admitSurvivors() {
 
 // awaitDelivered returns the result of checkDelivered once that has no violations, or after rpoTimeout.
 func (l *rpoLab) awaitDelivered(history *rpoHistory) rpoFindings {
-	err := lab.Until(l.t.Context(), rpoTimeout, func(ctx context.Context) error {
+	err := testkit.Eventually(l.t, rpoTimeout, func(ctx context.Context) error {
 		history.processed = l.load.processedSoFar()
 		found := history.checkDelivered()
 		if found.unprocessed > 0 { // reading all logs is expensive, so it waits for the group

@@ -17,7 +17,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/testkit"
-	"geomq/internal/tool/lab"
 )
 
 // A broker with the only copy of its data loses power under load, first alone and then with all other brokers. With
@@ -136,7 +135,7 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 			slots <- struct{}{}
 			query.Go(func() {
 				defer func() { <-slots }()
-				err := lab.Until(t.Context(), time.Minute, func(ctx context.Context) error {
+				err := testkit.Eventually(t, time.Minute, func(ctx context.Context) error {
 					got, err := entryAt(ctx, js, name, offset)
 					if got == "" && err == nil {
 						lost.Add(1)

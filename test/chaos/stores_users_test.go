@@ -31,7 +31,7 @@ func connectAsTeam(t *testing.T, r *Regions) jetstream.JetStream {
 		t.Fatalf("log in as %s: %v", storedTeamUser, err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,10 +112,7 @@ func TestSlowTwoSitesTakeOverFromEachOther(t *testing.T) {
 	for own, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 		r.AwaitFailover(t, 30*time.Second, other, own, own)
 		r.awaitState(t, own, other, states.Down)
-		end, err := load.end(t.Context(), own, own)
-		if err != nil {
-			t.Fatal(err)
-		}
+		end := load.mustEnd(t, own, own)
 		reached(t, load, own, own, end+100)
 	}
 	r.Heal(t, "us-east", "eu-west")

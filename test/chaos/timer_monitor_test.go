@@ -3,6 +3,8 @@ package chaos
 import (
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/parallel"
 )
 
 // timerMonitor measures scheduling delay by how late timers fire. Tests add it to latency bounds that assume an idle
@@ -61,7 +63,7 @@ func (o timerMonitor) checkWithin(t testing.TB, bound time.Duration, took ...tim
 	late := o.maxDelay(bound)
 	for _, one := range took {
 		if one > bound+late {
-			t.Errorf("took %s, want at most %s plus a scheduling delay of %s", one, bound, late)
+			parallel.MissedBound(t, "took %s, want at most %s plus a scheduling delay of %s", one, bound, late)
 		}
 	}
 	t.Logf("took %v; the bound is %s plus a scheduling delay of %s", took, bound, late)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
 
@@ -94,7 +95,7 @@ func connect(t testing.TB, region Region) jetstream.JetStream {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,14 +110,16 @@ func (w *Workload) Finish(t testing.TB, timeout time.Duration) {
 	for _, p := range w.producer {
 		close(p.stop)
 	}
-	late := time.After(timeout)
-	for region, p := range w.producer {
-		select {
-		case <-p.done:
-		case <-late:
-			t.Fatalf("the producer of %s has not finished within %s", region, timeout)
+	testkit.Await(t, timeout, func(ctx context.Context) error {
+		for region, p := range w.producer {
+			select {
+			case <-p.done:
+			case <-ctx.Done():
+				return fmt.Errorf("the producer of %s has not finished", region)
+			}
 		}
-	}
+		return nil
+	})
 }
 
 // AckCount is the number of messages acknowledged in all regions.
@@ -149,6 +152,16 @@ func (w *Workload) end(ctx context.Context, region, origin string) (uint64, erro
 		return 0, fmt.Errorf("%s in %s: %w", stream(origin), region, err)
 	}
 	return s.CachedInfo().State.LastSeq, nil
+}
+
+// mustEnd returns the last offset of origin's log in a region. It repeats a request that fails.
+func (w *Workload) mustEnd(t testing.TB, region, origin string) (end uint64) {
+	t.Helper()
+	testkit.Await(t, testkit.RequestTimeout, func(ctx context.Context) (err error) {
+		end, err = w.end(ctx, region, origin)
+		return err
+	})
+	return end
 }
 
 // Reached returns an error if a replica has not reached the given offsets.

@@ -19,10 +19,7 @@ func TestSlowPausedRegionResumes(t *testing.T) {
 		r.Stop(t, zombie)
 		after(t, 20*time.Second)
 		r.Continue(t, zombie)
-		end, err := load.end(t.Context(), "ap-south", "us-east")
-		if err != nil {
-			t.Fatal(err)
-		}
+		end := load.mustEnd(t, "ap-south", "us-east")
 		reached(t, load, "eu-west", "us-east", end+200)
 	}
 	checkConverged(t, r, load)

@@ -3,6 +3,8 @@
 package docs
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit"
 )
 
 var (
@@ -60,17 +64,19 @@ func (s *session) tour(t *testing.T, document string, least int) {
 // checkStep runs a step and compares its output. Read-only commands are retried, because status lags by a heartbeat.
 func (s *session) checkStep(t *testing.T, step step) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; <-time.After(100 * time.Millisecond) {
+	testkit.Await(t, 20*time.Second, func(context.Context) error {
 		output, code := s.run(t, step.command)
 		output = killed.ReplaceAllString(output, "")
 		if code == 0 && matches(step.output, output) {
-			return
+			return nil
 		}
-		if !readOnly.MatchString(step.command) || time.Now().After(deadline) {
-			t.Fatalf("line %d: %s\nexit code %d; it prints\n%s\nand should print\n%s",
-				step.line, step.command, code, output, strings.Join(step.output, "\n"))
+		err := fmt.Errorf("line %d: %s\nexit code %d; it prints\n%s\nand should print\n%s",
+			step.line, step.command, code, output, strings.Join(step.output, "\n"))
+		if !readOnly.MatchString(step.command) {
+			t.Fatal(err)
 		}
-	}
+		return err
+	})
 }
 
 // inModule writes the document's Go program for file, or else its first one, with the regions' ports substituted. It

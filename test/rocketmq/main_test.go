@@ -17,7 +17,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
@@ -93,13 +92,15 @@ func launch(t testing.TB, o lab.Options) *deployment {
 	check(t, err)
 	t.Cleanup(func() {
 		for _, n := range d.Nodes {
-			if t.Failed() && n.Process != nil {
+			if parallel.Failed(t) && n.Process != nil {
 				t.Logf("output of %s:\n%s", n.Name, n.ShortOutput())
 			}
 		}
 		check(t, d.Close())
 	})
-	check(t, d.Start(t.Context()))
+	if err := d.Start(t.Context()); err != nil {
+		parallel.FailedStart(t, "%v", err)
+	}
 	return d
 }
 
@@ -186,10 +187,10 @@ func (d *deployment) producer(t testing.TB, options ...producer.Option) rmq.Prod
 
 func (d *deployment) jetStream(t testing.TB) jetstream.JetStream {
 	t.Helper()
-	nc, err := nats.Connect(d.Nodes[0].NATS)
+	nc, err := testkit.Connect(d.Nodes[0].NATS)
 	check(t, err)
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := testkit.JetStream(nc)
 	check(t, err)
 	return js
 }

@@ -71,7 +71,7 @@ func dial(t *testing.T, d *Dialer, hello []byte) (mirror.Conn, []byte) {
 }
 
 func deadline(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
