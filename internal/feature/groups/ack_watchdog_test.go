@@ -70,7 +70,7 @@ func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
 			t.Fatal(err)
 		}
 		testkit.Await(t, time.Minute, func(context.Context) error {
-			m, err := b.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+id.Stream()+".billing", []byte(`{"batch":1,"no_wait":true}`), testkit.RequestTimeout)
+			m, err := b.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+id.Stream()+".billing", []byte(`{"batch":1,"no_wait":true}`), time.Second)
 			if err != nil {
 				return err
 			}
