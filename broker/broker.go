@@ -96,6 +96,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	if err != nil {
 		b.Close()
+		if failure := b.Failing(); errors.Is(failure, datadir.ErrSyncFailed) {
+			err = errors.Join(err, failure)
+		}
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
 	return b, nil
@@ -205,6 +208,9 @@ func (b *Broker) Await(ctx context.Context, what string, attempt func() error) e
 // responds. The Broker's connections reconnect automatically, Readers and Appenders fail, and ServerID changes. Restart
 // returns the same errors as Open. After an error no server is running; retry once the cause is fixed. Close cancels a
 // Restart with ErrClosed.
+//
+// After a failed fsync, the first call only stops the server and returns an error that wraps ErrEngine. Unsynced messages may
+// then be lost, as after a power failure.
 func (b *Broker) Restart(ctx context.Context) error {
 	if err := b.engine.Restart(ctx); err != nil {
 		return err

@@ -70,7 +70,8 @@ type Config struct {
 	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
 	// Looking up such a log fails while the broker cannot enforce this.
 	Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
-	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
+	// Boot identifies the page cache of Data: it must change when the machine reboots or the file system is mounted again.
+	// If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.

@@ -16,7 +16,7 @@ func (l *CommitLog) Flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := datadir.NewFlusher(l.broker.cfg.Data, info).Created(); err != nil && !errors.Is(err, datadir.ErrNoCopy) {
+	if err := l.broker.api.Syncer.NewFlusher(l.broker.cfg.Data, info).Created(); err != nil && !errors.Is(err, datadir.ErrNoCopy) {
 		return fmt.Errorf("sync %s to disk: %w", l.id, err)
 	}
 	return nil

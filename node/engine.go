@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
@@ -89,7 +90,7 @@ func (s supervisor) awaitFailure(ctx context.Context) error {
 func (s supervisor) restartBroker(ctx context.Context, why error) {
 	s.log.Error("restarting the broker", "error", why)
 	if s.gate.For(logs.GateDuplicate) == "" {
-		s.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + s.cfg.Node, Text: why.Error()})
+		s.events.EngineFailing(why.Error())
 	}
 	for _, w := range s.workers.all() {
 		w.interrupt(why)
@@ -102,6 +103,10 @@ func (s supervisor) restartBroker(ctx context.Context, why error) {
 		if err == nil {
 			err = s.shared.Broker.Restart(ctx)
 		}
+		if errors.Is(err, datadir.ErrSyncFailed) {
+			s.restartNode(ctx)
+			return
+		}
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -110,6 +115,20 @@ func (s supervisor) restartBroker(ctx context.Context, why error) {
 			return
 		}
 	}
+}
+
+// restartNode restarts the whole node once its disk accepts writes, and blocks until ctx is cancelled. A failed sync may have
+// lost any unsynced write, so the node needs all the checks of a start after a power cut.
+func (s supervisor) restartNode(ctx context.Context) {
+	sys.Poll(ctx, restartDelay, func() bool {
+		if err := s.shared.DataDir.Marker.MarkSyncFailed(); err != nil {
+			s.log.Error("waiting for the disk to accept writes; check the volume and the kernel log", "error", err)
+			return false
+		}
+		s.restart.Request()
+		return true
+	})
+	<-ctx.Done()
 }
 
 // awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/vote"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/ha/master"
 	"geomq/internal/feature/ha/placement"
@@ -59,11 +60,7 @@ func (n *Node) open(ctx context.Context) error {
 // openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
 // are blocked.
 func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
-	flushed := func(stream string) bool {
-		id, err := geo.ParseCommitLog(stream)
-		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
-	}
-	if n.shared.DataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+	if n.shared.DataDir, err = n.openDataDir(); err != nil {
 		return nil, err
 	}
 	if err = n.repairFiles(); err != nil {
@@ -99,7 +96,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain = func(empty bool) bool { return n.replicas.Plain(empty) }
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
-	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.Boot(), n.logs.Compressed
+	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.logs.Compressed
 	cfg.Stalled = func() bool { return n.stall.Reason() != "" }
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
@@ -110,7 +107,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
 	}
 	if n.shared.Broker, err = broker.Open(ctx, cfg); err != nil {
-		return nil, err
+		return nil, errors.Join(err, n.recordSyncFailure(err))
 	}
 	if n.cfg.Broker.Clustered() {
 		if err = n.shared.DataDir.Marker.MarkRejoined(); err != nil {
@@ -121,6 +118,19 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		return nil, err
 	}
 	return blocked, nil
+}
+
+// openDataDir determines what the previous run may have lost, and marks the data directory as in use.
+func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
+	flushed := func(stream string) bool {
+		id, err := geo.ParseCommitLog(stream)
+		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
+	}
+	dir, err := checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed)
+	if err != nil || !dir.Marker.Previous().Killed() || !n.logs.SomeFlushed() {
+		return dir, err
+	}
+	return dir, checkpoint.ResyncTails(n.cfg.Data)
 }
 
 // repairFiles repairs the damaged files other than those of ordinary logs. Its event is written once the control log is open.
@@ -241,6 +251,15 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	return err
 }
 
+// recordSyncFailure makes the next start recover as after a power cut if the broker's failure is a failed sync.
+func (n *Node) recordSyncFailure(failure error) error {
+	if !errors.Is(failure, datadir.ErrSyncFailed) {
+		return nil
+	}
+	n.log.Error("the next start will recover as after a power failure; check the volume and the kernel log", "error", failure)
+	return n.shared.DataDir.Marker.MarkSyncFailed()
+}
+
 // close stops what open started, in reverse order.
 func (n *Node) close() error {
 	var errs []error
@@ -270,6 +289,7 @@ func (n *Node) close() error {
 	}
 	if n.shared.Broker != nil {
 		errs = append(errs, n.shared.Broker.Close())
+		errs = append(errs, n.recordSyncFailure(n.shared.Broker.Failing()))
 		if len(n.workers.all()) > 0 {
 			n.integrity.Close()
 			errs = append(errs, n.shared.DataDir.Close(n.cfg.Data))

@@ -22,7 +22,7 @@ const (
 
 // boundsRecord is the content of a log's bounds file. The zero value means that nothing is known.
 type boundsRecord struct {
-	// Bounds are written whenever the oldest file changes, and otherwise once a second. They are not synced.
+	// Bounds are written whenever the oldest file changes or a write is synced, and otherwise once a second. They are not synced.
 	private.Bounds
 	// reserved is a floor that retention has not passed at a power cut. It is synced before retention gets there.
 	reserved geo.Offset

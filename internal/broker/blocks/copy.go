@@ -128,6 +128,9 @@ func (c *Copy) Check(from geo.Offset) (check Check, ok bool, err error) {
 	return check, err == nil, err
 }
 
+// Evict makes the next reader of the block files that begin in r read the disk instead of a cache.
+func (c *Copy) Evict(r geo.Range) { c.store.Evict(r) }
+
 // Excise turns the corrupt entries of the first block file that ends at or after from into a hole.
 func (c *Copy) Excise(from geo.Offset) error {
 	defer c.manager.renewCheckpoint(c.id.Stream())

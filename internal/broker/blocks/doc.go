@@ -20,17 +20,17 @@
 //     are not synced, and are used after a stop or a kill.
 //   - A reserved floor lies ten seconds of retention ahead. It is synced when retention approaches the end of a file,
 //     and is used after a power cut and in a copied directory.
-//   - The last offset is written once a second, and is not synced. After a power cut, the ceiling of package checkpoint
-//     bounds the end instead.
+//   - The last offset is written before each acknowledgement with flush sync, and otherwise once a second. It is not
+//     synced. After a power cut, the ceiling of package checkpoint bounds the end instead.
 //
 // If the file is unreadable, the server's index is used, provided that it is current. Offsets that are missing from the
 // floor on are noted in the file "lost-front". They count as part of the log until they are restored, retention removes
 // a later entry, or all other holders have trimmed them.
 //
 // The bounds have two limits. If retention accelerates more than fivefold just before a power cut, files that it has
-// removed may be reported as lost. If an origin is killed, and its newest file is then cut at the end of a record or
-// sector, the loss of the entries of its last second is noticed only if another region has them. Otherwise their
-// offsets are reused, even with flush sync.
+// removed may be reported as lost. If an origin with flush async is killed, and its newest file is then cut at the end of a
+// record or sector, the loss of the entries of its last second is noticed only if another region has them. Otherwise their
+// offsets are reused.
 //
 // # Corrupt files
 //
@@ -72,7 +72,7 @@
 // files were added or removed, or after 30 s if any was. Space that retention has freed is released only then. After a
 // kill, the index is updated from the files that have changed. The server reads the whole log instead in these cases:
 //
-//   - The machine has rebooted, or the directory is a copy.
+//   - The file system was mounted again, a sync has failed, or the directory is a copy.
 //   - A purge has emptied the log, or files without a link were removed or compacted.
 //   - The newest file or a changed one is corrupt, or the counts of subjects and entries differ.
 //   - This is the third unclean shutdown in a row, which may be a crash loop that a corrupt file causes.

@@ -172,6 +172,19 @@ func (g *guard) EndReused(offset, end geo.Offset) {
 	g.manager.cfg.Server().Errorf("critical write error: %s ends at offset %d, but a corrupt file made it continue at %d", g.id, end, offset)
 }
 
+// EndSynced implements private.BoundsObserver. A file that is cut at the end of a record looks intact, so only this record
+// can show after a kill that acknowledged entries are missing.
+func (g *guard) EndSynced(end geo.Offset) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	next := g.recorded
+	if next.Floor == 0 {
+		next.Bounds, _ = g.bounds()
+	}
+	next.End = end
+	_ = g.write(next) // the next tick retries, and reports the error
+}
+
 // FloorMoved implements private.BoundsObserver.
 func (g *guard) FloorMoved() {
 	g.mu.Lock()

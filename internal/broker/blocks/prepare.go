@@ -47,7 +47,7 @@ func storedLogs(data string) (logs []storedLog) {
 }
 
 // RecoverIndexes replaces the indexes of all streams after an unclean shutdown, and reports whether there are any streams.
-// If the machine has not rebooted, boot identifies it, and logs with a checkpoint get a current index. All other indexes are
+// If the page cache has survived, boot identifies it, and logs with a checkpoint get a current index. All other indexes are
 // dropped, as by datadir.DropIndexes.
 func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error) {
 	logs := map[string]storedLog{}

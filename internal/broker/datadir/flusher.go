@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/internal/base/sys"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -46,10 +44,11 @@ type Flusher struct {
 	closed map[string]int // keyed by directory, the oldest block that may still grow
 }
 
-func NewFlusher(data string, info *server.StreamInfo) *Flusher {
+// NewFlusher returns a Flusher for a stream in a data directory.
+func (s *Syncer) NewFlusher(data string, info *server.StreamInfo) *Flusher {
 	f := &Flusher{
 		dirs: []string{filepath.Join(Stream(data, info.Config.Name), "msgs")},
-		top:  data, Sync: sys.Fsync, closed: map[string]int{},
+		top:  data, Sync: s.Fsync, closed: map[string]int{},
 	}
 	if info.Cluster != nil && info.Cluster.RaftGroup != "" {
 		f.replicated = info.Config.Replicas > 1

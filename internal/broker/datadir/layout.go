@@ -5,8 +5,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"geomq/internal/base/sys"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -31,10 +29,10 @@ func Group(data, group string) string {
 }
 
 // SyncConfiguration syncs a stream's configuration files, if they exist.
-func SyncConfiguration(data, stream string) error {
+func (s *Syncer) SyncConfiguration(data, stream string) error {
 	dir := Stream(data, stream)
 	for _, path := range []string{filepath.Join(dir, server.JetStreamMetaFile), filepath.Join(dir, server.JetStreamMetaFileSum), dir} {
-		if err := sys.Fsync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.Fsync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/private"
 )
 
@@ -94,6 +95,14 @@ func (s Store) Size() (bytes int64) {
 		}
 	}
 	return bytes
+}
+
+// Evict removes the block files from the page cache.
+func (s Store) Evict() {
+	numbers, _ := private.Files(s).Blocks() // Verify reports the error
+	for _, number := range numbers {
+		sys.Evict(private.Files(s).Path(number))
+	}
 }
 
 // Verify returns the first damage in the block files, or nil. See private.Files.Verify.

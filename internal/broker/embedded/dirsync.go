@@ -47,6 +47,7 @@ func (e *Server) startSynced(s *server.Server, log *serverLog) error {
 				return
 			case <-ticker.C:
 				if err := dirs.Scan(); err != nil {
+					e.syncer.Observe(err)
 					log.recordWriteFailure(err.Error())
 				}
 			}

@@ -80,6 +80,8 @@ type serverLog struct {
 	leading func(stream string)
 	// unloadable is Config.Unloadable.
 	unloadable func(private.Warning)
+	// syncer records the server's failed syncs.
+	syncer *datadir.Syncer
 
 	mu      sync.Mutex // guards the fields below
 	last    string     // the last error
@@ -121,7 +123,17 @@ func (l *serverLog) Errorf(format string, args ...any) {
 	if stream, diverged := divergedBucket(format, args); diverged {
 		l.diverged.Store(stream, true)
 	} else if isWriteError(format) {
+		l.observeSyncFailure(args)
 		l.recordWriteFailure(text)
+	}
+}
+
+// observeSyncFailure passes the cause of a write error to the syncer.
+func (l *serverLog) observeSyncFailure(args []any) {
+	for _, arg := range args {
+		if err, ok := arg.(error); ok {
+			l.syncer.Observe(err)
+		}
 	}
 }
 

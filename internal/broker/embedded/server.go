@@ -27,8 +27,10 @@ type Server struct {
 	cfg    Config
 	routes *routePort // nil if the server accepts routes directly
 	api    *jsapi.Client
+	syncer datadir.Syncer
 
 	restarting sync.Mutex     // held while the server is replaced or closed
+	reported   bool           // Restart has returned the syncer's failure; guarded by restarting
 	scanning   sync.WaitGroup // the goroutine of startSynced, which ends with the server
 
 	mu      sync.RWMutex // guards the fields below
@@ -80,7 +82,7 @@ func (e *Server) Start(ctx context.Context) error {
 	}
 	e.api = jsapi.New(jsapi.Config{
 		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(),
-		Server: e.Running, Data: e.cfg.Data, Log: e.cfg.Log,
+		Server: e.Running, Data: e.cfg.Data, Syncer: &e.syncer, Log: e.cfg.Log,
 	})
 	return nil
 }
@@ -137,6 +139,9 @@ func (e *Server) Failing() error {
 	e.mu.RLock()
 	s, log := e.current, e.log
 	e.mu.RUnlock()
+	if err := e.syncer.Err(); err != nil {
+		return fmt.Errorf("%w: server %s: %w", ErrEngine, e.cfg.Name, err)
+	}
 	switch {
 	case s == nil || !s.Running():
 		return fmt.Errorf("%w: server %s is not running", ErrEngine, e.cfg.Name)
@@ -195,6 +200,9 @@ func (e *Server) Restart(ctx context.Context) error {
 
 func (e *Server) restart(ctx context.Context) error {
 	e.stop()
+	if err := e.recoverFromFailedSync(); err != nil {
+		return err
+	}
 	// Another socket may briefly have received the port as an ephemeral one.
 	err := retryOn(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
 	if err != nil {
@@ -206,6 +214,24 @@ func (e *Server) restart(ctx context.Context) error {
 		}
 	}
 	return e.Ready(ctx)
+}
+
+// recoverFromFailedSync prepares the files for the next server if a sync has failed. The caller of Restart must learn that
+// writes may be lost before that server runs, so the first call only returns the failure.
+func (e *Server) recoverFromFailedSync() error {
+	if e.syncer.Err() == nil {
+		return nil
+	}
+	if !e.reported {
+		e.reported = true
+		return e.Failing()
+	}
+	if err := datadir.Resync(e.cfg.Data); err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	e.reported = false
+	e.syncer.Reset()
+	return nil
 }
 
 // retryOn repeats attempt while it fails with target, for at most StartTimeout.
@@ -230,6 +256,7 @@ func retryOn(ctx context.Context, target error, attempt func() error) error {
 // stop shuts the server down and waits until its files are closed.
 func (e *Server) stop() {
 	if s := e.Running(); s != nil {
+		e.syncer.SyncTails(e.cfg.Data)
 		s.Shutdown()
 		s.WaitForShutdown()
 		e.scanning.Wait()
@@ -304,6 +331,7 @@ func (e *Server) launch(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered, unloadable: e.cfg.Unloadable}
+	log.syncer = &e.syncer
 	if e.cfg.Leading != nil {
 		log.leading = func(stream string) { e.cfg.Leading(s, stream) }
 	}

@@ -54,6 +54,7 @@ type Config struct {
 	Standalone bool
 	Server     func() *server.Server // returns the running server
 	Data       string                // its data directory
+	Syncer     *datadir.Syncer       // syncs its files
 	Log        *slog.Logger
 }
 

@@ -139,7 +139,7 @@ func (c *Client) SyncConfiguration(stream string) error {
 	if c.Standalone && datadir.HasCopy(c.Data, stream) {
 		return nil // the copy was made after a sync and can replace the original
 	}
-	if err := datadir.SyncConfiguration(c.Data, stream); err != nil || !c.Standalone {
+	if err := c.Syncer.SyncConfiguration(c.Data, stream); err != nil || !c.Standalone {
 		return err // a cluster keeps configurations in its meta group
 	}
 	defer c.copying.Lock(stream)()

@@ -21,7 +21,7 @@ import (
 //   - The oldest block files have hard links. If retention removes one, its messages can still be subtracted from the index.
 //   - The file "recoveries" has one byte for each start from a checkpoint since the last clean shutdown.
 //
-// Nothing is synced, so a checkpoint is valid only until the machine reboots.
+// Nothing is synced, so a checkpoint is valid only until the file system is unmounted.
 const (
 	checkpointStart = "geomq checkpoint 1\n"
 	// LinkedBlocks is how many blocks retention can remove before the checkpoint becomes useless.
@@ -57,7 +57,7 @@ func versionOf(info fs.FileInfo) fileVersion {
 	return fileVersion{uint64(info.Size()), uint64(info.ModTime().UnixNano())}
 }
 
-// Checkpoint replaces the stream's checkpoint. boot identifies the current boot of the machine. The stream must not remove
+// Checkpoint replaces the stream's checkpoint. boot identifies the current page cache. The stream must not remove
 // messages by TTL or by a limit per subject, which leaves no record in the files.
 func (s *Store) Checkpoint(boot string) error {
 	d := s.files

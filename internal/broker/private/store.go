@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server/stree"
 
 	"geomq/geo"
+	"geomq/internal/base/sys"
 )
 
 // Store gives access to the blocks of a running file store.
@@ -200,8 +201,11 @@ type BlockCheck struct {
 	Inconsistent bool
 }
 
-// Check verifies the checksums of the first block that ends at or after from. It returns server.ErrStoreEOF if there
-// is none.
+// Damaged reports whether the file needs a repair.
+func (c BlockCheck) Damaged() bool { return len(c.Corrupt) > 0 || c.Inconsistent }
+
+// Check verifies the checksums on the disk of the first block that ends at or after from. It returns
+// server.ErrStoreEOF if there is none.
 func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	s.mu.RLock()
 	var b *block
@@ -212,6 +216,7 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	if b == nil {
 		return BlockCheck{}, server.ErrStoreEOF
 	}
+	sys.Reload(s.files.Path(b.number)) // without the block's lock, so that producers do not wait for the disk
 	state, file, size, err := s.load(b)
 	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {

@@ -27,6 +27,8 @@ type Bounds struct {
 type BoundsObserver interface {
 	// FloorMoved is called when retention may have removed the oldest file, or is about to.
 	FloorMoved()
+	// EndSynced is called when a store that syncs each write has stored messages up to end, before they are acknowledged.
+	EndSynced(end geo.Offset)
 	// EndReused is called when a message was stored at an offset that had been used. The message has been removed again. The
 	// stream processes nothing afterwards, so the server must be restarted.
 	EndReused(offset, end geo.Offset)
@@ -38,6 +40,7 @@ type Tracker struct {
 	*Store
 	stream   Stream
 	hook     *storeHook
+	policy   *Policy
 	observer BoundsObserver
 
 	end           atomic.Uint64 // the sequence of the last write
@@ -57,6 +60,9 @@ func NewTracker(stream Stream, observer BoundsObserver) (*Tracker, error) {
 	}
 	t := &Tracker{stream: stream, observer: observer}
 	if t.Store, err = OpenStore(found); err != nil {
+		return nil, err
+	}
+	if t.policy, err = PolicyOf(found); err != nil {
 		return nil, err
 	}
 	parts := stream.at.Elem()
@@ -119,6 +125,9 @@ func (t *Tracker) updated(messages int64, seq uint64, subject string) {
 		t.rewritten(seq)
 	case messages > 0:
 		t.end.Store(seq)
+		if t.policy.OnWrite.Load() {
+			t.observer.EndSynced(geo.Offset(seq))
+		}
 	}
 }
 

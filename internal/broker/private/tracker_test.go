@@ -20,6 +20,7 @@ type recorder struct {
 	reused chan geo.Offset
 }
 
+func (r *recorder) EndSynced(geo.Offset)           {}
 func (r *recorder) FloorMoved()                    { r.bounds, _ = r.Bounds() }
 func (r *recorder) EndReused(offset, _ geo.Offset) { r.reused <- offset }
 

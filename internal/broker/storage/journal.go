@@ -82,7 +82,7 @@ func OpenJournal(ctx context.Context, home JournalHome, cfg JournalConfig) (*Jou
 		return nil, fmt.Errorf("open journal %s: %w", cfg.Name, err)
 	}
 	if cfg.Flush {
-		j.Flush = datadir.NewFlusher(home.API.Data, info)
+		j.Flush = home.API.Syncer.NewFlusher(home.API.Data, info)
 		if err := j.Flush.Created(); err != nil {
 			return nil, j.notFlushed("open", err)
 		}

@@ -34,6 +34,14 @@ func (rec Recorder) Started(version string, before checkpoint.Previous, features
 		Kind: control.NodeStarted, Key: string(control.NodeStarted) + "/" + rec.Node,
 		Text: fmt.Sprintf("node %s started, version %s%s", rec.Node, version, lastRun(before)), Payload: features,
 	})
+	if before.SyncFailed { // the previous run could not write this event
+		rec.EngineFailing(fmt.Sprintf("the disk of node %s failed to sync written data; check the volume and the kernel log", rec.Node))
+	}
+}
+
+// EngineFailing records why the node has restarted its broker.
+func (rec Recorder) EngineFailing(why string) {
+	rec.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + rec.Node, Text: why})
 }
 
 // FilesRepaired records that the node has repaired damaged files at its start. The node's log output has all findings.
@@ -54,8 +62,12 @@ func lastRun(p checkpoint.Previous) string {
 		return ", with a copied data directory"
 	case p.Clean:
 		return ""
-	case p.SameBoot:
+	case p.SyncFailed:
+		return "; unclean shutdown: its disk failed to sync written data"
+	case p.SameMount:
 		return "; unclean shutdown: its process crashed"
+	case p.SameBoot:
+		return "; unclean shutdown: its process crashed, and its volume may have been mounted again"
 	}
 	return "; unclean shutdown: its machine went down"
 }

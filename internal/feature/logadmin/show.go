@@ -112,7 +112,7 @@ func (d *digester) read(ctx context.Context, r geo.Range, seals map[geo.Block]en
 			digest, ok := seals[block]
 			return digest, ok
 		},
-	}, logs.Entries(ctx, d.log, r))
+	}, logs.EntriesOnDisk(ctx, d.log, r))
 }
 
 // sealsOf reads the seals of the blocks in r: 16 bytes for each 1,024 entries.

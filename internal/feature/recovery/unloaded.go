@@ -21,7 +21,7 @@ const unloadedPollInterval = 2 * time.Second
 type Unloaded map[string]broker.Unloaded
 
 // RepairStreams repairs unloadable streams before the broker starts. If unclean is set, the indexes may differ from the
-// files, and are replaced. killedIn is then the machine's boot ID if the previous process was only killed. In a cluster, stream
+// files, and are replaced. killedIn then identifies the page cache if the previous process was only killed. In a cluster, stream
 // configurations come from the other brokers.
 func RepairStreams(data, unclean, killedIn string, clustered bool, log *slog.Logger) (Unloaded, error) {
 	if unclean != "" {

@@ -179,7 +179,7 @@ func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect ge
 			if !ok {
 				break
 			}
-			if len(check.Corrupt) > 0 || check.Inconsistent {
+			if check.Damaged() {
 				c.excise(files, next, check)
 				changed = true
 			}
@@ -298,6 +298,12 @@ func (c *Copy) blockHolders() (holders []geo.Region) {
 
 // scrubRepairer implements scrub.Repairer.
 type scrubRepairer struct{ *Copy }
+
+func (c scrubRepairer) Evict(r geo.Range) {
+	if files, err := c.manager.Broker.BlockFiles(c.ID); err == nil {
+		files.Evict(r)
+	}
+}
 
 func (c scrubRepairer) Repair(ctx context.Context, r geo.Range) bool {
 	return len(c.repairBlocks(ctx, c.blockHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left

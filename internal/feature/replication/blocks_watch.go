@@ -162,7 +162,7 @@ func (mgr *Manager) scrubFiles(ctx context.Context) {
 					check, ok, err = files.Check(next)
 					return check.Size
 				})
-				if err != nil || len(check.Corrupt) > 0 || check.Inconsistent {
+				if err != nil || check.Damaged() {
 					files.Suspect(next)
 				}
 				next = check.Last + 1

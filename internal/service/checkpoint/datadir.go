@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 )
 
 // DataDir is the crash recovery state of a data directory.
@@ -90,12 +92,12 @@ func (d *DataDir) UncleanReason() string {
 	return ""
 }
 
-// KilledIn returns the machine's boot ID if the files are exactly as the previous process wrote them, and otherwise "".
+// KilledIn returns the Marker's CacheID if the files are exactly as the previous process wrote them, and otherwise "".
 func (d *DataDir) KilledIn() string {
-	if p := d.Marker.Previous(); p.Missing || p.Restored || !p.SameBoot {
+	if !d.Marker.Previous().Killed() {
 		return ""
 	}
-	return d.Marker.Boot()
+	return d.Marker.CacheID()
 }
 
 // OpenDataDir reads the state that an earlier run left in the data directory, and marks the directory as in use.
@@ -106,6 +108,11 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 	marker, err := Open(dir)
 	if err != nil {
 		return nil, err
+	}
+	if marker.Previous().SyncFailed {
+		if err := resync(dir, datadir.Resync); err != nil {
+			return nil, err
+		}
 	}
 	checkpoints, err := OpenCheckpoints(filepath.Join(dir, checkpointDir), flushed)
 	if err == nil {
@@ -124,10 +131,30 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 	return t, marker.MarkRunning()
 }
 
+// ResyncTails ensures that the last messages of a killed process are on the disk.
+func ResyncTails(dir string) error { return resync(dir, datadir.ResyncTails) }
+
+// resync calls rewrite while no other process uses the directory.
+func resync(dir string, rewrite func(dir string) error) error {
+	lock, err := datadir.Lock(dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := rewrite(dir); err != nil {
+		return fmt.Errorf("sync the last writes of the previous run: %w; check the volume and the kernel log, and start the node again", err)
+	}
+	return nil
+}
+
 // Close records a clean shutdown. The broker must have been closed.
 func (d *DataDir) Close(dir string) error {
 	if err := FsyncTree(dir); err != nil {
-		return fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", dir, err)
+		err = fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", dir, err)
+		if datadir.IsSyncFailure(err) {
+			return errors.Join(err, d.Marker.MarkSyncFailed())
+		}
+		return err
 	}
 	return d.Marker.MarkClean()
 }

@@ -5,14 +5,15 @@
 // # Shutdown marker
 //
 // After a start, a Marker reports whether a log's tail is complete. It is if the log was opened in this directory
-// before, and nothing since could have lost unsynced writes. A clean shutdown or a process crash loses nothing; a
-// reboot without a clean shutdown, or a copied directory, may. A log stays unclean until Settle, across any number of
-// crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts. The Marker stores why a
-// log is unclean, and [CauseOf] decodes that reason.
+// before, and nothing since could have lost unsynced writes. A clean shutdown loses nothing. Neither does a process
+// crash, provided that the file system has stayed mounted, because the page cache belongs to the mount and not to the boot. If
+// the system does not identify its mounts, only a clean shutdown counts. A failed fsync or a copied directory always may
+// have lost writes. A log stays unclean until Settle, across any number of crashes and clean shutdowns. The Marker stores why
+// a log is unclean, and [CauseOf] decodes that reason.
 //
 // A directory is considered a copy if its file "identity" has a different inode, creation time or modification time,
-// or, within one boot, a different device. A restored block device looks like the original; that case is detected by
-// querying other regions.
+// or if its volume has a different ID. For a volume without an ID, a different device number within one boot counts
+// instead. A volume that was reverted in place looks like the original; that case is detected by querying other regions.
 //
 // # Checkpoints
 //
@@ -38,8 +39,4 @@
 // example on a full disk, the old file stays valid and the call returns an error. A corrupt or truncated file is
 // treated as missing, which is safe in both cases: no marker means unclean, and no checkpoint means no bound on which a
 // new epoch could wrongly rely. [Load] leaves that decision to its caller, and returns the errors of sys.LoadFile.
-//
-// # Testing
-//
-// Use a temporary directory. OpenAs takes a boot ID, so a different ID simulates a power cut.
 package checkpoint

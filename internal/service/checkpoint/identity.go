@@ -19,11 +19,10 @@ type identity struct {
 	Born int64 `json:"born,omitempty"`
 }
 
-// copied reports whether now describes a different file than i. Device numbers may change across reboots.
-func (i identity) copied(now identity, sameBoot bool) bool {
-	otherDevice := sameBoot && i.Device != now.Device
+// copied reports whether now describes a different file than i. It ignores the device, whose number may change.
+func (i identity) copied(now identity) bool {
 	recreated := i.Born != 0 && now.Born != 0 && i.Born != now.Born
-	return i.ID != now.ID || i.Inode != now.Inode || i.Modified != now.Modified || otherDevice || recreated
+	return i.ID != now.ID || i.Inode != now.Inode || i.Modified != now.Modified || recreated
 }
 
 // identify returns the identity of the file at path, creating the file if it cannot be read. The directory then

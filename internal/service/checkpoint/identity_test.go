@@ -21,10 +21,10 @@ func TestRecreatedIdentityIsACopy(t *testing.T) {
 	now, err := identify(path)
 	must(t, err)
 	now.Inode = was.Inode
-	if hasBirthTime := now.Born != 0; was.copied(now, true) != hasBirthTime {
+	if hasBirthTime := now.Born != 0; was.copied(now) != hasBirthTime {
 		t.Errorf("the original %+v, and its copy %+v", was, now)
 	}
-	if was.Born = 0; was.copied(now, true) {
+	if was.Born = 0; was.copied(now) {
 		t.Error("a marker without a birth time is mistaken for a copy")
 	}
 }

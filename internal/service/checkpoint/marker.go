@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/internal/base/sys"
@@ -22,12 +23,19 @@ type Previous struct {
 	Clean bool
 	// SameBoot indicates that the host has not rebooted since.
 	SameBoot bool
+	// SameMount indicates that the file system has also stayed mounted, so it still has that run's page cache.
+	SameMount bool
+	// SyncFailed indicates that the disk failed to store some of that run's writes.
+	SyncFailed bool
 	// Restored indicates that the directory is a copy, from a backup or another machine.
 	Restored bool
 }
 
 // MayHaveLostWrites reports whether the last writes of that run may be missing or incomplete.
 func (p Previous) MayHaveLostWrites() bool { return p.uncleanReason() != "" }
+
+// Killed reports whether only the process of that run died, so that the files are as it wrote them.
+func (p Previous) Killed() bool { return !p.Clean && !p.MayHaveLostWrites() }
 
 // uncleanReason returns the reason why the last writes may be missing, or "".
 func (p Previous) uncleanReason() string {
@@ -36,8 +44,12 @@ func (p Previous) uncleanReason() string {
 		return "the data directory has no shutdown marker from an earlier run"
 	case p.Restored:
 		return "the data directory is a copy, restored or moved here"
-	case p.Clean || p.SameBoot:
+	case p.SyncFailed:
+		return "the disk failed to sync written data"
+	case p.Clean || p.SameMount:
 		return ""
+	case p.SameBoot:
+		return "the node did not shut down cleanly, and its volume may have been mounted again since"
 	}
 	return "the host rebooted without a clean shutdown of the node, as after a power cut"
 }
@@ -45,10 +57,13 @@ func (p Previous) uncleanReason() string {
 // Marker is the shutdown marker of a data directory.
 type Marker struct {
 	dir      string
+	hostOf   func(dir string) host
 	previous Previous
 	// previousAt is when the previous run last wrote the marker: a copy is no older. If the marker has no time, it is
 	// the time of this start, so that moving an old directory does not cause the largest gap.
 	previousAt time.Time
+	// syncFailed is added to every write, because the first ones after such a failure tend to fail too.
+	syncFailed atomic.Bool
 
 	writing sync.Mutex // held while the file is written; locked before mu
 
@@ -66,10 +81,13 @@ type changes struct {
 
 // record is the content of the marker file.
 type record struct {
-	Boot     string    `json:"boot"`
-	Identity identity  `json:"identity"`
-	Clean    bool      `json:"clean"`
-	At       time.Time `json:"at,omitzero"`
+	Boot       string    `json:"boot"`
+	Mount      string    `json:"mount,omitempty"`
+	Volume     string    `json:"volume,omitempty"`
+	SyncFailed bool      `json:"sync_failed,omitempty"`
+	Identity   identity  `json:"identity"`
+	Clean      bool      `json:"clean"`
+	At         time.Time `json:"at,omitzero"`
 	// Settled lists the logs that have been opened since the last unclean start. UncleanReason is the reason why the others are
 	// unclean, and UncleanLogs has reasons for individual logs.
 	Settled       map[string]bool   `json:"settled"`
@@ -103,21 +121,38 @@ func (r record) clone() record {
 	return r
 }
 
+// compare describes the run that wrote r, given the directory's current host and identity.
+func (r record) compare(now host, id identity) Previous {
+	p := Previous{Clean: r.Clean, SyncFailed: r.SyncFailed}
+	p.SameBoot = now.boot != "" && now.boot == r.Boot
+	p.SameMount = p.SameBoot && now.mount != "" && now.mount == r.Mount
+	switch {
+	case r.Identity.copied(id):
+		p.Restored = true
+	case p.SameMount:
+		// A volume may be extended or migrated while it is mounted, but not replaced.
+	case now.volume != "" && r.Volume != "":
+		p.Restored = now.volume != r.Volume
+	case p.SameBoot:
+		// Without IDs, a reattached volume cannot be told from its snapshot. Assuming a snapshot reuses no offset.
+		p.Restored = id.Device != r.Identity.Device
+	}
+	return p
+}
+
 // Open reads the marker in dir, creating the directory if necessary. It changes nothing that affects a later Open. If
 // it fails, no node should run in the directory.
-func Open(dir string) (*Marker, error) { return OpenAs(dir, bootID()) }
+func Open(dir string) (*Marker, error) { return openOn(dir, hostOf) }
 
-// OpenAs is like Open with the given boot ID, for harnesses that simulate a power cut of one of several nodes on one
-// machine. An empty ID means unknown.
-func OpenAs(dir, bootID string) (*Marker, error) {
-	m := &Marker{dir: dir}
-	if err := m.open(bootID); err != nil {
+func openOn(dir string, hostOf func(dir string) host) (*Marker, error) {
+	m := &Marker{dir: dir, hostOf: hostOf}
+	if err := m.open(); err != nil {
 		return nil, fmt.Errorf("shutdown marker of data directory %s: %w", dir, err)
 	}
 	return m, nil
 }
 
-func (m *Marker) open(bootID string) error {
+func (m *Marker) open() error {
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return err
 	}
@@ -129,11 +164,16 @@ func (m *Marker) open(bootID string) error {
 	if err != nil {
 		return err
 	}
-	m.previous.SameBoot = bootID != "" && prev.Boot == bootID
-	m.previous.Clean, m.previousAt = prev.Clean, cmp.Or(prev.At, time.Now().UTC())
-	m.previous.Restored = !m.previous.Missing && prev.Identity.copied(id, m.previous.SameBoot)
+	host := m.hostOf(m.dir)
+	if !m.previous.Missing {
+		m.previous = prev.compare(host, id)
+	}
+	m.previousAt = cmp.Or(prev.At, time.Now().UTC())
 	m.now = prev.clone()
-	m.now.Boot = bootID
+	m.now.Boot = host.boot
+	m.now.Mount = host.mount
+	m.now.Volume = host.volume
+	m.now.SyncFailed = false
 	m.now.Identity = id
 	m.now.Clean = false
 	catchingUp := prev.New && !prev.Whole
@@ -169,11 +209,14 @@ func (m *Marker) path() string { return filepath.Join(m.dir, "running") }
 // Previous returns how the last run in the directory ended.
 func (m *Marker) Previous() Previous { return m.previous }
 
-// Boot returns the ID of the machine's current boot, or "" if it is unknown.
-func (m *Marker) Boot() string {
+// CacheID identifies the page cache of the directory, or is "" if that is unknown. Unsynced data lasts as long as this ID.
+func (m *Marker) CacheID() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now.Boot
+	if m.now.Boot == "" || m.now.Mount == "" {
+		return ""
+	}
+	return m.now.Boot + "/" + m.now.Mount
 }
 
 // TailSafe reports whether a log's tail is certain to hold everything acknowledged. If not, it also returns a
@@ -216,7 +259,19 @@ func (m *Marker) MarkRunning() error { return m.change(func(r *record) { r.Clean
 
 // MarkClean records a clean shutdown: the broker is closed and all its files are on disk (see FsyncTree). If it fails,
 // the next start assumes a crash.
-func (m *Marker) MarkClean() error { return m.change(func(r *record) { r.Clean = true }) }
+func (m *Marker) MarkClean() error {
+	volume := m.hostOf(m.dir).volume // it may have been extended since the start
+	return m.change(func(r *record) {
+		r.Clean = true
+		r.Volume = volume
+	})
+}
+
+// MarkSyncFailed makes the next start recover as after a power cut, even if MarkClean is called.
+func (m *Marker) MarkSyncFailed() error {
+	m.syncFailed.Store(true)
+	return m.MarkRunning()
+}
 
 // Claim records the directory's owner. The error wraps ErrOwner if it has a different one. No node may then run there,
 // because it would treat the other region's logs as its own.
@@ -325,6 +380,11 @@ func (m *Marker) write() error {
 	next := m.now.clone()
 	for _, alter := range m.next.alter {
 		alter(&next)
+	}
+	if m.syncFailed.Load() {
+		next.SyncFailed = true
+		next.Clean = false
+		next.Boot = "" // releases that do not know SyncFailed then assume a power cut
 	}
 	m.next, next.At = nil, time.Now().UTC()
 	m.mu.Unlock()

@@ -13,10 +13,15 @@ import (
 
 const orders, events = "ORDERS@us-east", "EVENTS@us-east"
 
+// openAs is like Open on a host with the given boot ID, whose file system stays mounted.
+func openAs(dir, bootID string) (*Marker, error) {
+	return openOn(dir, func(string) host { return host{boot: bootID, mount: "1"} })
+}
+
 // start simulates a node that starts in dir on a host with the given boot ID.
 func start(t *testing.T, dir, bootID string) *Marker {
 	t.Helper()
-	m, err := OpenAs(dir, bootID)
+	m, err := openAs(dir, bootID)
 	must(t, err)
 	must(t, m.MarkRunning())
 	return m
@@ -48,7 +53,7 @@ func TestOnlyUncleanRebootMakesTailUnsafe(t *testing.T) {
 	wantSafe(t, m, orders, true, "")
 
 	m = start(t, dir, "monday") // after kill -9
-	if m.Previous() != (Previous{SameBoot: true}) {
+	if m.Previous() != (Previous{SameBoot: true, SameMount: true}) {
 		t.Errorf("%+v", m.Previous())
 	}
 	wantSafe(t, m, orders, true, "")
@@ -149,12 +154,9 @@ func TestCopiedDirIsDetected(t *testing.T) {
 		"another inode": {ID: "a", Inode: 9, Device: 2, Modified: 3},
 		"another time":  {ID: "a", Inode: 1, Device: 2, Modified: 9},
 	} {
-		if !was.copied(now, false) {
+		if !was.copied(now) {
 			t.Errorf("%s was not detected as a copy", name)
 		}
-	}
-	if moved := (identity{ID: "a", Inode: 1, Device: 9, Modified: 3}); !moved.copied(now, true) || moved.copied(now, false) {
-		t.Error("device numbers may change across reboots, and only then")
 	}
 }
 
@@ -167,7 +169,7 @@ func TestCorruptMarkerCountsAsMissing(t *testing.T) {
 	must(t, err)
 	for n := range whole {
 		must(t, os.WriteFile(path, whole[:n], 0o600))
-		m, err := OpenAs(dir, "monday")
+		m, err := openAs(dir, "monday")
 		must(t, err)
 		if !m.Previous().Missing {
 			t.Fatalf("truncated to %d bytes: %+v", n, m.Previous())
@@ -202,9 +204,9 @@ func TestFailedWriteKeepsOldMarker(t *testing.T) {
 	}
 	wantSafe(t, m, events, false, "")
 	end()
-	m, err := OpenAs(dir, "monday")
+	m, err := openAs(dir, "monday")
 	must(t, err)
-	if m.Previous() != (Previous{SameBoot: true}) {
+	if m.Previous() != (Previous{SameBoot: true, SameMount: true}) {
 		t.Errorf("%+v", m.Previous())
 	}
 	wantSafe(t, m, orders, true, "")
@@ -255,7 +257,7 @@ func FuzzMarker(f *testing.F) {
 // Each log is on disk when its call returns.
 func TestConcurrentSettle(t *testing.T) {
 	dir := t.TempDir()
-	m, err := OpenAs(dir, "one boot")
+	m, err := openAs(dir, "one boot")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,7 +268,7 @@ func TestConcurrentSettle(t *testing.T) {
 			if err := m.Settle(stream); err != nil {
 				t.Error(err)
 			}
-			if after, err := OpenAs(dir, "one boot"); err != nil {
+			if after, err := openAs(dir, "one boot"); err != nil {
 				t.Error(err)
 			} else if safe, why := after.TailSafe(stream); !safe {
 				t.Errorf("%s: %s", stream, why)

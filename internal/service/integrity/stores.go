@@ -19,6 +19,8 @@ const (
 	verifyInterval = 10 * time.Second
 	verifyPause    = 20 * time.Millisecond
 	verifyRate     = 256 << 10
+	// evictInterval is how often a pass reads the disk instead of the page cache.
+	evictInterval = 10 * time.Minute
 	// confirmDelay separates two readings of a damaged stream. The first may have overlapped with a write.
 	confirmDelay = time.Second
 	// keepDamaged is how long the original files of a repaired stream are kept.
@@ -240,11 +242,19 @@ func (c *Checker) expireDamaged() {
 // awaitDamage verifies the streams repeatedly, and describes the first damage. It returns "" when ctx is cancelled. Raft
 // logs are left to the next start, which is when the server reads them.
 func (c *Checker) awaitDamage(ctx context.Context) string {
+	var evicted time.Time
 	for sys.Sleep(ctx, verifyInterval) {
 		c.expireDamaged()
+		fromDisk := time.Since(evicted) >= evictInterval
+		if fromDisk {
+			evicted = time.Now()
+		}
 		for _, stream := range datadir.AppStreams(c.cfg.Data) {
 			if c.remedyFor(stream) == unchecked {
 				continue
+			}
+			if fromDisk {
+				stream.Evict()
 			}
 			damage := confirmedDamage(ctx, stream)
 			if damage != nil && c.restartHelps(stream, *damage) {

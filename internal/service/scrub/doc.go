@@ -1,7 +1,7 @@
 // Package scrub re-reads the sealed blocks of a log in the background, at the origin and in replicas, and serves
 // another holder's entries in place of corrupt ones.
 //
-// A Scrubber reads the blocks from oldest to newest and compares each with its seal. At startup it reads the newest
+// A Scrubber reads the blocks from the disk, oldest first, and compares each with its seal. At startup it reads the newest
 // blocks first, because a power cut corrupts the most recent writes. A block that fails is fetched from another holder;
 // if that copy matches the seal, the entries that differ are stored as a Patch. An Overlay holds a log's patches and
 // presents the log to sources with the patches applied. A pass is repeated after 10 minutes at the earliest.

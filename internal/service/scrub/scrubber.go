@@ -47,8 +47,10 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Repairer modifies the local copy. Each method reports whether it changed anything.
+// Repairer acts on the files of the local copy. Repair and Replace report whether they changed anything.
 type Repairer interface {
+	// Evict removes the files that begin in r from all caches, which would hide corruption on the disk.
+	Evict(r geo.Range)
 	// Repair restores the missing and unreadable entries of the files that overlap r.
 	Repair(ctx context.Context, r geo.Range) bool
 	// Replace stores entries that match their seal in place of the local ones.
@@ -149,6 +151,9 @@ func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 
 // scrubRange reads the blocks [first, end). An unreadable block is retried in the next steps, up to maxAttempts.
 func (s *Scrubber) scrubRange(ctx context.Context, first, end geo.Block) error {
+	if s.cfg.Repairer != nil {
+		s.cfg.Repairer.Evict(geo.Range{First: first.Range().First, Last: (end - 1).Range().Last})
+	}
 	seals, err := s.seals(ctx, first, end)
 	for _, seal := range seals {
 		if err := s.block(ctx, seal); err != nil {
