@@ -50,7 +50,7 @@ func TestSlowCampaign(t *testing.T) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, workers)
 	for seed := first; seed <= last; seed++ {
-		for _, m := range append(slices.Clone(mixes), featureMix(seed), initMix, damageMix, rpoMix) {
+		for _, m := range append(slices.Clone(mixes), featureMix(seed), initMix, damageMix, rpoMix, volumeMix) {
 			slots <- struct{}{}
 			running.Go(func() {
 				defer func() { <-slots }()

@@ -122,6 +122,20 @@
 // The lab runs no command that repairs anything. It only clears the report that a group may have skipped repaired
 // entries, after it has seen the group receive them.
 //
+// # The volume mix
+//
+// The mix "volumes" (volume_*_test.go) is a basic mix with compression, in which each node of us-east has a real file system on
+// a thinly provisioned loop device. It needs root. The seed selects one, two or three brokers, the flush mode, and ext4 or XFS.
+// These faults occur one at a time:
+//
+//   - One volume or all of them fail under their nodes, and are mounted again without a reboot.
+//   - A volume's pool is full for some seconds, so that writeback fails. The volume is later mounted again.
+//   - A node stops, and its volume returns with another device number.
+//   - All brokers are killed.
+//   - A client sends a conditional publish that is refused, and a line that resembles a write error. A node is then frozen.
+//
+// With flush sync, or if only one broker of three is affected, no acknowledged message may be lost.
+//
 // # The rpo mix
 //
 // The mix "rpo" (rpo_*_test.go) checks I17: a log with the option confirm loses no acknowledged message with its

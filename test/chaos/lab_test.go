@@ -51,6 +51,11 @@ func (m mix) into(t *testing.T, r *result) {
 		m.custom(t, r)
 		return
 	}
+	m.inject(t, r)
+}
+
+// inject runs a mix that is not custom.
+func (m mix) inject(t *testing.T, r *result) {
 	l := &faultLab{t: t, rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
 	duration := time.Duration(r.Seconds * float64(time.Second))
 	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})

@@ -15,6 +15,7 @@ import (
 
 // volume is a file system on a loop device, mounted on a directory. It is unmounted when the test ends.
 type volume struct {
+	kind  string // ext4 or xfs
 	image string
 	dir   string
 	thaw  func() error // set while the volume is frozen
@@ -29,25 +30,40 @@ func newVolume(t testing.TB, dir string) *volume {
 // newVolumeOfSize is newVolume with a size in bytes. The image is sparse, so unused space costs nothing.
 func newVolumeOfSize(t testing.TB, dir string, size int64) *volume {
 	t.Helper()
+	v := &volume{kind: "ext4", image: filepath.Join(t.TempDir(), "disk"), dir: dir}
+	v.create(t, size)
+	return v
+}
+
+func needLoopDevices(t testing.TB) {
+	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("only root on Linux may mount a loop device")
 	}
-	v := &volume{image: filepath.Join(t.TempDir(), "disk"), dir: dir}
-	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, size), os.MkdirAll(dir, 0o755)); err != nil {
+}
+
+// create makes the file system, and mounts it until the test ends.
+func (v *volume) create(t testing.TB, size int64) {
+	t.Helper()
+	needLoopDevices(t)
+	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, size), os.MkdirAll(v.dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	runTool(t, "mkfs.ext4", "-q", "-m", "0", "-E", "root_owner=0:0", v.image)
+	if v.kind == "xfs" {
+		runTool(t, "mkfs.xfs", "-q", v.image)
+	} else {
+		runTool(t, "mkfs.ext4", "-q", "-b", "4096", "-e", "remount-ro", "-m", "0", "-E", "root_owner=0:0", v.image)
+	}
 	v.mount(t)
-	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() }) // a process may still hold it
-	if err := os.Remove(filepath.Join(dir, "lost+found")); err != nil {
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", v.dir).Run() }) // a process may still hold it
+	if err := os.RemoveAll(filepath.Join(v.dir, "lost+found")); err != nil {
 		t.Fatal(err)
 	}
-	return v
 }
 
 func (v *volume) mount(t testing.TB) {
 	t.Helper()
-	runTool(t, "mount", "-o", "loop,errors=remount-ro", v.image, v.dir)
+	runTool(t, "mount", "-o", "loop", v.image, v.dir)
 }
 
 // Freeze makes every write to the volume block without an error until Thaw. Reads continue. A process that is blocked
@@ -92,7 +108,9 @@ func (v *volume) Thaw(t testing.TB) {
 func (v *volume) remount(t testing.TB) {
 	t.Helper()
 	runTool(t, "umount", v.dir)
-	runTool(t, "fsck.ext4", "-y", v.image)
+	if v.kind == "ext4" {
+		runTool(t, "fsck.ext4", "-y", v.image)
+	}
 	v.mount(t)
 }
 

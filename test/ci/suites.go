@@ -146,6 +146,8 @@ func fullSuites(all testSet) []*suite {
 		isolated(suite{name: "features", workers: 1, build: []string{"-tags=slow,features"}, timeout: 30 * time.Minute},
 			all.tagged("features,slow")),
 		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, all.tagged("damage,slow")),
+		isolated(suite{name: "volumes", workers: 1, build: []string{"-tags=slow,volumes"}, timeout: 30 * time.Minute},
+			all.tagged("slow,volumes")),
 		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, all.tagged("planned,slow")),
 		// Some tests run twenty subtests at once on one deployment, whose instrumented brokers then miss deadlines.
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}, args: []string{"-test.parallel=5"}},

@@ -1,0 +1,244 @@
+//go:build slow && lab
+
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geo/control"
+	"geomq/internal/base/sys"
+	"geomq/internal/testkit"
+)
+
+func onEachFileSystem(t *testing.T, test func(t *testing.T, kind string)) {
+	for _, kind := range fileSystems {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			test(t, kind)
+		})
+	}
+}
+
+// startOnVolume starts us-east on a thin volume, and the other regions on none.
+func startOnVolume(t *testing.T, kind string, configure func(*configs.Config), others ...string) (r *Regions, disk *volume) {
+	t.Helper()
+	r = StartRegions(t, Options{Regions: append([]string{"us-east"}, others...), Configure: func(c *configs.Config) {
+		if configure != nil {
+			configure(c)
+		}
+		if c.Region == "us-east" {
+			disk = newThinVolume(t, kind, c.Data)
+		}
+	}})
+	return r, disk
+}
+
+func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
+	onEachFileSystem(t, func(t *testing.T, kind string) {
+		r, disk := startOnVolume(t, kind, nil)
+		h := holeHistory()
+		fill(t, r, h, 1, 100)
+		runTool(t, "sync", "--file-system", disk.dir)
+		fill(t, r, h, 101, 200)
+		disk.fail(t)
+		r.Kill(t, "us-east")
+		disk.remount(t)
+		r.Restart(t, "us-east")
+		if offset := nextOffset(t, r); offset <= 200 {
+			t.Fatalf("I4: offset %d was acknowledged again", offset)
+		}
+		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east .*mounted again.*upper bound")
+	})
+}
+
+func TestSlowIntactVolumeKeepsItsEpoch(t *testing.T) {
+	onEachFileSystem(t, func(t *testing.T, kind string) {
+		r, disk := startOnVolume(t, kind, nil)
+		fill(t, r, holeHistory(), 1, 100)
+		shutDown(t, r, "us-east")
+		disk.reattach(t)
+		r.Restart(t, "us-east")
+		if offset := nextOffset(t, r); offset != 101 {
+			t.Fatalf("the log continues at %d on the reattached volume, not at 101", offset)
+		}
+
+		// A restarted container gets a new bind mount.
+		r.Kill(t, "us-east")
+		runTool(t, "mount", "--bind", disk.dir, disk.dir)
+		defer runTool(t, "umount", "-l", disk.dir)
+		r.Restart(t, "us-east")
+		if offset := nextOffset(t, r); offset != 102 {
+			t.Errorf("the log continues at %d on a new bind mount, not at 102", offset)
+		}
+	})
+}
+
+// A volume is replaced by a snapshot from a clean shutdown. No other region can tell the node that it is outdated.
+func TestSlowRestoredVolumeSnapshotReusesNoOffset(t *testing.T) {
+	r, disk := startOnVolume(t, "ext4", nil)
+	h := holeHistory()
+	fill(t, r, h, 1, 100)
+	shutDown(t, r, "us-east")
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	runTool(t, "umount", disk.dir)
+	runTool(t, "cp", disk.image, snapshot)
+	disk.mount(t)
+	r.Restart(t, "us-east")
+	fill(t, r, h, 101, 200)
+	shutDown(t, r, "us-east")
+	disk.image = snapshot
+	disk.remount(t)
+	r.Restart(t, "us-east")
+	if offset := nextOffset(t, r); offset <= 200 {
+		t.Fatalf("I4: offset %d was acknowledged again", offset)
+	}
+	recorded(t, r, "us-east", control.NodeStarted, "copied data directory")
+}
+
+// The fsync of a message fails, and the producer retries. The node either notices the failure, or is killed first. The kernel
+// may also evict the message meanwhile.
+func TestSlowRetryAfterFailedSyncIsOnDisk(t *testing.T) {
+	for _, name := range []string{"running", "killed", "running and evicted", "killed and evicted"} {
+		t.Run(name, func(t *testing.T) {
+			onEachFileSystem(t, func(t *testing.T, kind string) {
+				retryAfterFailedSync(t, kind, strings.Contains(name, "killed"), strings.Contains(name, "evicted"))
+			})
+		})
+	}
+}
+
+func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
+	r, disk := startOnVolume(t, kind, flushSync)
+	fill(t, r, holeHistory(), 1, 20)
+	js := connect(t, r.site(t, "us-east").Region)
+	body := bytes.Repeat([]byte("retried "), 50_000)
+	extend := disk.exhaustPool(t)
+	if _, err := js.PublishAsync("orders.created.1", body, jetstream.WithMsgID("retried")); err != nil {
+		t.Fatal(err)
+	}
+	awaitLogged(t, r, "us-east", "Critical write error: sync")
+	if evicted {
+		sys.Evict(filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk"))
+	}
+	if killed {
+		r.Kill(t, "us-east")
+		extend()
+		r.Restart(t, "us-east")
+	} else {
+		extend()
+	}
+	var ack *jetstream.PubAck
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		ack, err = js.Publish(ctx, "orders.created.1", body, jetstream.WithMsgID("retried"))
+		return err
+	})
+	if !killed {
+		recorded(t, r, "us-east", control.EngineFailing, "sync")
+	}
+
+	shutDown(t, r, "us-east")
+	disk.remount(t)
+	r.Restart(t, "us-east")
+	log, err := connect(t, r.site(t, "us-east").Region).Stream(t.Context(), stream("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, err := log.GetMsg(t.Context(), ack.Sequence)
+	if err != nil || !bytes.Equal(stored.Data, body) {
+		t.Fatalf("I1: the retry was acknowledged as %+v, but is not on the disk: %v", ack, err)
+	}
+	if n := countEntries(t, r, "us-east"); n != 21 {
+		t.Errorf("I1: the log has %d messages, not 21", n)
+	}
+}
+
+// Writeback fails in the background, and the node is stopped before it has synced. The acknowledged messages are only in the
+// page cache, from which the next start saves them.
+func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
+	onEachFileSystem(t, func(t *testing.T, kind string) {
+		r, disk := startOnVolume(t, kind, func(c *configs.Config) { c.Scrub.Rate = 0 })
+		recorded(t, r, "us-east", control.NodeStarted, "started")
+		extend := disk.exhaustPool(t)
+		fillWith(t, r, holeHistory(), 1, 20, largeBody)
+		if err := exec.Command("sync", "--file-system", disk.dir).Run(); err == nil {
+			t.Fatal("writeback has not failed")
+		}
+		extend()
+		shutDown(t, r, "us-east")
+		r.Restart(t, "us-east")
+		shutDown(t, r, "us-east")
+		disk.remount(t)
+		r.Restart(t, "us-east")
+		if n := countEntries(t, r, "us-east"); n != 20 {
+			t.Errorf("I1: the log has %d messages, not 20", n)
+		}
+	})
+}
+
+// corruptOnDevice changes an entry that fill has published on the device, but not in the page cache.
+func (v *volume) corruptOnDevice(t *testing.T, entry int) {
+	t.Helper()
+	runTool(t, "sync", "--file-system", v.dir)
+	content, err := os.ReadFile(v.image)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := bytes.Index(content, fmt.Appendf(nil, holeKey+"\r\n", entry))
+	if at < 0 {
+		t.Fatalf("the device has no entry %d", entry)
+	}
+	device, err := os.OpenFile(v.image, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer device.Close()
+	if _, err := device.WriteAt([]byte("X"), int64(at)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestSlowVerifyReadsTheDisk(t *testing.T) {
+	r, disk := startOnVolume(t, "ext4", func(c *configs.Config) { c.Scrub.Rate = 0 }, "eu-west")
+	h := holeHistory()
+	fill(t, r, h, 1, 200)
+	holds(t, r, h, "eu-west", 200)
+	verified(t, r)
+	disk.corruptOnDevice(t, 150)
+	out, code := testkit.Run(t, "verify", "--admin", r.admin("us-east"))
+	// The repair may finish before verify looks for the offset that differs.
+	if code == 0 && !strings.Contains(r.Output(t, "us-east"), "rewriting a damaged block file") {
+		t.Fatalf("verify did not find the corrupt entry:\n%s", out)
+	}
+	awaitLogged(t, r, "us-east", restoredText+"eu-west")
+	awaitRepaired(t, r, h, 200, "us-east")
+	verified(t, r)
+}
+
+// One corrupt entry is in a sealed block in the middle of the log, and one is in the newest file.
+func TestSlowScrubberReadsTheDisk(t *testing.T) {
+	const entries = 4200
+	r, disk := startOnVolume(t, "ext4", func(c *configs.Config) { c.Scrub.Rate = 100 << 20 }, "eu-west")
+	h := holeHistory()
+	fillWith(t, r, h, 1, entries, 8<<10)
+	holds(t, r, h, "eu-west", entries)
+	shutDown(t, r, "us-east") // a round begins at each start
+	disk.corruptOnDevice(t, 2500)
+	disk.corruptOnDevice(t, 4150)
+	r.Restart(t, "us-east")
+	awaitLogged(t, r, "us-east", "corrupt=2500")
+	awaitLogged(t, r, "us-east", "corrupt=4150")
+	awaitRepaired(t, r, h, entries, "us-east")
+}
