@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
@@ -28,7 +29,7 @@ func (t taps) install(s *server.Server, id geo.CommitLog) error {
 		return nil
 	}
 	var tap storage.Tap
-	err := storage.InstallTap(s, id, func() storage.Tap {
+	err := storage.InstallTap(s, datadir.AppAccount, id.Stream(), func() storage.Tap {
 		tap = t.newTap(id)
 		return tap
 	})
@@ -42,7 +43,7 @@ func (t taps) install(s *server.Server, id geo.CommitLog) error {
 }
 
 func (t taps) newTap(id geo.CommitLog) storage.Tap {
-	tap := storage.Tap{OwnInbox: jsapi.InboxPrefix}
+	tap := storage.Tap{OwnInbox: jsapi.InboxPrefix, Clustered: t.cfg.clustered()}
 	tap.Check = func(subject string, header func(string) string) storage.Verdict {
 		if !t.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
 			return storage.Verdict{}
@@ -60,12 +61,25 @@ func (t taps) newTap(id geo.CommitLog) storage.Tap {
 
 // installAtLeader is called before a server of a cluster accepts publishes as the leader of a stream. The server may have
 // recreated its copy since the last Lookup, or this broker may be starting.
-func (t taps) installAtLeader(s *server.Server, stream string) {
+func (t taps) installAtLeader(s *server.Server, account, stream string) {
 	id, err := geo.ParseCommitLog(stream)
-	if err != nil || string(id.Origin) != t.cfg.Cluster {
+	if err != nil || account != datadir.AppAccount || id.Log.Internal() {
+		t.protect(s, account, stream)
+		return
+	}
+	if string(id.Origin) != t.cfg.Cluster {
 		return
 	}
 	if err := t.install(s, id); err != nil {
 		t.cfg.Log.Error("this broker may acknowledge messages before other regions have them; restart it", "log", id.String(), "err", err)
+	}
+}
+
+// protect keeps a conditional publish from stopping a stream that is not an application's log, such as a bucket or a client's own.
+func (t taps) protect(s *server.Server, account, stream string) {
+	err := storage.InstallTap(s, account, stream, func() storage.Tap { return storage.Tap{Clustered: true} })
+	if err != nil {
+		t.cfg.Log.Error("a publish with a wrong Nats-Expected-Last-Msg-Id would stop this stream; restart this broker",
+			"stream", stream, "error", err)
 	}
 }

@@ -43,9 +43,9 @@ type Config struct {
 	Install func(s *server.Server, use func()) error
 	// Recovered, if set, is called when a server has recovered its streams, before it accepts connections.
 	Recovered func()
-	// Leading, if set, is called when a server of a cluster has been elected leader of a stream in the account of the
-	// logs, before it accepts publishes.
-	Leading func(s *server.Server, stream string)
+	// Leading, if set, is called when a server of a cluster has been elected leader of a stream in any account,
+	// before it accepts publishes.
+	Leading func(s *server.Server, account, stream string)
 	// Unloadable, if set, is called when a server cannot load a block, before it changes the block's file.
 	Unloadable func(private.Warning)
 }

@@ -77,7 +77,7 @@ type serverLog struct {
 	// recovered is called at recoveredNotice, and delays the server's start until it returns.
 	recovered func()
 	// leading is called at leaderNotice.
-	leading func(stream string)
+	leading func(account, stream string)
 	// unloadable is Config.Unloadable.
 	unloadable func(private.Warning)
 	// syncer records the server's failed syncs.
@@ -96,8 +96,8 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	if format == recoveredNotice && l.recovered != nil {
 		l.recovered()
 	}
-	if format == leaderNotice && l.leading != nil && args[0] == datadir.AppAccount {
-		l.leading(fmt.Sprint(args[1]))
+	if format == leaderNotice && l.leading != nil {
+		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))
 	}
 }
 

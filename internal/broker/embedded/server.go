@@ -333,7 +333,7 @@ func (e *Server) launch(ctx context.Context) error {
 	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered, unloadable: e.cfg.Unloadable}
 	log.syncer = &e.syncer
 	if e.cfg.Leading != nil {
-		log.leading = func(stream string) { e.cfg.Leading(s, stream) }
+		log.leading = func(account, stream string) { e.cfg.Leading(s, account, stream) }
 	}
 	s.SetLoggerV2(log, false, false, false)
 	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {

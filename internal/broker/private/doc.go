@@ -24,6 +24,7 @@
 //	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer, TestDiscardQueuedDoesNotWaitForTheStream
 //	group commit for producers          groupcommit.go  TestGroupCommitMatchesServer, TestServerFunctionSignatures
 //	checking and timing publishes       tap.go          TestTapAppliesVerdicts, TestSampledLatencyIncludesStall
+//	an expected last message ID         lastid.go       broker.TestWrongLastMessageIDDoesNotStopReplicatedStream
 //	holding acknowledgements back       confirm.go      TestTapHoldsAcknowledgements
 //	validating a consumer's settings    consumer.go     TestServerFunctionSignatures
 //	notifications of a store's writes   hook.go         TestCopyNotifiesOfWritesAndShutdown

@@ -32,6 +32,8 @@ type Tap struct {
 	Check func(subject string, header func(name string) string) Verdict
 	// Confirmer, if not nil, may refuse messages and hold back their acknowledgements.
 	Confirmer Confirmer
+	// Clustered must be set in a cluster, where the server cannot be left to check Nats-Expected-Last-Msg-Id.
+	Clustered bool
 }
 
 // Verdict is the result of Tap.Check. The zero value leaves the message to the server.
@@ -61,7 +63,8 @@ func (t Tap) Install(s Stream) error {
 	outMu, outSize, outErr := s.outboundHook()
 	sender, senderErr := s.Sender()
 	stored, copyErr := s.Copy()
-	if err := errors.Join(inErr, outErr, senderErr, copyErr); err != nil {
+	lastID, lastIDErr := lastIDCheckerOf(s)
+	if err := errors.Join(inErr, outErr, senderErr, copyErr, lastIDErr); err != nil {
 		return err
 	}
 
@@ -81,6 +84,9 @@ func (t Tap) Install(s Stream) error {
 		if !strings.HasPrefix(m.Reply, t.OwnInbox) {
 			sampler.arrived(m.Reply)
 			t.check(m)
+		}
+		if t.Clustered {
+			lastID.translate(m)
 		}
 		return size(m)
 	}
@@ -157,7 +163,8 @@ func applyVerdict(m *outbound) {
 		return
 	}
 	reply := AsMessage(&m.Message)
-	body := reply.Body
+	var body []byte
+	m.Destination, body = applyWrongID(m.Destination, reply.Body)
 	if rest, ok := strings.CutPrefix(m.Destination, refusalPrefix); ok {
 		var encoded string
 		encoded, m.Destination, _ = strings.Cut(rest, ".")

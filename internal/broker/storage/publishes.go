@@ -24,9 +24,9 @@ type (
 	HeldAck = private.HeldAck
 )
 
-// InstallTap attaches the Tap that newTap returns to the server's copy of a log. It does nothing if there is no copy.
-func InstallTap(s *server.Server, id geo.CommitLog, newTap func() Tap) error {
-	stream, err := private.StreamOf(s, datadir.AppAccount, id.Stream())
+// InstallTap attaches the Tap that newTap returns to the server's copy of a stream. It does nothing if there is no copy.
+func InstallTap(s *server.Server, account, name string, newTap func() Tap) error {
+	stream, err := private.StreamOf(s, account, name)
 	if err != nil {
 		return nil
 	}
