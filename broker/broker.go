@@ -87,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.engine = embedded.New(b.embedded())
-	b.openGate()
+	b.openGate(ctx)
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
 		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered(), Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
 	})
@@ -164,7 +164,7 @@ func (b *Broker) start(ctx context.Context) error {
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {
 		return fmt.Errorf("%w: serve group members: %w", ErrStart, err)
 	}
-	b.stopVirtual = runVirtual(b, b.virtual) // last, because it releases the pull requests for all subscribers
+	b.stopVirtual = runVirtual(ctx, b, b.virtual) // last, because it releases the pull requests for all subscribers
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}

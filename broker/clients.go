@@ -28,7 +28,7 @@ import (
 )
 
 // openGate creates the gate, which outlives server restarts.
-func (b *Broker) openGate() {
+func (b *Broker) openGate(ctx context.Context) {
 	cfg := gate.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Protected: b.cfg.Protected, SystemAccount: access.SystemAccount, Permit: b.cfg.Permit,
 		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
@@ -42,6 +42,7 @@ func (b *Broker) openGate() {
 	if !b.cfg.clustered() {
 		cfg.Members = b.members
 	}
+	cfg.Background = context.WithoutCancel(ctx)
 	b.gate = gate.New(cfg)
 }
 

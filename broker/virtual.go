@@ -35,8 +35,8 @@ func newVirtual(b *Broker) *virtual.Server {
 }
 
 // runVirtual serves the virtual streams until stop is called.
-func runVirtual(b *Broker, s *virtual.Server) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
+func runVirtual(ctx context.Context, b *Broker, s *virtual.Server) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
 	running.Go(func() {

@@ -18,6 +18,7 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
+	"geomq/internal/base/sys"
 	"geomq/internal/feature/alerts"
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/confirmations"
@@ -129,6 +130,7 @@ type Node struct {
 	sequences      *sequences.Registry
 	delayed        *delayed.Scheduler
 
+	failures    *sys.FailureMonitor
 	features    lifecycle.Registry
 	definitions *lifecycle.DefinitionCopier
 }
@@ -195,6 +197,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		n.scrubLimiter = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
 	n.settings = settings.New(settings.Deps{Disk: n.disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}, membership.File())
+	n.failures = sys.NewFailureMonitor(n.log, statusNode{n}.explains)
 	n.initial = n.config()
 	n.shared = n.newShared()
 	n.confirmations = confirmations.New(&n.shared)
@@ -258,6 +261,7 @@ func (n *Node) secret() []byte { return n.secrets()[0] }
 // Run serves until ctx is cancelled, shuts down and returns nil. It must be called only once. It returns an error if a
 // component fails, or if an operation requires a restart, which the package-level Run handles.
 func (n *Node) Run(ctx context.Context) error {
+	ctx = n.failures.Context(ctx)
 	if err := n.open(ctx); err != nil {
 		if ctx.Err() != nil {
 			err = nil // startup was cancelled

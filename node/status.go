@@ -7,7 +7,9 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/base/sys"
 	"geomq/internal/feature/status"
 	"geomq/internal/service/peers"
 )
@@ -45,7 +47,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 }
 
 // findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
-// configuration that is not applied, mismatched gossip keys, a failing alert webhook, and stalled groups.
+// configuration that is not applied, mismatched gossip keys, a failing alert webhook, stalled groups, and failing tasks.
 func (s statusNode) findings() (all []admin.Problem) {
 	n := s.node
 	add := func(kind admin.ProblemKind, texts []string) {
@@ -63,5 +65,24 @@ func (s statusNode) findings() (all []admin.Problem) {
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
-	return slices.Concat(all, n.shared.Role.Copies(), n.groups.Problems())
+	tasks := status.TaskProblems(n.cfg.Region, n.cfg.Node, n.failures.Failures())
+	return slices.Concat(all, n.shared.Role.Copies(), n.groups.Problems(), tasks)
+}
+
+// explains reports whether the status already shows why a task cannot succeed.
+func (s statusNode) explains(task sys.Task) bool {
+	n := s.node
+	if !n.catalog.ready.Load() {
+		return false // the broker's tasks start before the components below exist
+	}
+	if n.stall.Reason() != "" || n.disk.Refusal() != "" {
+		return true
+	}
+	if task.Peer == "" {
+		return false
+	}
+	if n.master != nil && n.master.Unavailable(task.Peer) {
+		return true
+	}
+	return slices.Contains(n.failover.Silent(), geo.Region(task.Peer))
 }

@@ -56,6 +56,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a problem with its {{ $labels.kind }}; see geomq status"
           runbook: docs/on-call.md#status-messages
+      - alert: GeomqTaskFailing
+        expr: max by (instance) (geomq_troubles{kind="task"}) > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Background work at {{ $labels.instance }} keeps failing; see geomq status"
+          runbook: docs/on-call.md#a-task-keeps-failing
       - alert: GeomqLogClosed
         expr: max by (instance) (geomq_troubles{kind="log"}) > 0
         for: 2m

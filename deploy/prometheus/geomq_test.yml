@@ -240,3 +240,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, origin: us-east}
             exp_annotations: {summary: "No other region has the last 1m 30s of us-east: these messages are at risk", runbook: "docs/on-call.md#replication-lag"}
+  - name: a task keeps failing
+    interval: 30s
+    input_series:
+      - {series: 'geomq_troubles{kind="task",instance="a"}', values: 1x10}
+      - {series: 'geomq_troubles{kind="task",instance="b"}', values: 0 1 0x8}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: GeomqTaskFailing
+        exp_alerts:
+          - exp_labels: {severity: page, instance: a}
+            exp_annotations:
+              summary: "Background work at a keeps failing; see geomq status"
+              runbook: "docs/on-call.md#a-task-keeps-failing"

@@ -55,6 +55,9 @@ const (
 // the same information.
 const ProblemRisk ProblemKind = "risk"
 
+// ProblemTask is background work of a node that has been failing for at least 30 s.
+const ProblemTask ProblemKind = "task"
+
 // ProblemSubjects is a log whose distinct subjects take much memory. It is never critical.
 const ProblemSubjects ProblemKind = "subjects"
 

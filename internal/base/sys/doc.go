@@ -32,6 +32,18 @@
 // A [Signal] wakes one goroutine, and merges the notifications that are pending. A [Notifier] wakes all goroutines that
 // are waiting, and remembers nothing.
 //
+// # Lasting failures
+//
+// A loop that retries without a limit passes the result of each attempt to [Task.Report], and does not log it:
+//
+//	task := sys.Task{Name: "apply a purge", Log: stream}
+//	for sys.Tick(ctx, interval) {
+//		task.Report(ctx, apply(ctx))
+//	}
+//
+// The node's [FailureMonitor] travels in the context, whose cancellation also ends the report. A loop over many logs
+// reports one result for each round, so that a log that is removed leaves nothing behind.
+//
 // # Priority
 //
 // YieldToProducers gives producers CPU priority over replication links.

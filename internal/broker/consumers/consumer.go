@@ -238,6 +238,9 @@ func (l *Log) consumer(name string) gate.Consumer {
 func (l *Log) pauseConsumer(ctx context.Context, name string, until time.Time) error {
 	request := server.JSApiConsumerPauseRequest{PauseUntil: until}
 	if err := l.api.Call(ctx, "CONSUMER.PAUSE."+l.id.Stream()+"."+name, request, nil); err != nil {
+		if jsapi.HasCode(err, jsapi.CodeConsumerNotFound) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			err = fmt.Errorf("%w: %w", ErrNoConsumer, err)
+		}
 		return fmt.Errorf("pause or resume the consumer %s of %s: %w", name, l.id, err)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -22,6 +23,8 @@ const BlockedSubject = "GEOMQ.SHUT."
 
 // Config configures a Gate.
 type Config struct {
+	// Background is the parent context of the routers, through which they report lasting failures.
+	Background context.Context
 	// Name is the broker's name, and Cluster its region's.
 	Name, Cluster string
 	Server        func() *server.Server // returns the running server

@@ -65,8 +65,8 @@ type keyRouter struct {
 }
 
 // openKeyRouter starts a keyRouter, which runs until Close.
-func openKeyRouter(cfg keyRouterConfig) *keyRouter {
-	ctx, stop := context.WithCancel(context.Background())
+func openKeyRouter(ctx context.Context, cfg keyRouterConfig) *keyRouter {
+	ctx, stop := context.WithCancel(ctx)
 	r := &keyRouter{keyRouterConfig: cfg, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
 	r.away.Store(new([]geo.Queue))
 	go func() {
@@ -97,11 +97,13 @@ func (r *keyRouter) Close() {
 // run serves until ctx is cancelled, reconnecting after errors.
 func (r *keyRouter) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := r.serve(ctx); err != nil && ctx.Err() == nil {
-			r.Logger.Info("routing of messages to their queues is briefly interrupted", "log", string(r.Log), "err", err)
-		}
+		r.task().Report(ctx, r.serve(ctx))
 		sys.Sleep(ctx, reconnectDelay)
 	}
+}
+
+func (r *keyRouter) task() sys.Task {
+	return sys.Task{Name: "route messages to their queues", Log: string(r.Log)}
 }
 
 // serve runs until the outbound connection is lost.
@@ -119,6 +121,7 @@ func (r *keyRouter) serve(ctx context.Context) (err error) {
 	}
 	for ctx.Err() == nil && r.out.Err() == nil {
 		if err := r.receive(ctx); err != nil {
+			r.task().Report(ctx, err)
 			sys.Sleep(ctx, reconnectDelay/10)
 		}
 	}
@@ -141,6 +144,7 @@ func (r *keyRouter) receive(ctx context.Context) error {
 	if err := in.Ping(ctx); err != nil {
 		return err
 	}
+	defer r.task().Connected(ctx)()
 	r.readyOnce.Do(func() { close(r.ready) })
 	select {
 	case <-in.Done():

@@ -34,7 +34,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 	if at < 0 {
 		at = len(g.routers)
 		in := g.routerPrefix(log, s)
-		g.routers = append(g.routers, openKeyRouter(keyRouterConfig{
+		g.routers = append(g.routers, openKeyRouter(g.cfg.Background, keyRouterConfig{
 			Log: log, Topic: topics[0], Spread: s,
 			InPrefix: in, ReplyPrefix: RoutedSubject + "replies." + strings.TrimPrefix(in, QueueSubject),
 			OutPrefix: QueuesPrefix(log, s, g.cfg.Token), Entrance: BothEntrances,

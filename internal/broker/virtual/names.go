@@ -92,20 +92,26 @@ func (s *Server) watchNames(ctx context.Context) {
 			return !slices.ContainsFunc(current, func(stream Stream) bool { return stream.Name == key.name })
 		})
 		s.mu.Unlock()
-		_, _ = s.streamsOf(ctx, &Caller{Account: datadir.AppAccount}) // repeated in the next round
+		_, failed := s.streamsOf(ctx, &Caller{Account: datadir.AppAccount})
 		wanted := map[string][]string{}
 		for _, c := range s.cfg.Broker.Teams() {
 			streams, err := s.streamsOf(ctx, &c)
 			if err != nil {
+				failed = err
 				wanted[c.Team.Name] = exposed[c.Team.Name]
 			}
 			for _, stream := range streams {
 				wanted[c.Team.Name] = append(wanted[c.Team.Name], stream.Name)
 			}
 		}
-		if !maps.EqualFunc(wanted, exposed, slices.Equal) && s.cfg.Broker.Expose(wanted) == nil {
-			exposed = wanted
+		if !maps.EqualFunc(wanted, exposed, slices.Equal) {
+			if err := s.cfg.Broker.Expose(wanted); err != nil {
+				failed = err
+			} else {
+				exposed = wanted
+			}
 		}
+		sys.Task{Name: "update the log names that clients can use"}.Report(ctx, failed)
 		if !sys.Sleep(ctx, backoff.Next()) {
 			return
 		}

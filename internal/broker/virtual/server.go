@@ -82,14 +82,17 @@ func (s *Server) Run(ctx context.Context) {
 			s.cfg.Log.Warn("members cannot return messages at this broker, so those are redelivered after the ack wait", "error", err)
 		}
 	})
+	task := sys.Task{Name: "serve logs under their names"}
 	for ok := true; ok; ok = sys.Sleep(ctx, redialInterval) {
 		conn, err := s.cfg.Broker.Dial(ctx, "geomq virtual streams")
 		if err != nil {
+			task.Report(ctx, err)
 			continue
 		}
-		if err := s.serve(ctx, conn); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Debug("virtual streams lost their connection to the broker", "error", err)
-		}
+		end := task.Connected(ctx)
+		err = s.serve(ctx, conn)
+		end()
+		task.Report(ctx, err)
 		s.setConn(nil)
 		for _, one := range s.allSessions() {
 			one.close(statusLeadershipChange) // clients pull again

@@ -18,8 +18,6 @@ const (
 	readWindow = 1 << 20
 	// minBackoff and maxBackoff bound the wait before a relay reopens its reader.
 	minBackoff, maxBackoff = 50 * time.Millisecond, time.Second
-	// warnAfter is how long errors must last before they are logged. Leader changes cause shorter ones.
-	warnAfter = 5 * time.Second
 	// reportInterval is how long skipped entries are counted before they are logged.
 	reportInterval = 5 * time.Second
 	// idleAfter is how long a log must have no new entries to count as idle.
@@ -60,8 +58,6 @@ func (r *relay) run(ctx context.Context) {
 		}
 	}()
 	backoff := sys.Backoff{Min: minBackoff, Max: maxBackoff}
-	failingSince := time.Now()
-	warned := false
 	for {
 		opened, err := r.session(ctx)
 		if ctx.Err() != nil {
@@ -70,19 +66,17 @@ func (r *relay) run(ctx context.Context) {
 		r.reportSkipped()
 		if opened {
 			backoff.Reset()
-			failingSince = time.Now()
-			warned = false
 		}
-		switch {
-		case errors.Is(err, mirror.ErrNoLog): // the link has yet to create the replica, so all of its entries will be new
+		if errors.Is(err, mirror.ErrNoLog) { // the link has yet to create the replica, so all of its entries will be new
 			r.next, r.term = 1, 0
-		case !warned && time.Since(failingSince) > warnAfter:
-			r.log.Logger.Warn("cannot broadcast to core subscribers, retrying", "error", err)
-			warned = true
+			err = nil
 		}
+		r.task().Report(ctx, err)
 		sys.Sleep(ctx, backoff.Next())
 	}
 }
+
+func (r *relay) task() sys.Task { return r.log.Task("broadcast to core subscribers") }
 
 // session publishes entries until an error occurs. It reports whether it had opened a reader.
 func (r *relay) session(ctx context.Context) (opened bool, err error) {
@@ -109,6 +103,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 	}
 	defer reader.Close()
 	r.log.Logger.Info("broadcast started", "next_offset", r.next)
+	defer r.task().Connected(ctx)()
 	return true, r.forward(ctx, reader, out)
 }
 

@@ -49,9 +49,11 @@ type Follower struct {
 // Run reads until ctx is cancelled.
 func (f *Follower) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := f.read(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
-			f.Log.Debug("could not read the control log, retrying", "error", err)
+		err := f.read(ctx)
+		if errors.Is(err, mirror.ErrNoLog) {
+			err = nil // its link has yet to create the replica
 		}
+		f.task().Report(ctx, err)
 		sys.Sleep(ctx, recheckInterval)
 	}
 }
@@ -60,6 +62,10 @@ func (f *Follower) Run(ctx context.Context) {
 type pendingRecord struct {
 	control.Placed
 	free bool // released by the gate
+}
+
+func (f *Follower) task() sys.Task {
+	return sys.Task{Name: "read a control log", Log: geo.ControlLog(f.Region).Stream()}
 }
 
 // read reads until an error occurs.
@@ -81,6 +87,7 @@ func (f *Follower) read(ctx context.Context) error {
 		return err
 	}
 	defer reader.Close()
+	defer f.task().Connected(ctx)()
 	for {
 		batch, err := f.nextBatch(ctx, reader)
 		if err != nil {

@@ -147,7 +147,8 @@ func (w *Writer) current(key string) (control.Record, geo.Offset) {
 // Run writes records to held until ctx is cancelled. The next call writes any remaining records first. Only the leader
 // rewrites records that are about to expire.
 func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) bool) {
-	if !sys.Poll(ctx, time.Second, func() bool { return w.catchUp(ctx, held) == nil }) {
+	load := sys.Task{Name: "load its region's control log"}
+	if !load.Retry(ctx, time.Second, func() error { return w.catchUp(ctx, held) }) {
 		return
 	}
 	ticker := time.NewTicker(refreshInterval)
@@ -191,6 +192,7 @@ func (w *Writer) writeWaiting(ctx context.Context, held Log) {
 	delay := minRetryDelay
 	for len(w.waiting) > 0 && ctx.Err() == nil {
 		n, err := w.writeNext(ctx, held)
+		sys.Task{Name: "write its region's control log"}.Report(ctx, err)
 		if err == nil {
 			delay = minRetryDelay
 			for _, q := range w.waiting[:n] {
@@ -200,9 +202,6 @@ func (w *Writer) writeWaiting(ctx context.Context, held Log) {
 			}
 			w.waiting = w.waiting[n:]
 			continue
-		}
-		if delay == maxRetryDelay && ctx.Err() == nil {
-			w.log.Warn("could not write the control log, retrying", "error", err)
 		}
 		sys.Sleep(ctx, delay)
 		delay = min(4*delay, maxRetryDelay)

@@ -40,10 +40,10 @@ func (s *server) serve(ctx context.Context) {
 	listen := func(subject string, handle nats.MsgHandler) (stop func()) {
 		for {
 			sub, err := s.scheduler.Broker.Conn().QueueSubscribe(subject, "geomq", handle)
+			s.Task("subscribe to delayed messages").Report(ctx, err)
 			if err == nil {
 				return func() { _ = sub.Unsubscribe() } // fails only on a closed connection
 			}
-			s.Logger.Warn("could not subscribe to delayed messages, retrying", "error", err)
 			if !sys.Sleep(ctx, retryDelay) {
 				return func() {}
 			}

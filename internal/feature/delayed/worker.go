@@ -100,9 +100,7 @@ func (w *logWorker) upkeep(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, upkeepInterval)
 		if w.awaitLoaded(attempt) {
-			if err := (&retention{w}).trim(attempt); err != nil && ctx.Err() == nil {
-				w.Logger.Warn("could not remove expired entries, retrying", "error", err)
-			}
+			w.Task("remove expired delayed messages").Report(ctx, (&retention{w}).trim(attempt))
 		}
 		cancel()
 	}
@@ -121,13 +119,20 @@ func (w *logWorker) follow(ctx context.Context, id geo.CommitLog) {
 		case errors.Is(err, errReplaced):
 			w.Logger.Info("rebuilding the state of delayed messages", "replaced", id.Stream())
 			return
-		case errors.Is(err, mirror.ErrNoLog) && !slices.Contains(w.Regions(), id.Origin):
-			sys.Sleep(ctx, upkeepInterval/5) // a replica may still arrive, or the region may be added
-		case ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog):
-			w.Logger.Debug("could not read delayed messages, retrying", "in", id.Stream(), "error", err)
+		case errors.Is(err, mirror.ErrNoLog):
+			readTask(id).Report(ctx, nil)
+			if !slices.Contains(w.Regions(), id.Origin) {
+				sys.Sleep(ctx, upkeepInterval/5) // a replica may still arrive, or the region may be added
+			}
+		default:
+			readTask(id).Report(ctx, err)
 		}
 		sys.Sleep(ctx, retryDelay)
 	}
+}
+
+func readTask(id geo.CommitLog) sys.Task {
+	return sys.Task{Name: "read delayed messages", Log: id.Stream()}
 }
 
 // read follows a stream until it fails. created identifies the stream that was read so far.
@@ -156,6 +161,7 @@ func (w *logWorker) read(ctx context.Context, id geo.CommitLog, created *time.Ti
 		return err
 	}
 	defer reader.Close()
+	defer readTask(id).Connected(ctx)()
 	for {
 		batch, err := reader.Next(ctx)
 		if err != nil {

@@ -26,7 +26,8 @@ type copyTakeover struct{ ctrl *Controller }
 
 // run takes over the work of absent regions until ctx is cancelled. It returns at once unless the node is a copy.
 func (t copyTakeover) run(ctx context.Context) {
-	lastLogged := ""
+	task := sys.Task{Name: "take over the regions that were not restored into this copy"}
+	defer task.Report(ctx, nil)
 	for sys.Tick(ctx, observeInterval) {
 		// The file is read each time, because restoring another region into the copy changes it.
 		text, err := os.ReadFile(filepath.Join(t.ctrl.Config.Data, saved.AbsentVoters))
@@ -36,10 +37,7 @@ func (t copyTakeover) run(ctx context.Context) {
 		if err == nil {
 			err = t.takeOverFrom(ctx, t.unreachable(strings.Fields(string(text))))
 		}
-		if err != nil && ctx.Err() == nil && err.Error() != lastLogged {
-			lastLogged = err.Error()
-			t.ctrl.Log.Warn("could not take over the regions that were not restored into this copy, retrying", "error", err)
-		}
+		task.Report(ctx, err)
 	}
 }
 

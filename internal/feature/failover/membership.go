@@ -47,16 +47,19 @@ func (c *Controller) AwaitAnswer(ctx context.Context) {
 
 // followMembership applies membership changes until ctx is cancelled.
 func (c *Controller) followMembership(ctx context.Context) {
+	task := sys.Task{Name: "apply a membership change"}
 	wasRemoved := false
 	for sys.Tick(ctx, membershipInterval) {
 		known := c.Registry.Changes()
 		c.Gossip.SetChanges(known.Count())
 		if known[c.Config.Region].Gone {
 			wasRemoved = true
+			task.Report(ctx, nil)
 			continue
 		}
-		if err := c.applyMembership(ctx, known); err != nil {
-			c.Log.Error("could not apply a membership change, retrying", "error", err)
+		err := c.applyMembership(ctx, known)
+		task.Report(ctx, err)
+		if err != nil {
 			continue
 		}
 		if wasRemoved { // the removal drained the region

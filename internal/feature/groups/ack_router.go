@@ -3,6 +3,7 @@ package groups
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -80,9 +81,11 @@ func (r *ackRouter) run(ctx context.Context) {
 		r.mu.Lock()
 		names := slices.Collect(maps.Keys(r.queues))
 		r.mu.Unlock()
+		var failed error
 		for _, name := range names {
-			r.forward(ctx, name)
+			failed = cmp.Or(failed, r.forward(ctx, name))
 		}
+		r.log.Task("forward acknowledgements").Report(ctx, failed)
 	}
 }
 
@@ -162,18 +165,18 @@ func (r *ackRouter) drain(name string, p *group.Progress, send func([]queuedAck)
 }
 
 // forward sends a group's replies to the assigned region. If that is this region, the log's worker applies them.
-func (r *ackRouter) forward(ctx context.Context, name string) {
+func (r *ackRouter) forward(ctx context.Context, name string) error {
 	share, ok := r.share(name)
 	if !ok {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.queues, name)
-		return
+		return nil
 	}
 	coord, to := r.log.coord, share.Turn.Region
 	// An earlier release would ignore the replies, but may hand the group over.
 	if to == r.log.Region || !coord.Positions.carries(to) || slices.Contains(coord.Regions.Silent(), to) {
-		return
+		return nil
 	}
 	err := r.drain(name, &share.Progress, func(batch []queuedAck) error {
 		forwarded := &ForwardedAcks{PositionKey: share.PositionKey, Life: share.Life, Turn: share.Turn, Acks: acksOf(batch)}
@@ -189,8 +192,9 @@ func (r *ackRouter) forward(ctx context.Context, name string) {
 		return nil
 	})
 	if err != nil {
-		r.log.Logger.Debug("could not forward acknowledgements, retrying", "group", name, "to", to, "error", err)
+		return fmt.Errorf("group %s, to %s: %w", name, to, err)
 	}
+	return nil
 }
 
 func acksOf(queued []queuedAck) []group.Ack {

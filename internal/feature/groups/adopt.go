@@ -139,7 +139,7 @@ func (c conversion) recordAdopted(ctx context.Context, g *group.Definition, done
 	}
 	// The consumer's clients count as members at once, or the work would move to a region that converted earlier.
 	c.coord.Positions.Report(adopted.PositionKey, share.Merge(adopted.Progress), true, share.Backlog)
-	c.coord.save()
+	c.coord.saveOnce(c.coord.Positions.Save)
 	c.Logger.Info(r.Text)
 	return nil
 }

@@ -27,6 +27,7 @@ type consumer struct {
 	needsSkip     bool      // the consumer has yet to skip messages processed in other logs
 	searched      time.Time // when the search for duplicates began
 	probed        time.Time // when it was last probed for messages without deliveries left
+	probeErr      error     // the result of that probe, while one is needed
 	refused       string    // why it cannot be reconciled
 	seekLife      uint64    // the incarnation whose start this node searches for
 	seekBegan     time.Time // when it began to

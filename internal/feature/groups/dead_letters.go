@@ -64,13 +64,15 @@ const probeInterval = time.Second
 // probeExhausted lets a consumer without waiting members give up on the messages that have no deliveries left.
 func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c broker.Consumer) {
 	exhausted := g.DeliveryLimit() > 0 && len(state.acked.Open) > 0 && state.acked.Redeliveries+1 >= uint64(g.DeliveryLimit())
-	if !exhausted || c.Paused || c.Waiting > 0 || time.Since(state.probed) < probeInterval {
+	if !exhausted || c.Paused || c.Waiting > 0 {
+		state.probeErr = nil
+		return
+	}
+	if time.Since(state.probed) < probeInterval {
 		return
 	}
 	state.probed = time.Now()
-	if err := w.held.ProbeConsumer(g.Name); err != nil {
-		w.Logger.Debug("could not check for messages without deliveries left, retrying", "group", g.Name, "error", err)
-	}
+	state.probeErr = w.held.ProbeConsumer(g.Name)
 }
 
 // refusedRetryInterval is the retry interval for a dead letter that the log refused.

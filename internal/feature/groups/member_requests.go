@@ -30,9 +30,12 @@ const (
 // its message to JetStream.
 func (w *logWorker) subscribe(ctx context.Context, subject func(stream, group string) string) <-chan *nats.Msg {
 	req := make(chan *nats.Msg, maxPendingRequests)
-	sub, err := w.Store.Broker.Conn().ChanSubscribe(subject(w.ID.Stream(), "*"), req)
-	if err != nil {
-		w.Logger.Debug("could not subscribe to group member requests", "error", err)
+	var sub *nats.Subscription
+	subscribed := w.Task("subscribe to the requests of group members").Retry(ctx, time.Second, func() (err error) {
+		sub, err = w.Store.Broker.Conn().ChanSubscribe(subject(w.ID.Stream(), "*"), req)
+		return err
+	})
+	if !subscribed {
 		return nil
 	}
 	context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only on a closed connection

@@ -2,11 +2,13 @@ package groups
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
@@ -71,10 +73,13 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 	}
 	held, err := log.Lookup(ctx)
 	if err != nil {
-		log.Logger.Debug("could not pause consumers", "error", err)
+		if !errors.Is(err, broker.ErrNoLog) && ctx.Err() == nil {
+			log.Logger.Warn(notPaused, "groups", len(groups), "error", err)
+		}
 		return
 	}
 	consumers, _ := held.Consumers(ctx) // unlisted consumers are paused unconditionally
+	var running []string
 	for _, group := range groups {
 		c, listed := consumers[group]
 		if c.Paused {
@@ -85,9 +90,33 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 				continue
 			}
 		}
-		if err := held.PauseConsumer(ctx, group); err != nil { // the consumer may not exist
-			log.Logger.Debug("could not pause a consumer", "group", group, "error", err)
+		running = append(running, group)
+	}
+	pauseConsumers(ctx, log, held, running)
+}
+
+const notPaused = "could not pause consumer groups; their members here may receive messages that are also processed elsewhere"
+
+// pauseConsumers pauses those of the named consumers that exist. Its callers are starting or giving up the log and cannot
+// wait long, so it retries for pauseTimeout and then logs a warning.
+func pauseConsumers(ctx context.Context, log *logs.Log, held logs.Stored, names []string) {
+	retrying, cancel := context.WithTimeout(ctx, pauseTimeout)
+	defer cancel()
+	var failure error
+	pause := func(name string) (done bool) {
+		err := held.PauseConsumer(ctx, name)
+		if err == nil || errors.Is(err, broker.ErrNoConsumer) {
+			return true
 		}
+		failure = err
+		return false
+	}
+	paused := sys.Poll(retrying, pauseTimeout/10, func() bool {
+		names = slices.DeleteFunc(names, pause)
+		return len(names) == 0
+	})
+	if !paused {
+		log.Logger.Warn(notPaused, "groups", len(names), "error", failure)
 	}
 }
 
@@ -137,19 +166,20 @@ func (c *Coordinator) Run(ctx context.Context) {
 	}
 	cancel()
 	c.knownOnce.Do(func() { close(c.known) })
-	c.save()
+	retry := c.save(ctx)
 	for {
 		select {
 		case <-ctx.Done():
-			c.saveWith(c.Positions.SaveSnapshot) // an older version does not read the journal
+			c.saveOnce(c.Positions.SaveSnapshot) // an older version does not read the journal
 			return
 		case <-c.Positions.Dirty():
+		case <-retry:
 		}
 		for _, wake := range wakers.Range {
 			wake.(sys.Signal).Notify()
 		}
 		if sys.Sleep(ctx, syncInterval) {
-			c.save()
+			retry = c.save(ctx)
 		}
 	}
 }
@@ -165,15 +195,28 @@ func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered 
 	answered.Notify()
 }
 
-func (c *Coordinator) save() { c.saveWith(c.Positions.Save) }
-
-func (c *Coordinator) saveWith(save func(file string) error) {
-	if c.Positions.isUnused() {
-		return
+// save stores the positions. If that fails, the channel signals when to retry.
+func (c *Coordinator) save(ctx context.Context) (retry <-chan time.Time) {
+	err := c.saveWith(c.Positions.Save)
+	sys.Task{Name: "save consumer group positions"}.Report(ctx, err)
+	if err != nil {
+		return time.After(time.Second)
 	}
-	if err := save(filepath.Join(c.Config.Data, File)); err != nil {
+	return nil
+}
+
+// saveOnce stores the positions for a caller that cannot retry.
+func (c *Coordinator) saveOnce(save func(file string) error) {
+	if err := c.saveWith(save); err != nil {
 		c.Log.Warn("could not save consumer group positions", "error", err)
 	}
+}
+
+func (c *Coordinator) saveWith(save func(file string) error) error {
+	if c.Positions.isUnused() {
+		return nil
+	}
+	return save(filepath.Join(c.Config.Data, File))
 }
 
 // fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
@@ -187,6 +230,7 @@ func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 		if err == nil {
 			known, err = c.Positions.Apply(answer)
 		}
+		sys.Task{Name: "fetch consumer group positions", Peer: string(region)}.Report(ctx, err)
 		if err != nil {
 			sys.Sleep(ctx, syncInterval)
 			continue
@@ -207,8 +251,8 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 		all := sibling || time.Since(relayed) >= relayInterval
 		messages, next := c.Positions.Update(cursor, all)
 		err := c.sendAll(ctx, region, messages)
+		sys.Task{Name: "send consumer group positions", Peer: string(region)}.Report(ctx, err)
 		if err != nil {
-			c.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
 			sys.Sleep(ctx, syncInterval)
 			continue
 		}

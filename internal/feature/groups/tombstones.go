@@ -200,9 +200,7 @@ func (t Tombstones) Run(ctx context.Context) {
 		stepCtx, cancel := context.WithTimeout(ctx, expiryTimeout)
 		err := t.step(stepCtx)
 		cancel()
-		if err != nil && ctx.Err() == nil {
-			t.Log.Debug("could not expire deleted consumer groups, retrying", "error", err)
-		}
+		sys.Task{Name: "expire deleted consumer groups"}.Report(ctx, err)
 		held, _ := t.Positions.tombstones()
 		if held < warnTombstones || time.Since(warned) < warnInterval {
 			continue

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -115,7 +116,7 @@ func (w *logWorker) stopWatching() {
 	}
 }
 
-// pauseTimeout limits pauseOnExit.
+// pauseTimeout limits pauseOnExit, and the retries of pauseConsumers.
 const pauseTimeout = time.Second
 
 // pauseOnExit pauses the consumers of a former master. The new master has its own, and members that are still connected
@@ -126,14 +127,13 @@ func (w *logWorker) pauseOnExit() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pauseTimeout)
 	defer cancel()
+	var running []string
 	for name, c := range w.consumers {
-		if c.Paused {
-			continue
-		}
-		if err := w.held.PauseConsumer(ctx, name); err != nil {
-			w.Logger.Debug("could not pause a consumer", "group", name, "error", err)
+		if !c.Paused {
+			running = append(running, name)
 		}
 	}
+	pauseConsumers(ctx, w.Log, w.held, running)
 }
 
 // round reconciles all groups, or only those that have changed, and reports whether any group needs further rounds.
@@ -148,6 +148,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		w.forgetOthers()
 	}
 	w.duplicates = roundSearch{}
+	var probeErr error
 	for _, g := range w.on {
 		state := w.known[g.Name]
 		if state == nil {
@@ -158,6 +159,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 			continue
 		}
 		active = true
+		probeErr = cmp.Or(probeErr, state.probeErr)
 		changed := state.revision != g.Revision || w.share(g).Turn != state.turn
 		due := all || changed || state.inTransition(g)
 		if !due || time.Now().Before(state.retry) {
@@ -166,6 +168,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		r := reconciler{w, g, state}
 		r.reportProblem(ctx, r.update(ctx))
 	}
+	w.Task("check for messages without deliveries left").Report(ctx, probeErr)
 	return active
 }
 

@@ -37,14 +37,10 @@ func (a PurgeApplier) Work(ctx context.Context, log *logs.Log) {
 		return
 	}
 	c := newPurgedCopy(a.Service, log)
-	lastLogged := ""
 	for delay := minPurgeInterval; ctx.Err() == nil; delay = min(2*delay, maxPurgeInterval) {
 		changed := a.Pending.changed.Receive()
 		more, err := c.apply(ctx)
-		if more && err != nil && ctx.Err() == nil && err.Error() != lastLogged {
-			lastLogged = err.Error()
-			log.Logger.Warn("could not apply a purge completely, retrying", "error", err)
-		}
+		log.Task("apply purges").Report(ctx, err)
 		var due <-chan time.Time
 		if more || err != nil {
 			due = time.After(delay)

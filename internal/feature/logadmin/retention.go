@@ -31,8 +31,9 @@ func (l Ledger) RunRetention(ctx context.Context) {
 			l.Store.Records.Counts.Changed.Store(true)
 			l.Log.Info("removed expired entries from the ledger", "entries", forgotten)
 		}
-		if err != nil && ctx.Err() == nil {
-			l.Log.Warn("could not remove expired entries from the ledger, retrying", "error", err)
+		sys.Task{Name: "remove expired entries from the ledger"}.Report(ctx, err)
+		if err != nil {
+			interval = minRetentionInterval
 		}
 	}
 }

@@ -65,14 +65,13 @@ type RetiredLogs struct {
 	wake sys.Signal
 
 	// Owned by Run.
-	paused  map[geo.CommitLog]bool   // its consumers are paused
-	lastErr map[geo.CommitLog]string // last error
-	purged  map[geo.CommitLog]*purgedCopy
+	paused map[geo.CommitLog]bool // its consumers are paused
+	purged map[geo.CommitLog]*purgedCopy
 }
 
 // NewRetiredLogs returns a RetiredLogs. The broker must be running.
 func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
-	return &RetiredLogs{RetiredDeps: deps, wake: sys.NewSignal(), paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}, purged: map[geo.CommitLog]*purgedCopy{}}
+	return &RetiredLogs{RetiredDeps: deps, wake: sys.NewSignal(), paused: map[geo.CommitLog]bool{}, purged: map[geo.CommitLog]*purgedCopy{}}
 }
 
 // Run maintains retired logs until ctx is cancelled.
@@ -86,6 +85,7 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 			r.syncFormerOrigins(held)
 		}
 		open := false
+		failed := err
 		for i := range held {
 			if !r.Retired(held[i].ID) {
 				delete(r.paused, held[i].ID)
@@ -97,10 +97,11 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 			log := r.Node.Retired(held[i].ID)
 			r.pauseOnce(ctx, log)
 			err := errors.Join(r.reconcile(ctx, log, &held[i]), r.applyPurges(ctx, log, &held[i]))
-			if r.isNewError(log.ID, err) && ctx.Err() == nil {
-				log.Logger.Warn("could not maintain an unconfigured log, retrying", "error", err)
+			if err != nil {
+				failed = fmt.Errorf("%s: %w", log.ID, err)
 			}
 		}
+		sys.Task{Name: "maintain the logs that are no longer configured"}.Report(ctx, failed)
 		if err == nil && !open {
 			r.admit()
 		}
@@ -114,17 +115,6 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 
 // Wake makes Run look for retired logs at once, after the configuration has changed.
 func (r *RetiredLogs) Wake() { r.wake.Notify() }
-
-// isNewError records err and reports whether it differs from the previous one.
-func (r *RetiredLogs) isNewError(id geo.CommitLog, err error) bool {
-	text := ""
-	if err != nil {
-		text = err.Error()
-	}
-	before := r.lastErr[id]
-	r.lastErr[id] = text
-	return text != "" && text != before
-}
 
 // admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
 // slave blocks producers anyway.

@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,7 +140,7 @@ func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why stri
 
 // Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
 // until the new ones are ready.
-func (m *Manager) Advance(ctx context.Context) {
+func (m *Manager) Advance(ctx context.Context) (failed error) {
 	for _, log := range m.Configured.All() {
 		now, _ := m.Known(log.Name, m.Config.Region)
 		if !m.known.isReady(log.Name, now.Number) && m.prepared(ctx, now) {
@@ -147,21 +148,24 @@ func (m *Manager) Advance(ctx context.Context) {
 		}
 		if m.known.routedBefore(log.Name, now.Number) {
 			if err := m.route(log); err != nil {
-				m.Log.Error("could not route messages to the log's current queues, retrying", "log", log.Name, "error", err)
+				failed = fmt.Errorf("route messages to the current queues of %s: %w", log.Name, err)
 			}
 		}
 	}
 	var advancing sync.WaitGroup
-	defer advancing.Wait()
-	for _, q := range m.Node.Queues() {
+	queues := m.Node.Queues()
+	errs := make([]error, len(queues))
+	for i, q := range queues {
 		if now, _ := m.Known(q.ID.Log, m.Config.Region); q.ledLocally() && q.reached.Load() < now.Number {
 			advancing.Go(func() {
 				if err := q.advanceOpen(ctx, now); err != nil && ctx.Err() == nil {
-					q.Logger.Error("could not close the queue for its log's new number of queues, retrying", "error", err)
+					errs[i] = fmt.Errorf("close the queue %s: %w", q.ID, err)
 				}
 			})
 		}
 	}
+	advancing.Wait()
+	return errors.Join(failed, cmp.Or(errs...))
 }
 
 // prepared reports whether all queues that the generation activates are ready for it.

@@ -67,9 +67,12 @@ func (m *Manager) WatchBrokers(ctx context.Context) {
 	if !slices.ContainsFunc(m.Node.Queues(), func(q *Queue) bool { return q.Pinned }) {
 		return
 	}
+	task := sys.Task{Name: "route messages around unreachable brokers"}
 	for before := []string(nil); sys.Sleep(ctx, brokerPollInterval); {
 		reachable, err := m.Broker.Neighbours()
 		if err != nil {
+			task.Report(ctx, err)
+			before = nil
 			continue
 		}
 		for _, q := range m.Node.Queues() {
@@ -81,12 +84,14 @@ func (m *Manager) WatchBrokers(ctx context.Context) {
 			continue
 		}
 		before = reachable
+		var failed error
 		for _, log := range m.Configured.All() {
 			if err := m.route(log); err != nil {
-				m.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
+				failed = fmt.Errorf("%s: %w", log.Name, err)
 				before = nil
 			}
 		}
+		task.Report(ctx, failed)
 	}
 }
 

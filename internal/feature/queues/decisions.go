@@ -192,14 +192,9 @@ func (m *Manager) recall(ctx context.Context, seen logs.Generation) {
 		return
 	}
 	m.Tasks.Go(func() {
-		for ctx.Err() == nil {
-			err := m.recallNow(ctx, seen)
-			if err == nil {
-				return
-			}
-			m.Log.Warn("could not apply a change of a log's queues, retrying", "log", seen.Log, "error", err)
-			sys.Sleep(ctx, retryDelay)
-		}
+		first := geo.CommitLog{Log: seen.Log, Origin: m.Config.Region}
+		task := sys.Task{Name: "apply a change of a log's queues", Log: first.Stream()}
+		task.Retry(ctx, retryDelay, func() error { return m.recallNow(ctx, seen) })
 	})
 }
 

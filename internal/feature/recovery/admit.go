@@ -102,10 +102,12 @@ const (
 // writers need, and announces the offsets that they may write. A leader change during that, or a late configuration
 // update by a former leader, can leave the log without either.
 func (origin *Origin) WatchFence(ctx context.Context) {
+	task := origin.Task("maintain the control log's fence")
 	kept := false
 	for sys.Sleep(ctx, controlFenceInterval) {
 		if !origin.manager.Role.Writes(ctx, origin.Log) {
 			kept = false
+			task.Report(ctx, nil)
 			continue
 		}
 		held := origin.Stored()
@@ -115,9 +117,8 @@ func (origin *Origin) WatchFence(ctx context.Context) {
 			err = origin.KeepFenced(short, held)
 			cancel()
 		}
-		if kept = err == nil; !kept && ctx.Err() == nil {
-			origin.Logger.Warn("could not maintain the control log's fence, retrying", "error", err)
-		}
+		kept = err == nil
+		task.Report(ctx, err)
 	}
 }
 

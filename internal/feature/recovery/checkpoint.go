@@ -50,9 +50,12 @@ func (origin *Origin) MustReopen(ctx context.Context) bool {
 
 // shareCheckpoint sends the checkpoint to the cluster, if that is due.
 func (origin *Origin) shareCheckpoint(ctx context.Context) {
-	if err := origin.share(ctx, origin.Stored()); err != nil && ctx.Err() == nil {
-		origin.Logger.Debug("could not send the queue's checkpoint to the cluster, retrying", "error", err)
-	}
+	origin.Task("send a queue's checkpoint to the cluster").Retry(ctx, retryDelay, func() error {
+		if !origin.Opened() || !origin.Leads.Load() {
+			return nil
+		}
+		return origin.share(ctx, origin.Stored())
+	})
 }
 
 // share sends the cluster the ceiling of a queue that only this broker stores. It doubles the checkpoint's headroom, so

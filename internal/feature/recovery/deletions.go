@@ -64,11 +64,9 @@ func (origin *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
 		}
 		pending, err := origin.syncDeletions(ctx, held, origin.Regions())
 		origin.deleting.Unlock()
+		origin.Task("fetch the deletions of other regions").Report(ctx, err)
 		if err == nil && len(pending) == 0 {
 			return
-		}
-		if err != nil && ctx.Err() == nil {
-			origin.Logger.Warn("could not fetch the deletions of other regions, retrying", "error", err)
 		}
 	}
 }

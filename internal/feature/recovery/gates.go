@@ -2,7 +2,10 @@ package recovery
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // fenceRetryInterval is the delay before fencing or unfencing is retried. In a cluster, all logs are checked at this
@@ -24,15 +27,17 @@ func (m *Manager) SyncFences(ctx context.Context) {
 		case <-timer.C:
 		case <-m.Gate.Changed():
 		}
-		done := true // if the node is not active, the next recovery consults the gate
+		var queueErr, fenceErr error // if the node is not active, the next recovery consults the gate
 		m.Role.WithinRole(ctx, func(ctx context.Context) {
-			m.Queues.Advance(ctx)
-			done = m.syncAll(ctx)
+			queueErr = m.Queues.Advance(ctx)
+			fenceErr = m.syncAll(ctx)
 		})
+		sys.Task{Name: "change the number of queues"}.Report(ctx, queueErr)
+		sys.Task{Name: "fence or unfence a log"}.Report(ctx, fenceErr)
 		switch {
 		case m.Queues.Waiting():
 			timer.Reset(queuePollInterval)
-		case !done || m.Role.SharesStreams():
+		case queueErr != nil || fenceErr != nil || m.Role.SharesStreams():
 			timer.Reset(fenceRetryInterval)
 		default:
 			timer.Stop()
@@ -40,19 +45,15 @@ func (m *Manager) SyncFences(ctx context.Context) {
 	}
 }
 
-// syncAll reports whether the fences of all open logs match their gates.
-func (m *Manager) syncAll(ctx context.Context) (done bool) {
-	done = true
+// syncAll makes the fences of all open logs match their gates, and returns the last error.
+func (m *Manager) syncAll(ctx context.Context) (failed error) {
 	for _, origin := range m.Workers.Origins() {
 		if !origin.IsOrigin() || origin.ID.Control() || origin.queue.Former() || !origin.Opened() || !origin.Leads.Load() {
 			continue
 		}
 		if err := origin.SyncFence(ctx, origin.Gate.Why()); err != nil {
-			done = false
-			if ctx.Err() == nil {
-				origin.Logger.Error("could not fence or unfence the log, retrying", "error", err)
-			}
+			failed = fmt.Errorf("%s: %w", origin.ID, err)
 		}
 	}
-	return done
+	return failed
 }

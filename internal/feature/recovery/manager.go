@@ -51,7 +51,7 @@ type Regions interface {
 
 // Queues moves the open queues that this node leads to their logs' current generations.
 type Queues interface {
-	Advance(context.Context)
+	Advance(context.Context) error
 	// Waiting reports whether any queue has not reached its generation yet.
 	Waiting() bool
 }

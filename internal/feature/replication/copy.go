@@ -58,9 +58,7 @@ func (c *Copy) checkIntegrity(ctx context.Context) {
 	m.reason = corruptReason
 	defer c.showRepair("", false)
 	for whole := false; sys.Sleep(ctx, integrityInterval); {
-		if err := c.manager.Master.SkipTrimmed(ctx, c.Log); err != nil && ctx.Err() == nil {
-			c.Logger.Warn("could not advance the copy to the first offset of its master's log, retrying", "error", err)
-		}
+		c.Task("advance its copy to the master's first offset").Report(ctx, c.manager.Master.SkipTrimmed(ctx, c.Log))
 		if whole && !c.looksCorrupt() {
 			continue
 		}

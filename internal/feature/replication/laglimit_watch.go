@@ -42,15 +42,19 @@ func (l *LagLimiter) Watch(ctx context.Context) {
 func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated) {
 	defer l.release()
 	ends := map[geo.Region]geo.Offset{}
+	task := l.Task("enforce max_unreplicated")
+	defer task.Report(ctx, nil)
 	var th throttle
 	last := time.Now()
 	for ; sys.Sleep(ctx, LagPollInterval); l.refuse() {
 		if !l.Opened() || !l.Leads.Load() {
+			task.Report(ctx, nil)
 			th = throttle{}
 			l.setDelay(0)
 			continue
 		}
 		extent, err := l.Stored().Extent(ctx)
+		task.Report(ctx, err)
 		if err != nil {
 			continue
 		}

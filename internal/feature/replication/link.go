@@ -68,6 +68,7 @@ func (c *Copy) runLink(ctx context.Context) {
 		}
 	}
 	c.Link.SetHolders(holders, noOrigin)
+	watching.Go(func() { c.watchProgress(working) })
 	c.Link.Run(working)
 }
 

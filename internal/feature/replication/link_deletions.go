@@ -21,7 +21,7 @@ func (p deletionPoller) run(ctx context.Context) {
 	if p.ID.Compacted() {
 		return // its first offset advances when a key is overwritten, and the replica needs the new value first
 	}
-	lastLogged := ""
+	task := p.Task("apply deletions to a replica whose link is stopped")
 	for sys.Tick(ctx, p.manager.Config.Link.Heartbeat) {
 		link := p.Link.Status()
 		// The origin refuses every session of a link that its retention has overtaken. Trimming would empty that replica,
@@ -30,20 +30,12 @@ func (p deletionPoller) run(ctx context.Context) {
 		// The link does not prefer an origin that has left the log's regions, which can still delete entries.
 		formerOrigin := p.NoOrigin() && slices.Contains(p.linkHolders(), p.ID.Origin)
 		if !overtaken && !formerOrigin && !p.linkSuspended() {
-			lastLogged = ""
+			task.Report(ctx, nil)
 			continue
 		}
 		// A replica that has diverged may have the only copy of its entries.
 		trim := !overtaken && !link.Cause.Contradicts()
-		err := p.applyDeletions(ctx, trim)
-		if err == nil || ctx.Err() != nil {
-			lastLogged = ""
-			continue
-		}
-		if err.Error() != lastLogged {
-			lastLogged = err.Error()
-			p.Logger.Warn("deletions do not reach the replica while its link is stopped, retrying", "error", err)
-		}
+		task.Report(ctx, p.applyDeletions(ctx, trim))
 	}
 }
 

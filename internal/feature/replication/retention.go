@@ -28,18 +28,17 @@ func (r localRetention) run(ctx context.Context) {
 	if r.IsOwn() || r.ID.Compacted() {
 		return
 	}
-	lastLogged := ""
+	task := r.Task("remove expired entries")
 	for ctx.Err() == nil {
 		reconfigured := r.Reconfigured()
 		table, decided := r.manager.Tuning.Decisions.Now()
 		var due <-chan time.Time
 		if origin := table.Of(r.ID.Origin); r.applies(origin) {
 			next, err := r.trim(ctx, origin)
-			if err != nil && ctx.Err() == nil && err.Error() != lastLogged {
-				lastLogged = err.Error()
-				r.Logger.Warn("could not remove expired entries, retrying", "error", err)
-			}
+			task.Report(ctx, err)
 			due = time.After(min(max(next, minRetentionInterval), maxRetentionInterval))
+		} else {
+			task.Report(ctx, nil)
 		}
 		select {
 		case <-due:

@@ -122,14 +122,12 @@ func (c *Copy) Scrub(ctx context.Context) {
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
 	var overlay *scrub.Overlay
-	for {
-		var err error
-		if overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID)); err == nil {
-			break
-		}
-		if !sys.Sleep(ctx, scrubPollInterval) {
-			return
-		}
+	opened := c.Task("load the patches of a log").Retry(ctx, scrubPollInterval, func() (err error) {
+		overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID))
+		return err
+	})
+	if !opened {
+		return
 	}
 	c.Store.Overlays.Put(c.ID, overlay)
 	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64), new(atomic.Bool)}
@@ -152,11 +150,16 @@ func (c *Copy) others() []geo.Region {
 	return slices.DeleteFunc(c.linkHolders(), func(r geo.Region) bool { return r == c.Region })
 }
 
-// reportCorruption records an event for each corrupt block.
+// reportCorruption records an event for each corrupt block, and reports a scrubber that cannot work.
 func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	reported := map[geo.Block]string{}
 	for sys.Sleep(ctx, scrubPollInterval) {
 		status := scrubber.Status()
+		var err error
+		if status.Problem != "" && len(status.Broken) == 0 { // corrupt blocks are a problem of their own
+			err = errors.New(status.Problem)
+		}
+		c.Task("scrub a log").Report(ctx, err)
 		for _, failure := range status.Broken {
 			if text := failure.String(); reported[failure.Block] != text {
 				reported[failure.Block] = text

@@ -86,23 +86,23 @@ func NewCommits(region geo.Region, node string, logs ControlLogs, log *slog.Logg
 
 // load reads the stored records. Until then a missing offset would make a consumer start at the end of its queue.
 func (c *Commits) load(ctx context.Context) {
-	read := func() bool { return c.logs.Read(ctx, c.Read) == nil } // the broker may have no leader yet
-	if sys.Poll(ctx, 250*time.Millisecond, read) {
+	task := sys.Task{Name: "load the offsets of RocketMQ consumers"}
+	read := func() error { return c.logs.Read(ctx, c.Read) } // the broker may have no leader yet
+	if task.Retry(ctx, 250*time.Millisecond, read) {
 		close(c.loaded)
 	}
 }
 
 // Run writes new commits and prunes old ones until ctx is cancelled. A node without a listener needs it for its replicas.
 func (c *Commits) Run(ctx context.Context) {
+	var err error
 	for sys.Tick(ctx, commitInterval) {
 		c.Flush(ctx)
-		if !c.needsPruning() {
+		if err == nil && !c.needsPruning() {
 			continue
 		}
-		err := c.logs.Prune(ctx, []control.Kind{control.OffsetsCommitted}, func(control.Record) bool { return false })
-		if err != nil && ctx.Err() == nil {
-			c.log.Warn("could not delete the replaced offsets of RocketMQ consumers, will retry", "error", err)
-		}
+		err = c.logs.Prune(ctx, []control.Kind{control.OffsetsCommitted}, func(control.Record) bool { return false })
+		sys.Task{Name: "delete the replaced offsets of RocketMQ consumers"}.Report(ctx, err)
 	}
 }
 

@@ -98,19 +98,22 @@ func (reg *Registry) OrderLogs() (all []configs.Log) {
 
 // Run reads the stored control logs, and then starts the order logs that become necessary, until ctx is cancelled.
 func (reg *Registry) Run(ctx context.Context) {
-	read := func() bool { return reg.node.ReadControlLogs(ctx, reg.Read) == nil } // the broker may have no leader yet
-	if !sys.Poll(ctx, retryInterval, read) {
+	load := sys.Task{Name: "load stream sequences"}
+	read := func() error { return reg.node.ReadControlLogs(ctx, reg.Read) } // the broker may have no leader yet
+	if !load.Retry(ctx, retryInterval, read) {
 		return
 	}
 	close(reg.loaded)
 	for {
 		var retry <-chan time.Time
+		var failed error
 		for _, log := range reg.OrderLogs() {
 			if err := reg.node.StartLog(ctx, log); err != nil && ctx.Err() == nil {
-				reg.shared.Log.Error("could not start an order log, retrying", "log", log.Name, "error", err)
-				retry = time.After(time.Minute)
+				failed = fmt.Errorf("%s: %w", log.Name, err)
+				retry = time.After(sys.ReportAfter)
 			}
 		}
+		sys.Task{Name: "start an order log"}.Report(ctx, failed)
 		select {
 		case <-ctx.Done():
 			return

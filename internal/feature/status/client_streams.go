@@ -119,9 +119,7 @@ func (c *ClientStreams) publish(ctx context.Context) {
 // Run monitors the streams until ctx is cancelled.
 func (c *ClientStreams) Run(ctx context.Context) {
 	for ClientStreamRefusal(c.Config) == "" && ctx.Err() == nil {
-		if err := c.check(ctx); err != nil && ctx.Err() == nil {
-			c.Log.Warn("could not check client streams, retrying", "error", err)
-		}
+		sys.Task{Name: "check client streams"}.Report(ctx, c.check(ctx))
 		sys.Tick(ctx, checkInterval)
 	}
 }

@@ -37,9 +37,8 @@ func (m *LeafMonitor) Run(ctx context.Context) {
 		seen, err := m.Broker.Leafs(ctx, m.Configured.Topics())
 		if err == nil {
 			m.update(seen)
-		} else if ctx.Err() == nil {
-			m.Log.Warn("could not list leaf nodes, retrying", "error", err)
 		}
+		sys.Task{Name: "list leaf nodes"}.Report(ctx, err)
 		sys.Sleep(ctx, pollInterval)
 	}
 }

@@ -305,11 +305,9 @@ func (b *Builder) prune(ctx context.Context) {
 	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
 	for ctx.Err() == nil {
 		err := f.runOnce(ctx)
+		sys.Task{Name: "remove deleted entries from a merged view", Log: b.View.Stream()}.Report(ctx, err)
 		if err == nil && f.busy {
 			continue
-		}
-		if err != nil && ctx.Err() == nil {
-			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
 		}
 		sys.Sleep(ctx, pruneInterval)
 	}

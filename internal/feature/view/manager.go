@@ -73,6 +73,8 @@ func viewOf(log geo.LogName) geo.CommitLog {
 // Drop removes a log's view, and retries until it succeeds.
 func (m *Manager) Drop(ctx context.Context, log geo.LogName) {
 	id := viewOf(log)
+	task := sys.Task{Name: "remove a merged view", Log: id.Stream()}
+	defer task.Report(ctx, nil)
 	for ctx.Err() == nil {
 		_, err := m.Broker.Lookup(ctx, id)
 		if errors.Is(err, broker.ErrNoLog) {
@@ -82,8 +84,8 @@ func (m *Manager) Drop(ctx context.Context, log geo.LogName) {
 			m.Log.Info("removing the merged view, which is no longer configured", "log", id.Stream())
 			err = m.Remove(ctx, id)
 		}
-		if err != nil && ctx.Err() == nil {
-			m.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
+		task.Report(ctx, err)
+		if err != nil {
 			sys.Sleep(ctx, time.Second/2)
 		}
 	}

@@ -14,11 +14,16 @@ import (
 func (b *Builder) read(ctx context.Context, log geo.CommitLog, from geo.Offset, to chan<- batch) {
 	for ctx.Err() == nil {
 		err := b.readOn(ctx, log, &from, to)
-		if ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
-			b.Logger.Debug("could not read a log for the merged view, retrying", "log", log.Stream(), "from", from, "error", err)
+		if errors.Is(err, mirror.ErrNoLog) {
+			err = nil // its link has yet to create the replica
 		}
+		readTask(log).Report(ctx, err)
 		sys.Sleep(ctx, retryDelay)
 	}
+}
+
+func readTask(log geo.CommitLog) sys.Task {
+	return sys.Task{Name: "read a log for its merged view", Log: log.Stream()}
 }
 
 func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offset, to chan<- batch) error {
@@ -35,6 +40,7 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 		return err
 	}
 	defer reader.Close()
+	defer readTask(log).Connected(ctx)()
 	for {
 		some, err := reader.Next(ctx)
 		if err != nil {

@@ -118,7 +118,7 @@ func (d *Detector) Run(ctx context.Context) {
 	defer d.disk.close()
 	completed := 0 // consecutive probes without a stall
 	for sys.Tick(ctx, probeTicks*tickInterval) {
-		if d.probe() {
+		if d.probe(ctx) {
 			completed = 0
 			continue
 		}
@@ -130,7 +130,7 @@ func (d *Detector) Run(ctx context.Context) {
 }
 
 // probe blocks until one write has returned, and reports whether it stalled.
-func (d *Detector) probe() (stalled bool) {
+func (d *Detector) probe(ctx context.Context) (stalled bool) {
 	began := time.Now()
 	writes := d.disk.writtenSectors()
 	done := make(chan error, 1)
@@ -144,9 +144,7 @@ func (d *Detector) probe() (stalled bool) {
 	for {
 		select {
 		case err := <-done:
-			if err != nil {
-				d.cfg.Log.Debug("could not write to the data directory", "directory", d.cfg.Dir, "error", err)
-			}
+			sys.Task{Name: "write to its data directory"}.Report(ctx, err)
 			return stalled
 		case <-ticker.C:
 		}

@@ -156,3 +156,6 @@ func (l *Log) ConsumerRegions() []geo.Region {
 	}
 	return l.Regions()
 }
+
+// Task returns the background task of that name for this log.
+func (l *Log) Task(name string) sys.Task { return sys.Task{Name: name, Log: l.ID.Stream()} }

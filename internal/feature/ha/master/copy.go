@@ -91,9 +91,11 @@ const settleInterval = 200 * time.Millisecond
 // master's log ended since the copy was started or rebuilt. Under load the lag may never be zero.
 func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	l := o.of(log)
+	task := log.Task("record that its copy is complete")
 	var goal geo.Offset // the master's last offset when this copy began to follow it
 	for sys.Sleep(ctx, settleInterval) {
 		if l.settled() {
+			task.Report(ctx, nil)
 			goal = 0
 			continue
 		}
@@ -108,17 +110,20 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 		if s.Applied < goal {
 			continue
 		}
-		held, err := l.Lookup(ctx)
-		if err != nil {
-			continue
-		}
-		if missing, err := held.Unexplained(ctx); err != nil || len(missing) > 0 {
-			continue
-		}
-		if err := l.DataDir.SettleReplica(ctx, l.ID); err != nil {
-			l.Logger.Warn("could not record that the copy is complete, retrying", "error", err)
-		}
+		task.Report(ctx, l.settleIfComplete(ctx))
 	}
+}
+
+func (l *ownLog) settleIfComplete(ctx context.Context) error {
+	held, err := l.Lookup(ctx)
+	if err != nil {
+		return err
+	}
+	missing, err := held.Unexplained(ctx)
+	if err != nil || len(missing) > 0 {
+		return err
+	}
+	return l.DataDir.SettleReplica(ctx, l.ID)
 }
 
 func (l *ownLog) settled() bool {

@@ -131,12 +131,10 @@ func (m *Member) begin(ctx context.Context, master bool) {
 
 // answer starts serving the links of other regions.
 func (m *Member) answer(ctx context.Context) {
-	sys.Poll(ctx, answerRetryDelay, func() bool {
-		err := m.ServeLinks(ctx)
-		if err != nil && ctx.Err() == nil {
-			m.Log.Error("other regions cannot reach this master, retrying", "error", err)
-		}
-		return err == nil
+	task := sys.Task{Name: "serve the links of other regions"}
+	task.Retry(ctx, answerRetryDelay, func() error {
+		defer task.Connected(ctx)()
+		return m.ServeLinks(ctx)
 	})
 }
 

@@ -187,6 +187,14 @@ func (m *Member) offline() (copies []api.Copy) {
 	return copies
 }
 
+// Unavailable reports whether peer names an offline node of this region, or this region while it has no master.
+func (m *Member) Unavailable(peer string) bool {
+	if peer == string(m.Config.Region) {
+		return m.Master() == ""
+	}
+	return slices.ContainsFunc(m.offline(), func(c api.Copy) bool { return c.Node == peer })
+}
+
 // Full returns why the region cannot hold that many more logs, or "".
 func (m *Member) Full(more int) string {
 	if more <= m.election.Status().FreeLogSlots {

@@ -168,9 +168,7 @@ func (b *Balancer) Run(ctx context.Context) {
 		} else if len(fit()) > 0 {
 			err = b.Broker.HandOver(ctx, fit().has, func(int, int) {})
 		}
-		if err != nil && ctx.Err() == nil {
-			b.Log.Debug("could not transfer leadership, retrying", "error", err)
-		}
+		sys.Task{Name: "transfer leaderships to other brokers"}.Report(ctx, err)
 	}
 }
 

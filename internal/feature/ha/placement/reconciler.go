@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"geomq/broker"
@@ -45,7 +44,12 @@ func (r *Reconciler) Run(ctx context.Context) {
 		if err != nil || !reflect.DeepEqual(own, before) {
 			before, quiet = own, 0
 		}
-		if (quiet < idleRounds || quiet%idleRounds == 0) && !r.reconcile(ctx) {
+		if quiet >= idleRounds && quiet%idleRounds != 0 {
+			continue
+		}
+		settled, err := r.reconcile(ctx)
+		sys.Task{Name: "maintain the copies of its logs"}.Report(ctx, err)
+		if !settled || err != nil {
 			quiet = 0
 		}
 	}
@@ -55,30 +59,31 @@ func (r *Reconciler) Run(ctx context.Context) {
 const idleRounds = 4
 
 // reconcile runs one comparison, and reports whether all logs have their copies and these equal the leader's.
-func (r *Reconciler) reconcile(ctx context.Context) (settled bool) {
+func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error) {
 	held, err := r.Broker.CommitLogs(ctx)
 	if err != nil {
-		return false // an election is in progress, or the broker is stopping
+		return false, err // an election is in progress, or the broker is stopping
 	}
 	r.rates.sample(held, time.Now())
 	own, err := r.Broker.OwnCopies()
 	if err != nil {
-		return false
+		return false, err
 	}
 	settled = true
 	for _, h := range held {
-		if err := r.adjustCopies(ctx, h); err != nil && ctx.Err() == nil {
-			settled = false
-			r.Log.Debug("could not adjust the number of copies of a log, retrying", "error", err)
+		if err := r.adjustCopies(ctx, h); err != nil {
+			failed = fmt.Errorf("adjust the number of copies of %s: %w", h.ID, err)
 		}
 		mine, ok := own[h.ID]
 		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.InSync })
 		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Config.Node {
 			continue
 		}
-		r.repair(ctx, h, r.corruption.compare(h.ID, mine.Extent, h.Extent))
+		if err := r.repair(ctx, h, r.corruption.compare(h.ID, mine.Extent, h.Extent)); err != nil {
+			failed = fmt.Errorf("repair the corrupt copy of %s: %w", h.ID, err)
+		}
 	}
-	return settled
+	return settled, failed
 }
 
 // adjustCopies sets the number of copies of a log to the configured one. A broker may have been added, and older
@@ -103,7 +108,7 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
 
 // repair rebuilds the local copy if it is missing entries that the leader has. If the leader is missing entries, this
 // broker takes over, and the former leader then detects its own corruption.
-func (r *Reconciler) repair(ctx context.Context, held broker.Held, missing int64) {
+func (r *Reconciler) repair(ctx context.Context, held broker.Held, missing int64) error {
 	var err error
 	switch {
 	case missing > 0:
@@ -117,9 +122,7 @@ func (r *Reconciler) repair(ctx context.Context, held broker.Held, missing int64
 		r.Log.Warn("the master's copy is corrupt: this broker takes over", "log", held.ID, "lacking", -missing, "master", held.Leader)
 		err = r.Broker.TakeLead(ctx, held.ID)
 	}
-	if err != nil && ctx.Err() == nil {
-		r.Log.Error("could not repair a corrupt copy, retrying", "log", held.ID, "error", strings.TrimSpace(err.Error()))
-	}
+	return err
 }
 
 // TakeRestartRequest returns an error once for each required broker restart.
