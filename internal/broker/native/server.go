@@ -123,10 +123,20 @@ func (s *Server) CreateOrigin(ctx context.Context, name string, subjects ...stri
 	return nil
 }
 
+// hubTimeout limits AwaitHub, and hubRequestTimeout each of its requests.
+const (
+	hubTimeout        = time.Minute
+	hubRequestTimeout = 10 * time.Second
+)
+
 // AwaitHub waits until a leaf can reach its hub's JetStream, so that a mirror would start immediately.
 func (s *Server) AwaitHub(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, hubTimeout)
+	defer cancel()
 	responds := func() bool {
-		_, err := s.conn.RequestWithContext(ctx, "$JS."+hubDomain+".API.INFO", nil)
+		attempt, cancel := context.WithTimeout(ctx, hubRequestTimeout)
+		defer cancel()
+		_, err := s.conn.RequestWithContext(attempt, "$JS."+hubDomain+".API.INFO", nil)
 		return err == nil
 	}
 	if !sys.Poll(ctx, 10*time.Millisecond, responds) {

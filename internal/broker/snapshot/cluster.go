@@ -19,6 +19,13 @@ import (
 // chunk is the size of one restore message.
 const chunk = 48 << 10
 
+const (
+	// chunkTimeout limits the wait for the reply to a chunk.
+	chunkTimeout = time.Minute
+	// minRestoreRate is the lowest rate, in bytes of the archive per second, at which a working broker loads a stream.
+	minRestoreRate = 256 << 10
+)
+
 // send restores a stream in a cluster, and waits until all copies of it and its consumers are current.
 func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
 	conn := a.API.Conn
@@ -36,10 +43,12 @@ func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamCo
 		return err
 	}
 	piece := make([]byte, chunk)
+	var sent int64
 	for {
 		n, err := io.ReadFull(from, piece)
+		sent += int64(n)
 		if n > 0 {
-			if failed := sendChunk(ctx, conn, begun.DeliverSubject, piece[:n]); failed != nil {
+			if failed := sendChunk(ctx, conn, begun.DeliverSubject, piece[:n], chunkTimeout); failed != nil {
 				return failed
 			}
 		}
@@ -50,19 +59,26 @@ func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamCo
 			return err
 		}
 	}
-	if err := sendChunk(ctx, conn, begun.DeliverSubject, nil); err != nil {
+	// The server answers the last chunk only after it has loaded the whole stream.
+	loadTimeout := 5*chunkTimeout + time.Duration(sent/minRestoreRate)*time.Second
+	if err := sendChunk(ctx, conn, begun.DeliverSubject, nil, loadTimeout); err != nil {
 		return err
 	}
 	return a.awaitCopies(ctx, s)
 }
 
 // sendChunk sends one chunk and returns the server's error, if any. An empty chunk ends the restore.
-func sendChunk(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
+func sendChunk(ctx context.Context, conn *nats.Conn, to string, piece []byte, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	answer, err := conn.RequestWithContext(ctx, to, piece)
 	// The server's subscription can propagate later than its response. Retrying is safe, because the chunk was not
 	// delivered.
 	for began := time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < jsapi.Timeout && sys.Sleep(ctx, catchUpInterval); {
 		answer, err = conn.RequestWithContext(ctx, to, piece)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the broker did not reply within %s; check its disk, and repeat the restore: %w", timeout, err)
 	}
 	if err != nil {
 		return err

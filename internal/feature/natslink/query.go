@@ -21,6 +21,8 @@ const (
 	putSubject    = "geomq.put."
 	// redialDelay is how long a failed dial is cached, since many links query a region at the same time.
 	redialDelay = 300 * time.Millisecond
+	// defaultRequestTimeout limits a request whose context has no deadline.
+	defaultRequestTimeout = 30 * time.Second
 )
 
 // queryConn is the persistent connection for the requests to one region.
@@ -53,6 +55,11 @@ func (d *Dialer) Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, e
 // request tries a region's next broker if one has no responder: among brokers that do not form a cluster, only one
 // serves.
 func (d *Dialer) request(ctx context.Context, to geo.Region, request *nats.Msg) ([]byte, error) {
+	if _, limited := ctx.Deadline(); !limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, defaultRequestTimeout)
+		defer cancel()
+	}
 	a := d.queryConn(to)
 	for tries := len(d.Addresses(to)); ; tries-- {
 		nc, waited, err := a.connect(ctx, d, to)

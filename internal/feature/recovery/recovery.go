@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/geo"
@@ -146,6 +147,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		case machine.PutBack:
 			event, err = rec.putBack(ctx, step)
 		case machine.Open:
+			rec.reportWarnings()
 			rec.showStep("waits for the deletion records of other regions, and loads the message IDs of its deduplication window")
 			return rec.admit(ctx)
 		}
@@ -198,6 +200,19 @@ func (rec *recovery) report(decision machine.Decision) {
 	if isWait(decision) {
 		rec.origin.Event(control.LogOpening, text)
 	}
+}
+
+// reportWarnings tells the operator about replicas that have entries which the recovered log lacks.
+func (rec *recovery) reportWarnings() {
+	warnings := rec.machine.Warnings()
+	if len(warnings) == 0 {
+		return
+	}
+	l := rec.origin
+	text := strings.Join(warnings, " ")
+	l.Logger.Warn("a replica differs from the recovered log", "what", text)
+	// With its own key, the record is not replaced by the progress of the next recovery.
+	l.Events.Record(control.Record{Kind: control.LogOpening, Key: l.Key(control.LogOpening) + "/warnings", Log: l.ID.Stream(), Text: text})
 }
 
 func isWait(decision machine.Decision) bool {
