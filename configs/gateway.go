@@ -100,7 +100,7 @@ func (g *Gateway) fields() section {
 		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1h."},
 		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},
 		{"probe", spanOf(&g.Probe), "", "Time between two probes, 50ms to half of dead_after."},
-		{"dial_timeout", spanOf(&g.DialTimeout), "", "How long connecting to a backend may take, 100ms to 10s."},
+		{"dial_timeout", spanOf(&g.DialTimeout), "", "How long each step of connecting to a backend (TCP, INFO, TLS) may take, 100ms to 10s."},
 		{"drain_rate", integerOf(&g.DrainRate), "", "Clients moved per second and backend in a graceful drain."},
 		{"max_connections", integerOf(&g.MaxConnections), "", "Maximum number of open connections."},
 		{"tls", g.TLS.fields(), "", ""},

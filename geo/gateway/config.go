@@ -22,8 +22,8 @@ type Config struct {
 	Advertise []string
 	// ProbeEvery is the probe interval. The default is 500 ms.
 	ProbeEvery time.Duration
-	// DialTimeout bounds connecting to a backend and receiving its INFO. The default of 1 s allows two attempts within
-	// the usual client timeout of 2 s.
+	// DialTimeout bounds each step of connecting to a backend: the TCP handshake, its INFO, and the TLS handshake. The
+	// default of 1 s leaves time to skip a dead backend within the usual client timeout of 2 s.
 	DialTimeout time.Duration
 	// Patience is how long a client waits for an available backend. The default is 1.5 s.
 	Patience time.Duration

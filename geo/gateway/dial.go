@@ -44,19 +44,22 @@ type dialer struct {
 	probing, skipVerify bool
 }
 
-// dial connects to a backend and waits for its INFO line, within d.timeout in total.
+// dial connects to a backend and waits for its INFO line. The TCP handshake, the INFO line and the TLS handshake may each
+// take d.timeout. A distant backend therefore has time for all its round trips, while a dead one costs a single timeout.
 func (d dialer) dial(ctx context.Context, b Backend) (*backendConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	began := time.Now()
-	var nd net.Dialer
+	nd := net.Dialer{Timeout: d.timeout}
 	conn, err := nd.DialContext(ctx, "tcp", b.NATS)
 	if err != nil {
 		return nil, err
 	}
 	f := &backendConn{backend: b, tcp: conn.(*net.TCPConn), stream: conn, relayed: make(chan struct{})}
+	timer := time.AfterFunc(d.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
 	release := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
-	err = d.greet(ctx, f, b)
+	err = d.greet(ctx, f, b, timer)
 	if !release() && err == nil {
 		err = context.Cause(ctx) // the AfterFunc may still expire the deadline
 	}
@@ -74,8 +77,8 @@ func (d dialer) dial(ctx context.Context, b Backend) (*backendConn, error) {
 // past is an expired deadline, used to interrupt blocked I/O.
 var past = time.Unix(1, 0)
 
-// greet reads the backend's INFO line, and starts TLS unless the client will do so itself.
-func (d dialer) greet(ctx context.Context, f *backendConn, b Backend) error {
+// greet reads the backend's INFO line, and starts TLS unless the client will do so itself. It restarts timer between the two.
+func (d dialer) greet(ctx context.Context, f *backendConn, b Backend, timer *time.Timer) error {
 	own := d.tls.Terminates() || d.probing
 	switch {
 	case !d.tls.first():
@@ -85,6 +88,7 @@ func (d dialer) greet(ctx context.Context, f *backendConn, b Backend) error {
 		if err := d.secure(ctx, f, b); err != nil {
 			return err
 		}
+		timer.Reset(d.timeout)
 	}
 	f.lines.from = f.stream
 	line, err := f.lines.next()
@@ -101,6 +105,7 @@ func (d dialer) greet(ctx context.Context, f *backendConn, b Backend) error {
 	if f.needsCert = d.probing && f.info.TLSVerify && !d.hasClientCert(); f.needsCert {
 		return nil
 	}
+	timer.Reset(d.timeout)
 	return d.secure(ctx, f, b)
 }
 

@@ -62,7 +62,8 @@
 //     nats.go fails its asynchronous publishes at any disconnect.
 //   - If pull requests were ended with "409 Leadership Change", nats.js would wait for missed heartbeats.
 //   - A client with an ordered consumer is disconnected instead of moved. Libraries recreate such a consumer after a
-//     reconnect, but otherwise only after missed heartbeats.
+//     reconnect, but otherwise only after missed heartbeats. A push consumer, such as a watcher, counts until the client
+//     unsubscribes. A pull consumer counts until the client deletes it, or has not used it for its inactive threshold.
 //
 // With each request for /readyz, a gateway reports how many clients it could move away from that node and from its
 // region. A stopping node waits until the first number is zero, and a region that is being drained closes its logs when

@@ -174,7 +174,7 @@ func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 		return StateRecovering, "it must stay healthy for " + h.probation().String()
 	case h.missed != "":
 		return StateSuspect, h.missed
-	case h.silent >= opts.DeadAfter/2:
+	case h.silent >= max(opts.DeadAfter/2, h.rtt*5/4): // without credentials, each probe takes a whole handshake
 		return StateSuspect, "a probe is unanswered"
 	}
 	return StateUp, ""

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,9 +37,9 @@ type tracker struct {
 	requests      requestSet
 	subscriptions map[string]*subscription // by the client's ID for them
 	bySubject     map[string]*subscription // the latest one for each subject
-	// readers are the consumers without acknowledgements that the client has created, as "STREAM.NAME". Client libraries
-	// recreate them after a reconnect, but would take many seconds to notice that they are gone otherwise.
-	readers map[string]bool
+	// readers are keyed by pushKey, by "STREAM.NAME", or by "STREAM" if the server chooses a pull consumer's name.
+	readers        map[string]*reader
+	readersExpired time.Time // the last call of expireReaders
 	// creating is the consumer whose configuration the client is sending, and config the part received so far.
 	creating string
 	config   []byte
@@ -130,6 +129,7 @@ func (t *tracker) idle() bool {
 func (t *tracker) obstacle() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.expireReaders()
 	switch {
 	case t.options.Signature != "":
 		return "its login is signed for one server"
@@ -199,7 +199,9 @@ func (t *tracker) unsubscribe(s *subscription) {
 	delete(t.subscriptions, s.id)
 	if t.bySubject[s.subject] == s {
 		delete(t.bySubject, s.subject)
+		t.removeReader(pushKey(s.subject))
 	}
+	t.touchReaders(s)
 	t.release(s.size())
 }
 
@@ -210,6 +212,7 @@ func (t *tracker) release(size int) {
 }
 
 func (t *tracker) setPull(s *subscription, subject, inbox string) {
+	t.touchReaders(s)
 	t.release(s.size())
 	s.pullSubject = subject
 	s.pullInbox = inbox
@@ -246,25 +249,9 @@ func (t *tracker) noteRequest(subject, reply []byte) {
 		tokens := strings.SplitN(string(name), ".", 3) // a filter may follow the stream and the name
 		t.creating = strings.Join(tokens[:min(len(tokens), 2)], ".")
 	}
-	if name, ok := bytes.CutPrefix(endpoint, []byte("DELETE.")); ok && t.readers[string(name)] {
-		delete(t.readers, string(name))
-		t.release(entryOverhead + len(name))
+	if name, ok := bytes.CutPrefix(endpoint, []byte("DELETE.")); ok {
+		t.removeReader(string(name))
 	}
-}
-
-var noAckPolicy = regexp.MustCompile(`"ack_policy"\s*:\s*"none"`)
-
-// noteConfig examines the configuration of the consumer that the client has created.
-func (t *tracker) noteConfig() {
-	if noAckPolicy.Match(t.config) && !t.readers[t.creating] && t.size <= maxTrackedBytes {
-		if t.readers == nil {
-			t.readers = map[string]bool{}
-		}
-		t.readers[t.creating] = true
-		t.size += entryOverhead + len(t.creating)
-	}
-	t.creating = ""
-	t.config = nil
 }
 
 // clientObserver observes the operations of a client.
