@@ -81,7 +81,11 @@ func (d *decider) run(ctx context.Context) {
 	d.ended() // repeat any earlier claim
 	if err := poll.Run(ctx); err != nil {
 		ctrl.Log.Error("cannot take part in decisions about a region", "about", d.region, "error", err)
-		<-ctx.Done()
+		// The poll is not restarted, so its failure lasts until this node stops voting.
+		task := sys.Task{Name: "take part in decisions about regions"}
+		for sys.Tick(ctx, time.Second) {
+			task.Report(ctx, fmt.Errorf("%s: %w", d.region, err))
+		}
 	}
 }
 

@@ -26,7 +26,7 @@ func TaskProblems(region geo.Region, node string, failures []sys.Failure) (all [
 			text += " (" + subject + ")"
 		}
 		cause := strings.ReplaceAll(strings.TrimSpace(f.Err.Error()), "\n", "; ")
-		text += fmt.Sprintf(": %.*s; it keeps retrying: fix that cause, or else restart the node", maxCauseLength, cause)
+		text += fmt.Sprintf(": %.*s; fix that cause, and restart the node if the failure continues", maxCauseLength, cause)
 		all = append(all, api.Problem{Kind: api.ProblemTask, Grave: true, Region: region, Node: node, Log: f.Log, Text: text})
 	}
 	return all

@@ -17,6 +17,6 @@
 // Calls to Check must not overlap. All other methods are safe for concurrent use. A Monitor does I/O only through
 // Config.Measure and Config.Stored.
 //
-// If free space cannot be measured, the state is unchanged and the error is logged once. A briefly unreadable directory
+// If free space cannot be measured, the state is unchanged and a lasting error is reported. A briefly unreadable directory
 // must not stop a region.
 package diskspace

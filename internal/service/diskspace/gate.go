@@ -17,6 +17,7 @@ const CheckInterval = time.Second
 func (m *Monitor) Watch(ctx context.Context, producers *logs.Gate, canHandOver func(context.Context) bool) {
 	for ctx.Err() == nil {
 		m.Check()
+		sys.Task{Name: "measure its free disk space"}.Report(ctx, m.watcher.Err())
 		if m.Refusal() == "" || time.Since(m.Now().Since) >= handoverTimeout || !canHandOver(ctx) {
 			producers.Close(logs.GateDisk, m.Refusal())
 		}

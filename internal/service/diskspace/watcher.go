@@ -39,10 +39,10 @@ func Statfs(dir string) (Usage, error) {
 type watcher struct {
 	cfg watcherConfig
 
-	mu     sync.Mutex // guards the fields below
-	state  State
-	usage  Usage
-	failed bool // the last measurement failed
+	mu    sync.Mutex // guards the fields below
+	state State
+	usage Usage
+	err   error // of the last measurement
 }
 
 // newWatcher returns a watcher whose state is OK until the first check.
@@ -78,20 +78,23 @@ func (w *watcher) Usage() Usage {
 	return w.usage
 }
 
+// Err returns the error of the last measurement. While measurements fail, the state does not change.
+func (w *watcher) Err() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.err
+}
+
 // Check measures once, and returns the state and whether it changed.
 func (w *watcher) Check() (state State, changed bool) {
 	usage, err := w.cfg.Measure()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.err = err
 	if err != nil {
-		if !w.failed {
-			w.cfg.Log.Warn("cannot measure the free space of the data directory; write restrictions are unchanged", "folder", w.cfg.Dir, "state", w.state.String(), "err", err)
-		}
-		w.failed = true
 		return w.state, false
 	}
 	before := w.state
-	w.failed = false
 	w.usage = usage
 	w.state = w.cfg.Thresholds.Next(before, usage)
 	if w.state != before {

@@ -107,10 +107,14 @@ func TestWatcherReportsChanges(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !slices.Equal(reported, want) {
 			t.Errorf("reported %q, want %q, %v", reported, want, err)
 		}
-		if n := strings.Count(logged.String(), "cannot measure"); n != 1 {
-			t.Errorf("%d measurement warnings in\n%s", n, logged.String())
+		free = []float64{-1, 20}
+		for _, fails := range []bool{true, false} {
+			w.Check()
+			if err := w.Err(); (err != nil) != fails {
+				t.Errorf("the measurement fails: %v, but its error is %v", fails, err)
+			}
 		}
-		if n := strings.Count(logged.String(), "\n"); n != 5 {
+		if n := strings.Count(logged.String(), "\n"); n != 4 {
 			t.Errorf("%d lines\n%s", n, logged.String())
 		}
 		if w.State() != OK || w.Usage() != percent(20) {
