@@ -23,7 +23,7 @@ func (l *CommitLog) RecallIDs(ctx context.Context) error {
 	}
 	err = storage.RecallIDs(ctx, s, l.id, escaped, time.Now().Add(-info.Config.Duplicates))
 	if err != nil && ctx.Err() == nil {
-		l.broker.cfg.Log.Warn("producer retries of restored messages may be stored twice", "log", l.id.String(), "err", err)
+		l.broker.cfg.Log.Warn("producer retries of restored messages may be stored twice", "log", l.id.String(), "error", err)
 		return nil
 	}
 	return err

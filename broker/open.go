@@ -253,7 +253,7 @@ func (b *Broker) relax(id geo.CommitLog) {
 			continue
 		}
 		if err := storage.RelaxSync(store); err != nil {
-			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "err", err)
+			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "error", err)
 		}
 	}
 }
@@ -274,7 +274,7 @@ func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
 	if b.cfg.Reserved != nil {
 		return fmt.Errorf("limit %s to its reserved offsets: %w", id, err)
 	}
-	b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "err", err)
+	b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "error", err)
 	return nil
 }
 

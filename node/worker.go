@@ -172,7 +172,7 @@ func (w *worker) work(ctx context.Context) {
 	}
 	if w.node.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
 		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
-			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "err", err)
+			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "error", err)
 		}
 	}
 	w.origin.Seal(ctx)

@@ -127,7 +127,7 @@ func (m *Manager) Unloadable(w private.Warning) {
 	}
 	m.logCorrupt(id, w.Block)
 	if _, err := l.Salvage(w.Block, end); err != nil {
-		m.cfg.Log.Error("could not salvage a corrupt block file", "log", id.String(), "err", err)
+		m.cfg.Log.Error("could not salvage a corrupt block file", "log", id.String(), "error", err)
 	}
 	m.renewCheckpoint(w.Stream)
 	m.Suspect(w.Stream, max(end, 1))
@@ -299,7 +299,7 @@ func (m *Manager) recordBounds(ctx context.Context) {
 		for _, g := range m.liveGuards() {
 			err := g.tick()
 			if err != nil && !g.failing && !errors.Is(err, fs.ErrNotExist) {
-				m.cfg.Log.Warn("could not record the bounds of a log, retrying", "log", g.id.String(), "err", err)
+				m.cfg.Log.Warn("could not record the bounds of a log, retrying", "log", g.id.String(), "error", err)
 			}
 			g.failing = err != nil
 			g.checkNewest()

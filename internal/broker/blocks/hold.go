@@ -80,7 +80,7 @@ func (g *guard) applyHold() {
 			continue
 		}
 		if err != nil {
-			g.manager.cfg.Log.Warn("could not make the consumers of a log wait for its repair", "log", g.id.String(), "err", err)
+			g.manager.cfg.Log.Warn("could not make the consumers of a log wait for its repair", "log", g.id.String(), "error", err)
 		}
 		if g.hold.finish() {
 			return

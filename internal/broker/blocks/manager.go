@@ -183,7 +183,7 @@ func (m *Manager) maintain(id geo.CommitLog) {
 		_ = store.DropCheckpoint()
 	}
 	if err != nil && last.failed {
-		m.cfg.Log.Warn("could not checkpoint a log; a start after a kill will read all of it", "log", id.String(), "err", err)
+		m.cfg.Log.Warn("could not checkpoint a log; a start after a kill will read all of it", "log", id.String(), "error", err)
 	}
 	next.took, next.failed = time.Since(next.at), err != nil
 	m.mu.Lock()

@@ -110,7 +110,7 @@ func (m *Manager) prepare(l storedLog, thorough bool) error {
 	known := knownBounds(readBounds(l.dir()), index)
 	tail, err := l.Tail()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
+		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "error", err)
 		return nil
 	}
 	// Raft restores the tail of a log with several copies.
@@ -132,7 +132,7 @@ func (m *Manager) prepare(l storedLog, thorough bool) error {
 	salvagesNewest := !tail.Intact && m.cfg.RepairsInPlace
 	usesIndex := index.Current && index.Complete && !salvagesNewest && !thorough
 	if err := m.salvage(l, usesIndex); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "err", err)
+		m.cfg.Log.Warn("could not check the block files of a log", "log", l.id.String(), "error", err)
 	}
 	return nil
 }

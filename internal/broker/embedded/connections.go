@@ -48,7 +48,7 @@ func connect(url string, options ...nats.Option) (*nats.Conn, error) {
 
 // connectionError logs asynchronous errors at debug level, because every write fails during a restart.
 func (e *Server) connectionError(_ *nats.Conn, _ *nats.Subscription, err error) {
-	e.cfg.Log.Debug("error on a connection to this region's server", "server", e.cfg.Name, "err", err)
+	e.cfg.Log.Debug("error on a connection to this region's server", "server", e.cfg.Name, "error", err)
 }
 
 // connected waits until the server has restored the connection's subscriptions. It returns jsapi.ErrNotYet if conn has

@@ -117,7 +117,7 @@ func (r *keyRouter) serve(ctx context.Context) (err error) {
 		return err
 	}
 	if r.streams, err = private.ListenersOf(app); err != nil {
-		r.Logger.Debug("clients may time out on a closed queue instead of failing immediately", "log", string(r.Log), "err", err)
+		r.Logger.Debug("clients may time out on a closed queue instead of failing immediately", "log", string(r.Log), "error", err)
 	}
 	for ctx.Err() == nil && r.out.Err() == nil {
 		if err := r.receive(ctx); err != nil {

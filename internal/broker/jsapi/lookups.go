@@ -32,7 +32,7 @@ func (c *Client) Store(stream string) server.StreamStore {
 	}
 	store, err := c.LocalStore(stream)
 	if err != nil {
-		c.Log.Debug("direct access to a stream's store is unavailable", "stream", stream, "err", err)
+		c.Log.Debug("direct access to a stream's store is unavailable", "stream", stream, "error", err)
 		return nil
 	}
 	return store

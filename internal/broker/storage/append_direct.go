@@ -47,12 +47,12 @@ func (t *AppendTarget) writer() *private.Writer {
 	}
 	w, err := private.WriterOf(s, datadir.AppAccount, t.ID.Stream())
 	if err != nil {
-		t.API.Log.Debug("direct writes are unavailable; writing the log over a connection", "log", t.ID.String(), "err", err)
+		t.API.Log.Debug("direct writes are unavailable; writing the log over a connection", "log", t.ID.String(), "error", err)
 		return nil
 	}
 	if t.Replica { // a replica has no limits that remove entries
 		if err := w.EnableBatching(streams.Reserve); err != nil {
-			t.API.Log.Debug("batched writes are unavailable; writing entries individually", "log", t.ID.String(), "err", err)
+			t.API.Log.Debug("batched writes are unavailable; writing entries individually", "log", t.ID.String(), "error", err)
 		}
 	}
 	return w
@@ -99,7 +99,7 @@ func (t *AppendTarget) skipRange(ctx context.Context, r geo.Range) (done bool, e
 	}
 	done, err = stream.Skip(r)
 	if errors.Is(err, private.ErrUnsupported) {
-		t.API.Log.Debug("range skip is unavailable; skipping offsets individually", "log", t.ID.String(), "err", err)
+		t.API.Log.Debug("range skip is unavailable; skipping offsets individually", "log", t.ID.String(), "error", err)
 		return false, nil
 	}
 	if err != nil {

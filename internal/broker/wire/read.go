@@ -103,7 +103,7 @@ func (c *Conn) handleError(err *ServerError) error {
 	if !err.concernsOneOperation() {
 		return err
 	}
-	c.cfg.Log.Warn("server refused an operation", "server", c.server, "err", err)
+	c.cfg.Log.Warn("server refused an operation", "server", c.server, "error", err)
 	if c.cfg.OnError != nil {
 		c.cfg.OnError(err)
 	}
