@@ -145,7 +145,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
-	if err := b.blocks.Start(b.api); err != nil {
+	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
 	}
 	b.virtual = newVirtual(b)

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/users"
+	"geomq/internal/base/sys"
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/datadir"
 )
@@ -109,7 +110,7 @@ func TestDefaultStoreLimitExceedsTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The disk may be enlarged while the broker runs, or may compress its files.
-	if limit, total := uint64(b.server().JetStreamConfig().MaxStore), fs.Blocks*uint64(fs.Bsize); limit < 100*total {
+	if limit, total := uint64(b.server().JetStreamConfig().MaxStore), fs.Blocks*sys.BlockSize(&fs); limit < 100*total {
 		t.Errorf("the server stores at most %d bytes on a disk of %d", limit, total)
 	}
 }

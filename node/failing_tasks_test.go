@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"geomq/admin"
+	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
@@ -36,7 +36,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	other := need(admin.NewClient(w.nodes["eu-west-1"].Admin()))(t)
 	defer other.Close()
 	awaitProblems := func(want int) (tasks []admin.Problem) {
-		testkit.Await(t, 30*time.Second+startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, sys.ReportAfter+startTimeout, func(ctx context.Context) error {
 			status, err := other.Status(ctx, admin.ScopeAll)
 			if err != nil {
 				return err

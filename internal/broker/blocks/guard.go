@@ -30,9 +30,8 @@ type guard struct {
 	trimming geo.Offset   // the target of the last trim
 
 	// These belong to the goroutine of recordBounds.
-	ticked  boundsRecord // as of the last tick
-	failing bool
-	newest  fileSize // of the newest block file, as of the last tick
+	ticked boundsRecord // as of the last tick
+	newest fileSize     // of the newest block file, as of the last tick
 }
 
 type fileSize struct {
@@ -296,13 +295,13 @@ func (m *Manager) recordBounds(ctx context.Context) {
 			}
 			return
 		}
+		var failed error
 		for _, g := range m.liveGuards() {
-			err := g.tick()
-			if err != nil && !g.failing && !errors.Is(err, fs.ErrNotExist) {
-				m.cfg.Log.Warn("could not record the bounds of a log, retrying", "log", g.id.String(), "error", err)
+			if err := g.tick(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				failed = fmt.Errorf("%s: %w", g.id, err)
 			}
-			g.failing = err != nil
 			g.checkNewest()
 		}
+		sys.Task{Name: "record the bounds of a log"}.Report(ctx, failed)
 	}
 }

@@ -73,8 +73,8 @@ func New(cfg Config) *Manager {
 }
 
 // Start maintains the logs, and serves their messages to the other brokers of a cluster, until Close.
-func (m *Manager) Start(api *jsapi.Client) error {
-	ctx, stop := context.WithCancel(context.Background())
+func (m *Manager) Start(ctx context.Context, api *jsapi.Client) error {
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	m.api, m.stop = api, stop
 	m.maintainAll(ctx)
 	m.running.Go(func() { m.run(ctx) })

@@ -19,7 +19,7 @@ func (m *Manager) Watch(ctx context.Context) { m.watch(ctx, m.Broker.Reports()) 
 
 func (m *Manager) watch(ctx context.Context, reports leaderReports) {
 	open := func() []checkpoint.WatchedLog { return m.watched(reports) }
-	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.MessagesReceived, Checkpoint: m.DataDir.Checkpoints.Seen, Log: m.Log}
+	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.MessagesReceived, Checkpoint: m.DataDir.Checkpoints.Seen}
 	if m.Role.SharesStreams() {
 		cfg.MessageCount, cfg.Updates = nil, reports.News()
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/base/sys"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -70,6 +72,26 @@ func (c *Copy) runLink(ctx context.Context) {
 	c.Link.SetHolders(holders, noOrigin)
 	watching.Go(func() { c.watchProgress(working) })
 	c.Link.Run(working)
+}
+
+// progressInterval is how often a running link is checked for progress.
+const progressInterval = 2 * time.Second
+
+// watchProgress reports a link that is running but copies nothing, until ctx is cancelled.
+func (c *Copy) watchProgress(ctx context.Context) {
+	task := c.Task("replicate a log")
+	if c.IsOwn() {
+		task = c.Task("copy a log from its master")
+	}
+	task.Peer = string(c.ID.Origin)
+	progress := linkProgress{slave: c.IsOwn()}
+	for sys.Tick(ctx, progressInterval) {
+		err := progress.check(c.Link.Status())
+		if c.Link.OriginRecovering() {
+			err = nil // the origin reports that
+		}
+		task.Report(ctx, err)
+	}
 }
 
 // linkHolders returns the regions from which the link may pull, the origin first. An origin that has left the log but

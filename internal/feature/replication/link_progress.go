@@ -1,35 +1,12 @@
 package replication
 
 import (
-	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
 	"geomq/mirror"
 )
-
-// progressInterval is how often a running link is checked for progress.
-const progressInterval = 2 * time.Second
-
-// watchProgress reports a link that is running but copies nothing, until ctx is cancelled.
-func (c *Copy) watchProgress(ctx context.Context) {
-	task := c.Task("replicate a log")
-	if c.IsOwn() {
-		task = c.Task("copy a log from its master")
-	}
-	task.Peer = string(c.ID.Origin)
-	progress := linkProgress{slave: c.IsOwn()}
-	for sys.Tick(ctx, progressInterval) {
-		err := progress.check(c.Link.Status())
-		if c.Link.OriginRecovering() {
-			err = nil // the origin reports that
-		}
-		task.Report(ctx, err)
-	}
-}
 
 // linkProgress judges a link by successive samples of its status.
 type linkProgress struct {

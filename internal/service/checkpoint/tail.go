@@ -10,8 +10,9 @@ import (
 
 // Tail caches the extent of an open log. The zero value is empty.
 type Tail struct {
-	busy    atomic.Bool // a poll is in flight
-	sharing atomic.Bool // a call of Log.Share is in flight
+	busy    atomic.Bool           // a poll is in flight
+	sharing atomic.Bool           // a call of Log.Share is in flight
+	failure atomic.Pointer[error] // why the last checkpoint could not be written
 
 	mu             sync.Mutex // guards the fields below
 	at             time.Time  // when extent was observed

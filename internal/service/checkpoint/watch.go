@@ -3,7 +3,7 @@ package checkpoint
 import (
 	"context"
 	"errors"
-	"log/slog"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,8 +67,6 @@ type WatchConfig struct {
 	Updates <-chan struct{}
 	// Checkpoint records a log's last offset and its growth per second.
 	Checkpoint func(stream string, end geo.Offset, rate uint64) error
-	// Log receives checkpoint failures.
-	Log *slog.Logger
 }
 
 // errNoCount indicates that no total message count is available.
@@ -113,12 +111,11 @@ const (
 
 // watch decides when to poll the logs.
 type watch struct {
-	cfg    WatchConfig
-	at     time.Time   // of the last poll
-	count  uint64      // the message count just before it
-	again  atomic.Bool // the last poll saw growth or missed a log
-	failed atomic.Bool // the last checkpoint could not be written
-	polls  sync.WaitGroup
+	cfg   WatchConfig
+	at    time.Time   // of the last poll
+	count uint64      // the message count just before it
+	again atomic.Bool // the last poll saw growth or missed a log
+	polls sync.WaitGroup
 }
 
 // due decides from the account's message count whether to poll. A counted message may not be stored yet, so a poll that
@@ -145,9 +142,13 @@ func (w *watch) due(count uint64, err error) due {
 // is then false.
 func (w *watch) poll(ctx context.Context, why due) (all bool) {
 	all = true
+	var failed error
 	for _, l := range w.cfg.Open() {
+		if err := l.Tail.failure.Load(); err != nil {
+			failed = *err
+		}
 		if extent, ok := l.Tail.Recent(); ok && why == idleDue {
-			w.logFailure(w.checkpoint(l, extent.Last, time.Now()))
+			w.checkpoint(l, extent.Last, time.Now())
 			continue
 		}
 		if why == updateDue && l.ReportedAt.IsZero() {
@@ -161,7 +162,7 @@ func (w *watch) poll(ctx context.Context, why due) (all bool) {
 		w.polls.Go(func() {
 			defer l.Tail.busy.Store(false)
 			if !l.ReportedAt.IsZero() {
-				w.logFailure(w.checkpoint(l, l.Reported, l.ReportedAt))
+				w.checkpoint(l, l.Reported, l.ReportedAt)
 				return
 			}
 			extent, err := l.Extent(ctx)
@@ -169,10 +170,11 @@ func (w *watch) poll(ctx context.Context, why due) (all bool) {
 				w.again.Store(true)
 				return
 			}
-			w.logFailure(w.checkpoint(l, extent.Last, time.Now()))
+			w.checkpoint(l, extent.Last, time.Now())
 			w.share(ctx, l)
 		})
 	}
+	sys.Task{Name: "checkpoint a log's last offset"}.Report(ctx, failed)
 	return all
 }
 
@@ -187,16 +189,15 @@ func (w *watch) share(ctx context.Context, l WatchedLog) {
 	})
 }
 
-func (w *watch) checkpoint(l WatchedLog, end geo.Offset, at time.Time) error {
+func (w *watch) checkpoint(l WatchedLog, end geo.Offset, at time.Time) {
 	grown, rate := l.Tail.growth(end, at)
 	if grown > maxUnpolled {
 		w.again.Store(true)
 	}
-	return w.cfg.Checkpoint(l.ID.Stream(), end, rate)
-}
-
-func (w *watch) logFailure(err error) {
-	if was := w.failed.Swap(err != nil); err != nil && !was {
-		w.cfg.Log.Error("could not checkpoint a log's last offset; after a power cut, more of its offsets may be indeterminate", "error", err)
+	if err := w.cfg.Checkpoint(l.ID.Stream(), end, rate); err != nil {
+		failure := fmt.Errorf("%s: %w", l.ID, err)
+		l.Tail.failure.Store(&failure)
+		return
 	}
+	l.Tail.failure.Store(nil)
 }

@@ -81,14 +81,9 @@ func (c *Checker) Run(ctx context.Context, restart func()) {
 		}
 	})
 
-	var reported bool
 	for {
 		sets := c.fileSets()
-		err := c.spares.update(sets)
-		if err != nil && !reported {
-			c.cfg.Log.Warn("could not update the spare copies of state files, retrying", "error", err)
-		}
-		reported = err != nil
+		sys.Task{Name: "update the spare copies of state files"}.Report(ctx, c.spares.update(sets))
 		if !sys.Sleep(ctx, max(copyInterval, time.Duration(len(sets))*copyIntervalPerSet)) {
 			return
 		}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"geomq/internal/base/sys"
 )
 
 const (
@@ -76,7 +78,7 @@ func lockMachine() {
 func inMemory() string {
 	var stat syscall.Statfs_t
 	if os.Getenv("TMPDIR") != "" || syscall.Statfs(tmpfsDir, &stat) != nil ||
-		uint64(stat.Bavail)*uint64(stat.Bsize) < minFreeBytes || uint64(stat.Flags)&noExecFlag != 0 {
+		uint64(stat.Bavail)*sys.BlockSize(&stat) < minFreeBytes || uint64(stat.Flags)&noExecFlag != 0 {
 		return ""
 	}
 	dir, err := processDir(tmpfsDir)
