@@ -18,10 +18,13 @@ const dirScanInterval = 50 * time.Millisecond
 var errNotRecovered = errors.New("the server did not report the recovery of its streams")
 
 // startSynced starts s so that its stores sync the directory of a new block file before they acknowledge a message.
+// In a cluster, such a server also truncates its streams and replays their Raft logs.
 func (e *Server) startSynced(s *server.Server, log *serverLog) error {
 	dirs, err := private.NewDirSyncer(s, e.cfg.Data), errNotRecovered
+	var replayErr error
+	log.clustering = func() { replayErr = private.PrepareReplay(s) }
 	log.recovered = func() {
-		err = dirs.Scan()
+		err = errors.Join(replayErr, dirs.Scan())
 		if e.cfg.Recovered != nil {
 			e.cfg.Recovered()
 		}

@@ -51,6 +51,9 @@ func isHandshakeError(format string, args []any) bool {
 // recoveredNotice is logged by Start after the streams are recovered and before any port is opened.
 const recoveredNotice = "Took %s to start JetStream"
 
+// clusterNotice is logged by Start after the streams are loaded and before any Raft group runs.
+const clusterNotice = "Starting JetStream cluster"
+
 // leaderNotice is logged by a stream's new leader before it subscribes to the stream's subjects. No lock of the stream is
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
@@ -76,6 +79,8 @@ type serverLog struct {
 	identity *certs.Identity
 	// recovered is called at recoveredNotice, and delays the server's start until it returns.
 	recovered func()
+	// clustering is called at clusterNotice, likewise.
+	clustering func()
 	// leading is called at leaderNotice.
 	leading func(account, stream string)
 	// unloadable is Config.Unloadable.
@@ -95,6 +100,9 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	l.log.Debug(fmt.Sprintf(format, args...))
 	if format == recoveredNotice && l.recovered != nil {
 		l.recovered()
+	}
+	if format == clusterNotice && l.clustering != nil {
+		l.clustering()
 	}
 	if format == leaderNotice && l.leading != nil {
 		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))

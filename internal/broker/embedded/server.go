@@ -326,6 +326,11 @@ func (e *Server) launch(ctx context.Context) error {
 	if err := e.cfg.Before(opts); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
+	for _, stream := range datadir.AllStreams(e.cfg.Data) {
+		if err := private.Files(stream).DecompressNewest(); err != nil {
+			return fmt.Errorf("%w: %w; check the disk and its free space", ErrStart, err)
+		}
+	}
 	s, err := server.NewServer(opts)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
