@@ -60,7 +60,9 @@ func TestSuitesSelectByTagAndModule(t *testing.T) {
 	}
 	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade
 		race:TestPlain race:FuzzDecode race:ExampleRun slow-1:TestAnyName
-		portable:TestPlain portable:FuzzDecode portable:ExampleRun fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)
+		portable:TestPlain portable:FuzzDecode portable:ExampleRun
+		release-server:TestPlain release-server:FuzzDecode release-server:ExampleRun
+		fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
