@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"geomq/configs"
 	"geomq/internal/testkit"
 )
 
@@ -18,10 +17,7 @@ import (
 func BenchmarkMemoryAfterBurst(b *testing.B) {
 	const messages, bound = 1_000_000, 80 << 20
 	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
-	// The scrubber's first round begins 10 s after the start and covers what is stored by then. After a fast burst, that
-	// takes 35 s at the default rate, and the node would not be idle when it is measured.
-	scrubQuickly := func(c *configs.Config) { c.Scrub.Rate = 256 << 20 }
-	r := StartRegions(b, Options{Regions: []string{"us-east"}, Configure: scrubQuickly})
+	r := StartRegions(b, Options{Regions: []string{"us-east"}})
 	region := r.site(b, "us-east")
 	js, body := connect(b, region.Region), make([]byte, 200)
 	for n := range messages {

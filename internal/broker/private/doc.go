@@ -55,6 +55,7 @@
 //	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestPositionConsumerKeepsPendingMessages
 //	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
+//	loading without the cache           fileloader.go   TestFileLoaderMatchesServer
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
 // The linked functions are in functions.go, and testdata/imitated.txt lists the server's other declarations on which geomq

@@ -17,7 +17,8 @@ var errMissingLocally = errors.New("the offset is missing from this broker's cop
 // backlog reads stored entries directly from the server's store. It is not safe for concurrent use.
 type backlog struct {
 	store      server.StreamStore
-	loader     *private.Loader // loads recent entries; may be nil
+	loader     *private.Loader     // loads recent entries; may be nil
+	files      *private.FileLoader // bypasses the store's cache; may be nil
 	next       geo.Offset
 	form       form
 	batchBytes int // bytes per read
@@ -61,6 +62,7 @@ func (b *backlog) read() ([]entry.Entry, error) {
 
 // useLoader switches to the loader for recently stored entries.
 func (b *backlog) useLoader() {
+	b.files = nil // it takes the store's lock, which the loader keeps between messages
 	if b.loader == nil {
 		b.loader, _ = private.LoaderOf(b.store) // without it, messages are loaded individually
 	}
@@ -70,6 +72,10 @@ func (b *backlog) useLoader() {
 func (b *backlog) load() error {
 	m := private.AsMessage(&b.msg)
 	m.Buffer = b.borrowed.bytes[len(b.borrowed.bytes):]
+	if b.files.Load(uint64(b.next), m) {
+		b.next++
+		return nil
+	}
 	if err := b.loader.Load(uint64(b.next), &b.msg); err != nil {
 		if errors.Is(err, server.ErrStoreEOF) {
 			return err

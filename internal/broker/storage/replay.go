@@ -71,6 +71,17 @@ func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
 	return &backlog{store: r.local.Store, next: from, form: f, batchBytes: max(r.window/(8*pulls), 1)}
 }
 
+// BypassCache makes the Replay read the local block files where it can, until it reaches the log's end. A slow scan then does not
+// keep whole blocks in the server's memory. It must be called before Next.
+func (r *Replay) BypassCache() {
+	if r.backlog == nil {
+		return
+	}
+	if store, err := private.OpenStore(r.local.Store); err == nil { // otherwise it is not a file store
+		r.backlog.files = store.NewFileLoader()
+	}
+}
+
 // Next is like Reader.Next. After an error, open a new Replay.
 func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) { return r.next(ctx, true) }
 

@@ -62,7 +62,12 @@ func (l storedLog) Read(ctx context.Context, from geo.Offset) (mirror.Reader, er
 	if err != nil {
 		return nil, err
 	}
-	return held.Read(ctx, from)
+	replay, err := held.Replay(ctx, from, l.store.Window)
+	if err != nil {
+		return nil, err
+	}
+	replay.BypassCache()
+	return replay, nil
 }
 
 func (l storedLog) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error) {
