@@ -600,10 +600,18 @@ func virtualLastPerSubject(t *testing.T, w *deployment, js jetstream.JetStream) 
 func virtualHeartbeatAfterResubscribing(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	cfg := &nats.ConsumerConfig{DeliverSubject: nats.NewInbox(), Heartbeat: 100 * time.Millisecond, AckPolicy: nats.AckNonePolicy, InactiveThreshold: startTimeout}
 	need(legacy(t, js).AddConsumer("ORDERS", cfg))(t)
+	delivered := 0
 	for range 2 {
 		sub := need(js.Conn().SubscribeSync(cfg.DeliverSubject))(t)
 		m := need(sub.NextMsg(startTimeout))(t)
-		for m.Reply != "" {
+		// On a busy machine, a heartbeat can precede the messages.
+		for began := time.Now(); m.Reply != "" || delivered < 8; {
+			if m.Reply != "" {
+				delivered++
+			}
+			if time.Since(began) > startTimeout {
+				t.Fatalf("%d of 8 messages were delivered", delivered)
+			}
 			m = need(sub.NextMsg(startTimeout))(t)
 		}
 		if got := m.Header.Get("Nats-Last-Consumer"); got != "8" {
