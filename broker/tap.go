@@ -37,7 +37,7 @@ func (t taps) install(s *server.Server, id geo.CommitLog) error {
 		return fmt.Errorf("hold back the acknowledgements of %s: %w", id, err)
 	}
 	if err != nil {
-		t.cfg.Log.Warn("could not observe the publishes of this log; their latency is not measured, and Nats-Expected headers apply to this stream only", "log", id.String(), "err", err)
+		t.cfg.Log.Warn("could not observe the publishes of this log; their latency is not measured, and Nats-Expected headers apply to this stream only", "log", id.String(), "error", err)
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (t taps) installAtLeader(s *server.Server, account, stream string) {
 		return
 	}
 	if err := t.install(s, id); err != nil {
-		t.cfg.Log.Error("this broker may acknowledge messages before other regions have them; restart it", "log", id.String(), "err", err)
+		t.cfg.Log.Error("this broker may acknowledge messages before other regions have them; restart it", "log", id.String(), "error", err)
 	}
 }
 

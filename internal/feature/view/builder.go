@@ -305,8 +305,12 @@ func (b *Builder) prune(ctx context.Context) {
 	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
 	for ctx.Err() == nil {
 		err := f.runOnce(ctx)
+		more := err == nil && f.busy
+		if errors.Is(err, mirror.ErrNoLog) {
+			err = nil // the view or a replica has yet to be created
+		}
 		sys.Task{Name: "remove deleted entries from a merged view", Log: b.View.Stream()}.Report(ctx, err)
-		if err == nil && f.busy {
+		if more {
 			continue
 		}
 		sys.Sleep(ctx, pruneInterval)
