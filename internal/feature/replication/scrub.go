@@ -155,12 +155,11 @@ func (c *Copy) others() []geo.Region {
 	return slices.DeleteFunc(c.linkHolders(), func(r geo.Region) bool { return r == c.Region })
 }
 
-// reportCorruption records an event for each corrupt block, and reports a scrubber that cannot work.
+// reportCorruption records an event for each corrupt block.
 func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	reported := map[geo.Block]string{}
 	for sys.Sleep(ctx, scrubPollInterval) {
 		status := scrubber.Status()
-		c.Task("scrub a log").Report(ctx, c.scrubFailure(ctx, status))
 		for _, failure := range status.Broken {
 			if text := failure.String(); reported[failure.Block] != text {
 				reported[failure.Block] = text
@@ -175,18 +174,6 @@ func (c *Copy) lastScrubber() *scrub.Scrubber {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.scrubber
-}
-
-// scrubFailure returns why the scrubber cannot work. It omits corrupt blocks, which are reported as damage, and a replica
-// that its link has yet to create.
-func (c *Copy) scrubFailure(ctx context.Context, status scrub.Status) error {
-	if status.Problem == "" || len(status.Broken) > 0 {
-		return nil
-	}
-	if _, err := c.Lookup(ctx); errors.Is(err, mirror.ErrNoLog) {
-		return nil
-	}
-	return errors.New(status.Problem)
 }
 
 // ShowScrub adds the scrubber's findings, and damage that could not be repaired, to log.

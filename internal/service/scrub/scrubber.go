@@ -104,6 +104,10 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		if err != nil {
 			wait = retryInterval
 		}
+		if errors.Is(err, mirror.ErrNoLog) {
+			err = nil // its link has yet to create the replica
+		}
+		sys.Task{Name: "scrub a log", Log: s.cfg.Log.Stream()}.Report(ctx, err)
 		select {
 		case <-time.After(wait):
 		case <-s.recheck:
