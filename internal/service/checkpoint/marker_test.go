@@ -219,8 +219,8 @@ func TestBootIDIsStable(t *testing.T) {
 	must(t, m.MarkRunning())
 	m, err = Open(dir)
 	must(t, err)
-	if m.Previous().SameBoot != (bootID() != "") {
-		t.Errorf("%+v on %q", m.Previous(), bootID())
+	if m.Previous().SameBoot != (hostOf(t.TempDir()).boot != "") {
+		t.Errorf("%+v on %q", m.Previous(), hostOf(t.TempDir()).boot)
 	}
 }
 
