@@ -327,7 +327,7 @@ func (e *Server) launch(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	for _, stream := range datadir.AllStreams(e.cfg.Data) {
-		if err := private.Files(stream).DecompressNewest(); err != nil {
+		if err := private.DecompressNewest(private.Files(stream)); err != nil {
 			return fmt.Errorf("%w: %w; check the disk and its free space", ErrStart, err)
 		}
 	}

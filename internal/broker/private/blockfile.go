@@ -337,6 +337,9 @@ func readSectors(file io.ReaderAt, size int) ([]byte, error) {
 	return data, nil
 }
 
+// Path returns the path of a block file.
+func (f Files) Path(number uint32) string { return blockPath(f.msgs(), number) }
+
 // Compressed reports whether a block file is compressed.
 func (f Files) Compressed(number uint32) bool {
 	start, _ := readStart(blockPath(f.msgs(), number), len(compressedStart))

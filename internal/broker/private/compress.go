@@ -118,16 +118,16 @@ func (s *Store) prepareReplay() {
 }
 
 // DecompressNewest decompresses the file to which a server may append after its start: the newest one that has a record.
-func (f Files) DecompressNewest() error {
+func DecompressNewest(f Files) error {
 	numbers, _ := f.Blocks() // the server cannot load the stream either
 	for _, number := range slices.Backward(numbers) {
 		if f.Compressed(number) {
-			if err := f.decompressBlock(number); err != nil {
+			if err := decompressBlock(f, number); err != nil {
 				return fmt.Errorf("decompress the newest block file of %s: %w", f.stream(), err)
 			}
 			return nil
 		}
-		if f.beginsWithRecord(number) {
+		if beginsWithRecord(f, number) {
 			break
 		}
 	}
@@ -135,7 +135,7 @@ func (f Files) DecompressNewest() error {
 }
 
 // beginsWithRecord reports whether the first record of a plain file is intact, and is not padding.
-func (f Files) beginsWithRecord(number uint32) bool {
+func beginsWithRecord(f Files, number uint32) bool {
 	path := blockPath(f.msgs(), number)
 	start, err := readStart(path, minRecord)
 	if err != nil || len(start) < minRecord {
@@ -149,7 +149,7 @@ func (f Files) beginsWithRecord(number uint32) bool {
 	return first.sequence() > 0
 }
 
-func (f Files) decompressBlock(number uint32) error {
+func decompressBlock(f Files, number uint32) error {
 	path := blockPath(f.msgs(), number)
 	data, err := readFile(path)
 	if err != nil {

@@ -74,14 +74,14 @@ func TestNothingIsAppendedToACompressedFile(t *testing.T) {
 			numbers, err := s.files.Blocks()
 			must(t, err)
 			newest := numbers[len(numbers)-1]
-			must(t, s.files.DecompressNewest())
+			must(t, DecompressNewest(s.files))
 			if !s.files.Compressed(newest - 1) {
 				t.Fatal("a file with an intact successor was decompressed")
 			}
 			must(t, crash(blockPath(s.files.msgs(), newest)))
 			must(t, s.files.DropIndex())
 
-			must(t, s.files.DecompressNewest())
+			must(t, DecompressNewest(s.files))
 			s = startFileServer(t, s.dir, -1)
 			defer stop(s.server)
 			s.Compress()

@@ -29,7 +29,7 @@ type FileLoader struct {
 }
 
 // NewFileLoader returns a FileLoader for the store's files.
-func (s *Store) NewFileLoader() *FileLoader {
+func NewFileLoader(s *Store) *FileLoader {
 	return &FileLoader{store: s, chunk: make([]byte, fileChunk)}
 }
 

@@ -28,7 +28,7 @@ func TestFileLoaderMatchesServer(t *testing.T) {
 			damage(rt, blockPath(s.files.msgs(), 2))
 		}
 
-		loader := s.NewFileLoader()
+		loader := NewFileLoader(s.Store)
 		loader.chunk = loader.chunk[:rapid.IntRange(200, 5000).Draw(rt, "chunk")]
 		var got Message
 		for seq := rapid.Uint64Range(1, 123).Draw(rt, "from"); seq <= 124; seq++ {

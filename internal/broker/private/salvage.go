@@ -120,15 +120,6 @@ func (f Files) keep(number uint32, data []byte) error {
 	return sys.ReplaceFileDurably(blockPath(f.salvaged(), number), data)
 }
 
-// Salvaged reports whether a corrupt file is kept.
-func (s *Store) Salvaged() bool {
-	_, err := os.Stat(s.files.salvaged())
-	return err == nil
-}
-
-// DropSalvaged removes the corrupt files that were kept.
-func (s *Store) DropSalvaged() error { return os.RemoveAll(s.files.salvaged()) }
-
 // Head describes the beginning of a stream's files.
 type Head struct {
 	// First is the offset of the first readable message, and Block the number of its file. Both are 0 if there is none.

@@ -12,7 +12,7 @@ import (
 // sync policy. If r does not follow the stream's end, the error is an *EndError. Skip does nothing for a replicated
 // stream; use Writer.Skip.
 func (s Stream) Skip(r geo.Range) (done bool, err error) {
-	w, err := s.writer()
+	w, err := newWriter(s)
 	if err != nil {
 		return false, err
 	}

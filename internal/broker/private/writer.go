@@ -65,7 +65,7 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := found.writer()
+	w, err := newWriter(found)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	return w, nil
 }
 
-func (s Stream) writer() (w *Writer, err error) {
+func newWriter(s Stream) (w *Writer, err error) {
 	w = &Writer{stream: s.at.UnsafePointer()}
 	if w.store, err = s.Store(); err != nil {
 		return nil, err

@@ -78,7 +78,7 @@ func (r *Replay) BypassCache() {
 		return
 	}
 	if store, err := private.OpenStore(r.local.Store); err == nil { // otherwise it is not a file store
-		r.backlog.files = store.NewFileLoader()
+		r.backlog.files = private.NewFileLoader(store)
 	}
 }
 
