@@ -190,7 +190,7 @@ func TestApplicationsConsumeAllRegions(t *testing.T) {
 }
 
 func TestVirtualStream(t *testing.T) {
-	t.Parallel()
+	// Its subtests create many groups at once, each within the node's own deadline, so no other deployment may run meanwhile.
 	w := newDeployment(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Retention: configs.Retention{MaxAge: time.Hour}, Aliases: []configs.Alias{
 			{Name: "orders"}, {Name: "orders_paid", Topics: []geo.Topic{"orders.paid"}},

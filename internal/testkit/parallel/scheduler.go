@@ -14,7 +14,7 @@ const (
 	// All is a parallelism high enough for every test, which leaves scheduling to Deploy. Such packages run one at a time.
 	All = 1000
 	// minBrokers may always run at once, and maxBrokers if the machine is idle.
-	minBrokers, maxBrokers = 8, 56
+	minBrokers, maxBrokers = 8, 40
 	// sampleInterval is how long CPU use is sampled before more brokers start, so that the previous ones show. Then
 	// brokersPerSample brokers, or one deployment, may start.
 	sampleInterval, brokersPerSample = 150 * time.Millisecond, 4
