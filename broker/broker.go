@@ -113,7 +113,10 @@ func (b *Broker) embedded() embedded.Config {
 	c.Teams = b.teams.Accounts
 	c.Recovered = b.blocks.Recovered
 	c.Unloadable = b.blocks.Unloadable
-	c.Leading = taps{b}.installAtLeader
+	c.Leading = func(s *server.Server, account, stream string) {
+		b.isolation.Elected(s, account, stream)
+		taps{b}.installAtLeader(s, account, stream)
+	}
 	c.Before = func(opts *server.Options) error {
 		if err := b.stale.Remove(); err != nil {
 			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
@@ -157,7 +160,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
 	if b.cfg.clustered() {
-		b.reports.Exchange(b.api, b.cfg.Brokers, b.cfg.Stalled)
+		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
 		if err := b.leads().ServeEchoes(); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
 		}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,8 @@ type Isolation struct {
 	hidden   atomic.Pointer[[]string]
 	api      *jsapi.Client
 	held     *Inventory
+
+	snapshotted sync.Map // the streams of which Elected has taken a snapshot
 }
 
 // NewIsolation determines the subjects that the first server must not exchange with the cluster.

@@ -35,6 +35,9 @@ import (
 // leaderCheckDelay separates the two checks for leaders, one of which may coincide with an election.
 const leaderCheckDelay = 2 * time.Second
 
+// streamGroupPrefix begins the name of a stream's Raft group.
+const streamGroupPrefix = "S-R"
+
 // GroupSubjects returns the subjects of the stream Raft groups in a data directory.
 func GroupSubjects(data string) ([]string, error) {
 	groups, err := os.ReadDir(filepath.Join(data, "jetstream", datadir.SystemAccount, "_js_"))
@@ -43,13 +46,31 @@ func GroupSubjects(data string) ([]string, error) {
 	}
 	var subjects []string
 	for _, group := range groups {
-		if strings.HasPrefix(group.Name(), "S-R") {
+		if strings.HasPrefix(group.Name(), streamGroupPrefix) {
 			for _, kind := range []string{"V", "AE", "P", "RP"} {
 				subjects = append(subjects, "$NRG."+kind+"."+group.Name())
 			}
 		}
 	}
 	return subjects, nil
+}
+
+// Elected must be called when this broker becomes the leader of a stream. After a power failure, its copy may be ahead of
+// its Raft log, and followers can only catch up with it through a new snapshot.
+func (i *Isolation) Elected(s *server.Server, account, stream string) {
+	if i.cfg.Checkpoint == nil {
+		return
+	}
+	// A snapshot would make followers delete entries that are damaged here. Recovery needs them, and rebuilds the copies.
+	if id, err := geo.ParseCommitLog(stream); err == nil && string(id.Origin) == s.ClusterName() {
+		return
+	}
+	if _, done := i.snapshotted.Load(account + " " + stream); done {
+		return
+	}
+	if s.JetStreamSnapshotStream(account, stream) == nil { // otherwise the server takes one within minutes
+		i.snapshotted.Store(account+" "+stream, true)
+	}
 }
 
 // markUnclean fences and marks the logs whose newest entries may have been lost with this server.

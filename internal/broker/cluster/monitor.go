@@ -30,6 +30,9 @@ type monitor struct {
 	brokers  int
 	stalled  func() bool // whether this broker's disk is stalled
 	detector detector
+
+	deadlocks deadlockDetector
+	discard   func(groups []string) // discards this broker's logs of Raft groups
 }
 
 func (m *monitor) run(ctx context.Context) {
@@ -72,10 +75,14 @@ func (m *monitor) tick(s *server.Server) {
 	}
 	peers := m.peers(s)
 	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
-	report.CatchingUp = slices.ContainsFunc(nodes, func(node server.RaftNode) bool {
-		paused, _ := private.ApplyPaused(node)
-		return paused || node.IsObserver()
-	})
+	var paused []server.RaftNode
+	for _, node := range nodes {
+		if isPaused, _ := private.ApplyPaused(node); isPaused {
+			paused = append(paused, node)
+		}
+	}
+	m.discard(m.deadlocks.check(nodes, paused, peers))
+	report.CatchingUp = len(paused) > 0 || slices.ContainsFunc(nodes, server.RaftNode.IsObserver)
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
 }

@@ -11,7 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
-	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/embedded"
 )
 
 // Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
@@ -73,13 +73,13 @@ func NewReports(name string) *Reports {
 
 // Exchange starts sending and receiving reports, and detecting failed brokers, until Close. stalled reports whether
 // this broker's disk is stalled, and may be nil.
-func (r *Reports) Exchange(api *jsapi.Client, brokers int, stalled func() bool) {
+func (r *Reports) Exchange(engine *embedded.Server, brokers int, stalled func() bool) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
 	if stalled == nil {
 		stalled = func() bool { return false }
 	}
-	m := &monitor{reports: r, api: api, brokers: brokers, stalled: stalled}
+	m := &monitor{reports: r, api: engine.API(), brokers: brokers, stalled: stalled, discard: engine.DiscardRaftLogs}
 	r.sending.Go(func() { m.run(ctx) })
 	r.sending.Go(func() { m.runHeartbeats(ctx) })
 	r.sending.Go(func() { m.announceStalls(ctx) })

@@ -58,15 +58,14 @@ const clusterNotice = "Starting JetStream cluster"
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
 
-// divergedBucket detects a write error that no restart repairs. When the leader of an empty mirror skips to its source's
-// first offset, nats-server 2.15.3 does not tell the followers. If a gap follows, they fail whenever they replay it.
-func divergedBucket(format string, args []any) (stream string, diverged bool) {
-	if format != streamWriteError || args[0] != datadir.AppAccount {
-		return "", false
+// sequenceMismatch detects a write error that a restart alone does not repair: a Raft log has a gap that does not follow
+// the end of this server's copy.
+func sequenceMismatch(format string, args []any) (id streamID, found bool) {
+	if format != streamWriteError {
+		return id, false
 	}
-	stream = fmt.Sprint(args[1])
-	mismatch := strings.HasPrefix(fmt.Sprint(args[2]), server.ErrSequenceMismatch.Error())
-	return stream, mismatch && strings.HasPrefix(stream, "KV_")
+	id = streamID{account: fmt.Sprint(args[0]), name: fmt.Sprint(args[1])}
+	return id, strings.HasPrefix(fmt.Sprint(args[2]), server.ErrSequenceMismatch.Error())
 }
 
 const plaintextWarning = "Plaintext passwords detected, use nkeys or bcrypt"
@@ -93,7 +92,8 @@ type serverLog struct {
 	fatal   bool       // the server has logged a fatal error
 	failure string     // the first line that reports a write error
 
-	diverged sync.Map // names of the streams that matched divergedBucket
+	diverged   sync.Map // names of the buckets' streams that have a sequence mismatch
+	mismatched sync.Map // the streamID of each other stream that has one
 }
 
 func (l *serverLog) Noticef(format string, args ...any) {
@@ -128,9 +128,16 @@ func (l *serverLog) Errorf(format string, args ...any) {
 		return // identity reports it once instead of at each attempt
 	}
 	l.log.Error(text)
-	if stream, diverged := divergedBucket(format, args); diverged {
-		l.diverged.Store(stream, true)
-	} else if isWriteError(format) {
+	id, mismatch := sequenceMismatch(format, args)
+	switch {
+	case mismatch && id.account == datadir.AppAccount && strings.HasPrefix(id.name, "KV_"):
+		// When the leader of an empty mirror skips to its source's first offset, nats-server 2.15.3 does not inform
+		// the followers. A bucket is rebuilt from its log instead, without a restart.
+		l.diverged.Store(id.name, true)
+	case mismatch:
+		l.mismatched.Store(id, true)
+		l.recordWriteFailure(text)
+	case isWriteError(format):
 		l.observeSyncFailure(args)
 		l.recordWriteFailure(text)
 	}

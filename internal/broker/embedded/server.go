@@ -28,6 +28,8 @@ type Server struct {
 	routes *routePort // nil if the server accepts routes directly
 	api    *jsapi.Client
 	syncer datadir.Syncer
+	// discarded are the directories of the Raft groups that the next Restart removes.
+	discarded datadir.StaleDirs
 
 	restarting sync.Mutex     // held while the server is replaced or closed
 	reported   bool           // Restart has returned the syncer's failure; guarded by restarting
@@ -176,6 +178,19 @@ func (e *Server) RepairDiverged(stream string, repair func() error) error {
 	return err
 }
 
+// DiscardRaftLogs makes the server fail, and the next Restart remove its logs of these Raft groups. The streams are kept.
+// It does nothing with SyncAlways, where the server rebuilds the end of each stream from its Raft log.
+func (e *Server) DiscardRaftLogs(groups []string) {
+	if len(groups) == 0 || e.cfg.SyncAlways {
+		return
+	}
+	for _, group := range groups {
+		e.discarded.Add(datadir.Group(e.cfg.Data, group))
+	}
+	e.Running().Errorf(ownWriteError+"the Raft logs %v do not match their streams, as after a power failure: "+
+		"the broker discards these logs and catches up from the next leaders", groups)
+}
+
 // Restart replaces the server with a new one that has the same name, ports and data, and waits until JetStream
 // responds. Connections from Connect reconnect automatically, and those from Dial fail. After an error no server is
 // running; retry once the cause is fixed. End cancels a Restart with jsapi.ErrClosed.
@@ -199,9 +214,13 @@ func (e *Server) Restart(ctx context.Context) error {
 }
 
 func (e *Server) restart(ctx context.Context) error {
+	e.DiscardRaftLogs(mismatchedGroups(e.current, e.log)) // only a holder of e.restarting replaces the two
 	e.stop()
 	if err := e.recoverFromFailedSync(); err != nil {
 		return err
+	}
+	if err := e.discarded.Remove(); err != nil {
+		return fmt.Errorf("%w: discard a Raft log: %w", ErrStart, err)
 	}
 	// Another socket may briefly have received the port as an ephemeral one.
 	err := retryOn(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
