@@ -276,9 +276,21 @@ func retryOn(ctx context.Context, target error, attempt func() error) error {
 func (e *Server) stop() {
 	if s := e.Running(); s != nil {
 		e.syncer.SyncTails(e.cfg.Data)
+		abortCatchUps(s)
 		s.Shutdown()
 		s.WaitForShutdown()
 		e.scanning.Wait()
+	}
+}
+
+// abortCatchUps stops the Raft members that wait for the entries of a leader that does not exist. They retry every 5 s, and
+// Shutdown would wait for a random number of those attempts for each stream.
+func abortCatchUps(s *server.Server) {
+	nodes, _ := private.RaftNodes(s) // without them, the shutdown only takes longer
+	for _, node := range nodes {
+		if paused, _ := private.ApplyPaused(node); paused && node.Leaderless() {
+			node.Stop()
+		}
 	}
 }
 
