@@ -41,16 +41,7 @@ func TestSlowGeneratedRegionSurvivesFailedVolumes(t *testing.T) {
 			const unreplicated = 1000
 			g.publishEvents(origin, events[3000:3000+unreplicated], acked)
 
-			for _, node := range g.nodes(origin) {
-				node.volume.fail(t)
-			}
-			for _, node := range g.nodes(origin) {
-				node.process.Kill()
-			}
-			for _, node := range g.nodes(origin) {
-				node.volume.remount(t)
-				g.start(node)
-			}
+			g.failVolumes(origin)
 			g.publishEvents(origin, events[3000+unreplicated:], acked)
 			testkit.Await(t, time.Minute, func(context.Context) error { return g.try("link", "resume", origin+":"+replica, "--yes") })
 
@@ -67,6 +58,35 @@ func TestSlowGeneratedRegionSurvivesFailedVolumes(t *testing.T) {
 				t.Errorf("I14: %d messages were lost, but the report is %q", lost, report[0])
 			}
 		})
+	}
+}
+
+// A recovery rebuilds the copies of each log, so that the second failure finds recent changes of members in the Raft logs.
+func TestSlowClusterSurvivesRepeatedVolumeFailures(t *testing.T) {
+	needLoopDevices(t)
+	g := startGenerated(t, generatedOptions{edit: withTwoQueues})
+	acked := map[uint64][]byte{}
+	for events := range slices.Chunk(testkit.Events(t, 400), 200) {
+		g.publishEvents("east", events, acked)
+		g.awaitMissing("east", "west", acked, 0)
+		g.failVolumes("east")
+		g.awaitHealthy()
+	}
+	g.awaitMissing("east", "east", acked, 0)
+	testkit.Await(t, time.Minute, func(context.Context) error { return g.try("verify") })
+}
+
+// failVolumes makes all volumes of a region fail, and restarts its nodes on new mounts.
+func (g *generated) failVolumes(region string) {
+	for _, node := range g.nodes(region) {
+		node.volume.fail(g.t)
+	}
+	for _, node := range g.nodes(region) {
+		node.process.Kill()
+	}
+	for _, node := range g.nodes(region) {
+		node.volume.remount(g.t)
+		g.start(node)
 	}
 }
 

@@ -59,6 +59,14 @@ func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
 			t.Fatalf("I4: offset %d was acknowledged again", offset)
 		}
 		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east .*mounted again.*upper bound")
+
+		// A report that has not survived is made again.
+		shutDown(t, r, "us-east")
+		if err := os.RemoveAll(filepath.Join(filepath.Dir(streamDir(t, r, "us-east")), "GEOMQ@us-east")); err != nil {
+			t.Fatal(err)
+		}
+		r.Restart(t, "us-east")
+		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east began epoch 2")
 	})
 }
 

@@ -54,7 +54,8 @@
 //   - The broker with the longest copy cannot be made the leader, because JetStream elects by its Raft log.
 //   - If every log that lost its quorum were unclean, restarting two processes together would copy everything.
 //
-// A copy can also end before its own Raft snapshot, which blocks elections (deadlock.go).
+// A copy can also end before its own Raft snapshot, which blocks elections (deadlock.go). Changes of a group's members are
+// synced about 0.3 s after they are made (membership_sync.go).
 //
 // With mode multi-master, a queue has two subjects. A starting broker hides the one that was open and opens the queue
 // with the other, because a running server cannot change what it hides.

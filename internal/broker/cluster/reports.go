@@ -83,6 +83,7 @@ func (r *Reports) Exchange(engine *embedded.Server, brokers int, stalled func() 
 	r.sending.Go(func() { m.run(ctx) })
 	r.sending.Go(func() { m.runHeartbeats(ctx) })
 	r.sending.Go(func() { m.announceStalls(ctx) })
+	r.sending.Go(func() { m.syncMemberships(ctx) })
 }
 
 func (r *Reports) receiveStall(broker string) {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/private"
 )
 
 // ErrSyncFailed means that the disk has failed to store data that was written to the page cache. That data may still be
@@ -70,5 +71,14 @@ func (s *Syncer) Reset() { s.failure.Store(nil) }
 func (s *Syncer) SyncTails(data string) {
 	for _, path := range newestBlocks(data) {
 		s.Observe(sys.Fsync(path))
+	}
+}
+
+// SyncRaftLog syncs the block files of a Raft group. It does nothing for a group that is kept in memory or has been removed.
+func (s *Syncer) SyncRaftLog(data, group string) {
+	files := private.Files(Group(data, group))
+	numbers, _ := files.Blocks()
+	for _, number := range numbers {
+		s.Observe(sys.Fsync(files.Path(number)))
 	}
 }

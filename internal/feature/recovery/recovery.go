@@ -66,6 +66,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	if err != nil {
 		return nil, err
 	}
+	restoreEpochEvent(l, own.Epochs.Latest())
 	regions := queriedRegions(l)
 	confirmers := l.manager.Confirmations.Required(l.ID)
 	facts := checkpoint.Facts{

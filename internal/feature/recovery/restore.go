@@ -170,11 +170,7 @@ func (rec *recovery) newEpoch(ctx context.Context, step machine.NewEpoch) (machi
 	if err := rec.setEpochs(ctx, step.Table); err != nil {
 		return nil, err
 	}
-	l := rec.origin
-	l.Events.Record(control.Record{
-		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", l.Key(control.LogEpoch), step.Epoch.Number),
-		Log: l.ID.Stream(), Epoch: step.Epoch.Number, Offset: step.Epoch.First - 1, Text: step.String(),
-	})
+	rec.origin.Events.Record(epochEvent(rec.origin, step.Epoch, step.String()))
 	return rec.skip(ctx, step.Epoch.First-1)
 }
 

@@ -35,6 +35,8 @@ func (r *Reconciler) StallReason(held broker.Held) string {
 	}
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	switch {
+	case r.Broker.Failing() != nil: // a stopped broker reaches no other, although they may be healthy
+		return fmt.Sprintf("the broker of %s has stopped: check its disk", r.Config.Node)
 	case len(unreachable) == 1 && len(held.Copies) == 1:
 		return fmt.Sprintf("broker %s, which has its only copy, is unreachable: start it again", unreachable[0])
 	case 2*len(unreachable) >= len(held.Copies) && len(unreachable) > 0:
