@@ -305,12 +305,13 @@ func (b *Broker) MessagesReceived() (uint64, error) {
 
 // openLogins enables custom authentication if there are users, rotatable keys or leaf nodes.
 func (b *Broker) openLogins() {
-	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 && b.cfg.LeafListen == "" { // leaf nodes need access.ForLeaf
+	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 && b.cfg.LeafListen == "" && b.cfg.LinkConnected == nil { // leaf nodes need access.ForLeaf
 		return
 	}
 	b.logins = access.NewAuthenticator(access.AuthConfig{
 		Server: b.server, Account: tenants.Account, Plain: access.Password(b.localSecret, access.Client), Keys: b.keys(), Log: b.cfg.Log,
 		LocalSecret:        b.localSecret,
+		LinkConnected:      b.cfg.LinkConnected,
 		RequireCertificate: b.cfg.Identity != nil && b.cfg.Verify && !b.cfg.Optional,
 	}, b.cfg.Users)
 }

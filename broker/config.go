@@ -2,6 +2,7 @@ package broker
 
 import (
 	"log/slog"
+	"net"
 	"time"
 
 	"geomq/geo"
@@ -89,6 +90,9 @@ type Config struct {
 	// then blocks the replicated logs that have no leader without this server; see CommitLog.Doubt. Noted returns a
 	// log's checkpoint: the last offset seen, and an upper bound on acknowledged offsets.
 	Noted func(geo.CommitLog) (seen, ceiling geo.Offset)
+	// LinkConnected, if not nil, receives each connection that has logged in as LinkUser, with the server's ID for it. It may
+	// set and read socket options, and must not block.
+	LinkConnected func(id uint64, conn *net.TCPConn)
 	// Permit is called when Admit or Spread is about to unblock clients. An error keeps them blocked. It must not call
 	// the Broker. A nil function always permits.
 	Permit func() error

@@ -254,6 +254,11 @@ type Link struct {
 	Frame Bytes
 	// Compression is the algorithm requested from the source.
 	Compression Compression
+	// AlwaysZstd is set if the file names zstd explicitly. Otherwise CompressionZstd changes to s2 while a link that catches
+	// up is short of CPU time.
+	AlwaysZstd bool
+	// HostCongestion keeps the host's TCP congestion control for links, instead of selecting BBR.
+	HostCongestion bool
 	// Heartbeat is how often an idle link reports its head.
 	Heartbeat time.Duration
 	// Via overrides the advertised addresses of other regions and witnesses, for example with a tunnel or proxy.

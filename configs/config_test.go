@@ -273,3 +273,19 @@ func TestLeafListenerValidation(t *testing.T) {
 		}
 	}
 }
+
+func TestExplicitZstdDiffersFromTheDefault(t *testing.T) {
+	for text, want := range map[string]bool{good: false, good + "link: {compression: zstd}\n": true} {
+		data := []byte(text)
+		for range 2 { // also after Marshal
+			c, err := Parse(data)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.Link.Compression != CompressionZstd || c.Link.AlwaysZstd != want {
+				t.Errorf("%+v from:\n%s", c.Link, data)
+			}
+			data, _ = c.Marshal() // Parse fails after an error
+		}
+	}
+}

@@ -150,7 +150,8 @@ func (l *Link) fields() section {
 	return section{
 		{"credit", sizeOf(&l.Credit), "", "Bytes that a link may have in flight and in memory, 1MiB to 1GiB. The default grows up to threefold on high-latency paths."},
 		{"frame", sizeOf(&l.Frame), "", "Uncompressed size of a frame, 64KiB to 256KiB."},
-		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd uses a higher level when the network is the bottleneck."},
+		{"compression", linkCompression{l}, "zstd", "zstd, s2 or none. If it is not set, a link that is short of CPU time catches up with s2."},
+		{"host_congestion", optionalFlagOf(&l.HostCongestion), "false", "Keep the host's TCP congestion control for new link connections, instead of selecting BBR."},
 		{"heartbeat", spanOf(&l.Heartbeat), "", "Heartbeat interval of an idle link, 100ms to 10s."},
 		{"via", addressOverridesOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of its advertised addresses, such as a tunnel."},
 	}

@@ -40,6 +40,21 @@ func (t text[T]) encode() *yaml.Node {
 	return textNode(string(*t.at))
 }
 
+// linkCompression is link.compression, whose default differs from an explicit zstd.
+type linkCompression struct{ link *Link }
+
+func (c linkCompression) decode(d *decoder, path string, n *yaml.Node) {
+	textOf(&c.link.Compression).decode(d, path, n)
+	c.link.AlwaysZstd = c.link.Compression == CompressionZstd
+}
+
+func (c linkCompression) encode() *yaml.Node {
+	if c.link.Compression == CompressionZstd && !c.link.AlwaysZstd {
+		return nil
+	}
+	return textOf(&c.link.Compression).encode()
+}
+
 // flag is true or false.
 type flag struct{ at *bool }
 

@@ -59,6 +59,12 @@ func Encode(dst []byte, m Message) []byte {
 		dst = appendNumbers(dst, uint64(m.Session))
 	case *Bye:
 		dst = append(appendNumbers(dst, uint64(m.Session)), m.Cause...)
+	case *resize:
+		dst = appendNumbers(dst, uint64(m.session), m.credit, uint64(m.frame))
+	case *receipt:
+		dst = appendNumbers(dst, uint64(m.session), m.received)
+	case *relayed:
+		dst = appendRelayed(dst, m)
 	default:
 		text, err := json.Marshal(m)
 		if err != nil {
@@ -134,6 +140,12 @@ func Decode(data []byte) (Message, error) {
 		m = decodeDeletion(body)
 	case KindStreamEnd:
 		m = decodeStreamEnd(body)
+	case kindResize:
+		m = decodeResize(body)
+	case kindReceipt:
+		m = decodeReceipt(body)
+	case kindRelayed:
+		m = decodeRelayed(body)
 	case KindHello:
 		m = decodeJSON(body, &Hello{})
 	case KindWelcome:

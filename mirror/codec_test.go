@@ -43,7 +43,7 @@ func drawMessage(t *rapid.T) Message {
 	session := Session(number.Draw(t, "session"))
 	offset := func(name string) geo.Offset { return geo.Offset(number.Draw(t, name)) }
 	head := Head{First: offset("first"), Last: offset("last"), Time: rapid.Int64().Draw(t, "time"), Bytes: number.Draw(t, "bytes"), Entries: number.Draw(t, "entries")}
-	switch kind := Kind(rapid.IntRange(int(KindHello), int(KindStreamEnd)).Draw(t, "kind")); kind {
+	switch kind := Kind(rapid.IntRange(int(KindHello), int(kindRelayed)).Draw(t, "kind")); kind {
 	case KindHello:
 		digest := drawDigest(t)
 		return &Hello{Session: session, MinVersion: 1, MaxVersion: 3, Log: "ORDERS@us-east", To: "eu-west", From: offset("from"), Last: &digest,
@@ -69,6 +69,14 @@ func drawMessage(t *rapid.T) Message {
 		return &Hole{Session: session, Number: number.Draw(t, "number"), First: first + 1, Last: first + 1 + offset("length")>>2, Why: Why(rapid.Byte().Draw(t, "why"))}
 	case KindDeletion:
 		return &DeletionNote{Session: session, Number: number.Draw(t, "number"), Deletion: drawDeletion(t)}
+	case kindResize:
+		return &resize{session: session, credit: number.Draw(t, "credit"), frame: rapid.IntRange(0, maxFrame).Draw(t, "frame")}
+	case kindReceipt:
+		return &receipt{session: session, received: number.Draw(t, "received")}
+	case kindRelayed:
+		return &relayed{
+			session: session, region: "ap-south", last: head.Last, relays: rapid.Uint8().Draw(t, "relays"), flushed: rapid.Bool().Draw(t, "flushed"),
+		}
 	case KindStreamEnd:
 		return &StreamEnd{Session: session}
 	case KindBeat:

@@ -7,16 +7,19 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/mirror/internal/holders"
 )
 
-// A handshake times out after handshakeTimeout, or twice the duration of the last one, so that a link recovers soon
-// after a partition heals. The path may have become slower, so one attempt in longAttemptEvery waits for the full
+// A handshake times out after handshakeTimeout, or twice the duration of the last one, plus the round trips that the Dialer has
+// measured. That is short, so that a link recovers soon after a partition heals.
+// The path may have become slower, so one attempt in longAttemptEvery waits for the full
 // heartbeat timeout. That drops to one in rareLongAttemptEvery once a handshake has succeeded, because a path that
 // heals during a long attempt is only found by the next.
 const (
@@ -81,6 +84,7 @@ type Link struct {
 	corrupt       *geo.Seal // a seal that the replica's block does not match
 	status        LinkStatus
 	tuning        Tuning
+	accounts      map[*RateLimiter]*limiterAccount
 	meter         meter
 	lastHeartbeat lastHeartbeat
 	choice        choice
@@ -88,8 +92,8 @@ type Link struct {
 	ends          endHistory // recent end offsets of the log's origin
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
-	retuned sys.Notifier // notified when the session must restart with new settings
-	account limiterAccount
+	retuned sys.Notifier                   // notified when the session must restart with new settings
+	outbox  atomic.Pointer[positionOutbox] // of the current session
 
 	originReady sys.Signal // signals that the origin has finished recovery
 }
@@ -97,7 +101,7 @@ type Link struct {
 // NewLink returns a Link that is ready to Run. The heartbeat is clamped to between 50 ms and 30 s.
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
-	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), originReady: sys.NewSignal()}
+	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), accounts: map[*RateLimiter]*limiterAccount{}, originReady: sys.NewSignal()}
 	l.SetHolders(cfg.Holders, cfg.NoOrigin)
 	l.tuning = Tuning{Credit: cfg.Credit, Frame: cfg.Frame, Codec: cfg.Codec}
 	l.status = LinkStatus{Log: cfg.Log, From: cfg.Holders[0], Origin: !cfg.NoOrigin, To: cfg.To, State: StateConnecting, Since: time.Now(), Codec: cfg.Codec, Credit: cfg.Credit}
@@ -151,15 +155,21 @@ func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState)
 	admitted()
 	attempts := l.attemptsFor(path.holder)
 	tuning, retuned := l.tuned()
-	_, allowance := tuning.Purse.status(&l.account)
+	limiter := limiterFor(l.cfg.Dialer, path.holder, tuning.Purse)
+	account := l.accountAt(limiter)
+	_, allowance := limiter.status(account)
+	timeout := attempts.timeout(peerTimeout(l.cfg.Heartbeat)) + wan.HandshakeRoundTrips*wan.MaxLatency(l.cfg.Dialer, path.holder)
 	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, attempt: attempt, retuned: retuned, machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: l.cfg.Log, To: l.cfg.To, MaxEntry: l.cfg.MaxEntry, Credit: tuning.Credit,
 		Frame: tuning.Frame, Codecs: []string{tuning.Codec.String()}, Heartbeat: l.cfg.Heartbeat,
-		Answer: attempts.timeout(peerTimeout(l.cfg.Heartbeat)), Pace: &attempts.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
-		Flushed: l.cfg.Flushed, Confirm: l.confirmRole(),
+		Answer: timeout, Pace: &attempts.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
+		Flushed: l.cfg.Flushed, Confirm: l.confirmRole(), adaptive: tuning.Adaptive && tuning.Codec == Zstd,
 	})}
 	s.pool = tuning.Bank
-	s.throttle = throttle{limiter: tuning.Purse, account: &l.account, allowance: allowance}
+	s.holder = path.holder
+	s.throttle = throttle{limiter: limiter, account: account, allowance: allowance}
+	s.outbox = &positionOutbox{filled: sys.NewSignal()}
+	l.outbox.Store(s.outbox)
 	end := s.run(ctx, initial)
 	attempts.answered(s.welcome)
 	return end

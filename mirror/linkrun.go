@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/mirror/internal/holders"
 )
 
@@ -25,17 +26,28 @@ const (
 // applied.
 const drainTimeout = time.Second
 
+const (
+	// slowLag is the lag from which a link looks for a faster holder, unless it waits for its disk or a rate limit for more than
+	// maxLocalWait of the time.
+	slowLag      = 2500 * time.Millisecond
+	maxLocalWait = 0.1
+	// lossyFraction is the fraction of retransmitted packets at which a link does not retry a slow origin.
+	lossyFraction = 0.005
+)
+
 // linkRun is the state of one call of Link.Run. Only its loop touches the Chooser; the session and the queries run in
 // other goroutines and report to it.
 type linkRun struct {
-	link       *Link
-	chooser    *holders.Chooser
-	noOrigin   bool
-	start      time.Time // time 0 of the Chooser
-	events     chan holders.Event
-	ended      chan End
-	group      sync.WaitGroup
-	unanswered map[geo.Region]int // consecutive unanswered queries
+	link     *Link
+	chooser  *holders.Chooser
+	noOrigin bool
+	// remoteOrigin is set if the origin's path is monitored. A slave must not leave its master for another region's speed.
+	remoteOrigin bool
+	start        time.Time // time 0 of the Chooser
+	events       chan holders.Event
+	ended        chan End
+	group        sync.WaitGroup
+	unanswered   map[geo.Region]int // consecutive unanswered queries
 
 	path       *path              // current session's path; nil between sessions
 	opened     time.Time          // time of admission; set by the session, read by the loop between sessions
@@ -110,6 +122,9 @@ func (r *linkRun) done() bool {
 
 // step passes the session's progress and ev to the Chooser and executes its decisions.
 func (r *linkRun) step(ctx context.Context, ev holders.Event) {
+	origin := wan.PathOf(r.link.cfg.Dialer, r.link.cfg.Holders[0])
+	r.remoteOrigin = origin.Condition != ""
+	r.chooser.SetPath(holders.OriginPath{RoundTrip: origin.Latency, Lossy: origin.Retransmitted >= lossyFraction})
 	changed := false
 	if r.path != nil {
 		progress := r.progress()
@@ -157,7 +172,10 @@ func (r *linkRun) progress() holders.Progress {
 	l := r.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	lag, _ := l.ends.lag(l.status.Applied, time.Now())
+	waitsLocally := l.meter.flow.Unpaid+l.meter.flow.Full > maxLocalWait
 	return holders.Progress{
+		Lagging:   r.remoteOrigin && lag >= slowLag && !waitsLocally,
 		Streaming: l.status.State == StateStreaming, Applied: l.status.Applied, Head: l.status.Head.Last,
 		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, LastSeen: time.Duration(r.path.lastSeen.Load()),
 	}
@@ -291,7 +309,7 @@ func (r *linkRun) query(ctx context.Context, to geo.Region, limit time.Duration)
 	if err != nil {
 		return // the run is over
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, limit)
+	queryCtx, cancel := wan.WithTimeout(ctx, limit, r.link.cfg.Asker, to)
 	defer cancel()
 	state, trip, err := QueryHolder(queryCtx, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
 	attempt.end(err == nil)

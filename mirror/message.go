@@ -42,6 +42,7 @@ var kindNames = map[Kind]string{
 	KindHello: "hello", KindWelcome: "welcome", KindRefusal: "refusal", KindFrame: "frame",
 	KindSeal: "seal", KindBeat: "beat", KindCredit: "credit", KindBye: "bye",
 	KindHole: "hole", KindDeletion: "deletion", KindStreamEnd: "stream end",
+	kindResize: "resize", kindReceipt: "receipt", kindRelayed: "relayed position",
 }
 
 func (k Kind) String() string { return kindNames[k] }
@@ -110,6 +111,8 @@ type Welcome struct {
 	// FirstDeletion is the number of the first deletion that will be sent. Those between Hello.Deletions and it have
 	// expired. It is 0 from older holders, whose records never expire.
 	FirstDeletion uint64 `json:"first_deletion,omitempty"`
+	// Feedback indicates that the holder accepts changes of the frame size, receipts and relayed positions.
+	Feedback bool `json:"feedback,omitempty"`
 }
 
 // Head describes the extent of a log at a holder.

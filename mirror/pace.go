@@ -10,6 +10,10 @@ import (
 const (
 	frameTime = 125 * time.Millisecond // target transfer time of a frame
 	queueTime = 250 * time.Millisecond // how long a heartbeat may queue behind frames
+	// maxDrainTime is how long a path may take for the credit that was granted before it turned out to be slow.
+	maxDrainTime = time.Minute
+	// slowStartRoundTrips covers a session's handshake and TCP's slow start, during which every path seems slow.
+	slowStartRoundTrips = 25
 )
 
 // pace estimates the bandwidth from a holder in uncompressed bytes per second. It persists across sessions. The zero
@@ -81,14 +85,48 @@ func (s *Sink) fitting() (credit uint64, frame int) {
 	return credit, frame
 }
 
-// refit restarts a session whose frame size or credit is far from what suits the path.
+// frameConfigured is the event of a change to SinkConfig.Frame.
+type frameConfigured int
+
+func (frameConfigured) event() {}
+
+func (s *Sink) setFrame(size int) []Action {
+	if size == s.cfg.Frame || s.state != sinkStreaming {
+		return nil
+	}
+	s.cfg.Frame = size
+	if !s.feedback {
+		return s.restart("the frame size was changed")
+	}
+	return s.resize()
+}
+
+// resize changes the session to the frame size and credit that suit the path.
+func (s *Sink) resize() []Action {
+	s.first, s.size = s.fitting()
+	s.lowestFirst = min(s.lowestFirst, s.first)
+	s.narrow = s.cfg.Pace.frame(s.cfg.Frame) < s.cfg.Frame
+	return []Action{Send{&resize{session: s.cfg.Session, credit: s.first, frame: min(s.size, maxFrame)}}, s.sendCredit()}
+}
+
+// refit adapts a session whose frame size or credit is far from what suits the path. Data that the source has already sent can
+// only be discarded with its connection, so the session restarts if that data would exceed a rate limit, or take too long.
 func (s *Sink) refit() []Action {
 	credit, frame := s.fitting()
-	framesTooLarge := s.overdue() && 2*frame <= s.size
+	settled := s.now >= slowStartRoundTrips*s.cfg.RoundTrip
+	framesTooLarge := settled && s.overdue() && 2*frame <= s.size
 	framesTooSmall := frame >= 2*s.size
 	creditTooLarge := s.allowed.First > 0 && 2*credit <= s.first
 	if !framesTooLarge && !framesTooSmall && !creditTooLarge {
 		return nil
+	}
+	outstanding := s.granted - min(s.received, s.granted)
+	tooMuchQueued := framesTooLarge && float64(outstanding) > s.cfg.Pace.rate()*maxDrainTime.Seconds()
+	// Producers wait for a confirmed log that has no backlog, and a handshake through a full queue could fail their publishes.
+	awaited := s.cfg.Confirm == ConfirmPromptly && s.handed >= s.head.Last
+	mayBurst := creditTooLarge && !awaited
+	if s.feedback && !mayBurst && !tooMuchQueued {
+		return s.resize()
 	}
 	carries := fmt.Sprintf("the path from %s is no longer rate limited", s.holder)
 	switch rate := s.cfg.Pace.rate(); {
@@ -112,12 +150,12 @@ func (s *Sink) allow(ev Allowed) []Action {
 	return s.maybeSendCredit(nil)
 }
 
-// window returns how many bytes may be on the path. On a slow path that is its throughput over one round trip plus
-// queueTime, with 25 % added to detect more bandwidth.
+// window returns how many bytes may be on the path. On a slow path that is its throughput over queueTime and two round
+// trips, of which one is for a retransmission, with 25 % added to detect more bandwidth.
 func (s *Sink) window() uint64 {
 	window := s.credit()
 	if s.narrow {
-		window = uint64(1.25 * s.cfg.Pace.rate() * (s.cfg.RoundTrip + queueTime).Seconds())
+		window = uint64(1.25 * s.cfg.Pace.rate() * (2*s.cfg.RoundTrip + queueTime).Seconds())
 	}
 	if s.allowed.PerSec > 0 {
 		window = min(window, s.cfg.Pace.unpacked(float64(s.allowed.PerSec)*(s.cfg.RoundTrip+maxDebtTime).Seconds()))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -36,11 +37,14 @@ type packing struct {
 	packer Packer
 	next   geo.Offset
 	codec  Codec
-	size   int
 	out    chan<- *Frame // nil reports the end of the live stream
 	sent   time.Time
 	burst  int // consecutive frames after which further entries were waiting
 	tuner  compressionTuner
+
+	// The session's goroutine uses these fields too.
+	size     atomic.Int64
+	selector codecSelector
 }
 
 func (p *packing) run(ctx context.Context) error {
@@ -102,7 +106,7 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 	}
 	// A new frame starts after skipped offsets, which the source must explain. A large entry also starts a frame, so
 	// that no frame exceeds both p.size and one entry.
-	full := e.Offset > p.next || p.packer.Count() == MaxEntries || p.packer.Size()+e.Size() > p.size
+	full := e.Offset > p.next || p.packer.Count() == MaxEntries || p.packer.Size()+e.Size() > int(p.size.Load())
 	p.next = e.Offset + 1
 	if p.packer.Count() > 0 && full {
 		if err := p.emit(ctx, true); err != nil {
@@ -137,10 +141,15 @@ func (p *packing) pack(more bool) *Frame {
 	continuesLive := p.packer.stream.live() && p.burst <= maxLiveBurst
 	startsLive := p.codec == zstdLive && !more && time.Since(p.sent) < liveInterval
 	switch {
+	case p.selector.useS2(more):
+		return p.packer.Pack(S2)
 	case continuesLive || startsLive:
 		return p.packer.PackFull(zstdLive)
 	case more:
-		return p.packer.PackFull(p.choose())
+		began := time.Now()
+		frame := p.packer.PackFull(p.choose())
+		p.selector.compressed(frame.Raw, time.Since(began))
+		return frame
 	}
 	return p.packer.Pack(p.choose())
 }

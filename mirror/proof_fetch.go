@@ -10,6 +10,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 )
 
 // fetchCredit is the maximum number of uncompressed bytes in flight for a fetch.
@@ -55,10 +57,17 @@ func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error)
 	if err != nil {
 		return fmt.Errorf("fetch entries of %s: %w", cfg.Log, err)
 	}
-	f := &fetch{cfg: cfg, each: each, epochs: initial.Epochs, start: time.Now(), machine: NewSink(SinkConfig{
-		Session: Session(rand.Uint64()), Log: cfg.Log, To: cfg.To, Credit: fetchCredit, Frame: maxFrame / 4,
-		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: peerTimeout(cfg.Heartbeat), readOnly: true,
-	})}
+	f := &fetch{cfg: cfg, each: each, epochs: initial.Epochs, start: time.Now(), limiter: limiterFor(cfg.Dialer, cfg.Holder, nil)}
+	credit := uint64(fetchCredit)
+	if _, allowance := f.limiter.status(&f.account); allowance.PerSec > 0 {
+		credit = min(max(allowance.PerSec, 4*minFrame), credit)
+	}
+	latency := wan.MaxLatency(cfg.Dialer, cfg.Holder)
+	f.machine = NewSink(SinkConfig{
+		Session: Session(rand.Uint64()), Log: cfg.Log, To: cfg.To, Credit: credit, Frame: min(maxFrame, int(credit)) / 4,
+		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, RoundTrip: latency, readOnly: true,
+		Answer: peerTimeout(cfg.Heartbeat) + wan.HandshakeRoundTrips*latency,
+	})
 	// The holder need not know the epochs after the range.
 	if later := slices.IndexFunc(f.epochs, func(e geo.Epoch) bool { return e.PrevEnd >= cfg.Range.Last }); later > 0 {
 		initial.Epochs = f.epochs[:later]
@@ -90,6 +99,8 @@ type fetch struct {
 	machine *Sink
 	conn    Conn
 	start   time.Time
+	limiter *RateLimiter
+	account limiterAccount
 
 	unpacker Unpacker
 	entries  []entry.Entry
@@ -111,11 +122,21 @@ func (f *fetch) run(ctx context.Context, initial ReplicaState) error {
 	defer func() { cancel(); f.conn.Close(); <-received }()
 	ticker := time.NewTicker(f.cfg.Heartbeat)
 	defer ticker.Stop()
+	f.step(ctx, Tick{time.Since(f.start)}) // silence must not be counted from before the dial
 	for f.err == nil && !f.done {
+		// Credit is granted as messages are processed, so they wait for the rate limiter.
+		messages := in
+		var retry <-chan time.Time
+		if wait := f.limiter.delay(&f.account); wait > 0 {
+			messages = nil
+			retry = time.After(wait)
+		}
 		select {
 		case <-ctx.Done():
 			f.err = ctx.Err()
-		case r := <-in:
+		case <-retry:
+		case r := <-messages:
+			f.limiter.charge(&f.account, uint64(len(r.data)))
 			f.step(ctx, r.event())
 		case <-ticker.C:
 			if path, ok := f.conn.(Counter); ok {
@@ -126,6 +147,9 @@ func (f *fetch) run(ctx context.Context, initial ReplicaState) error {
 	}
 	if f.err == nil || ctx.Err() != nil {
 		f.bye(ctx)
+	}
+	for f.limiter.delay(&f.account) > 0 && ctx.Err() == nil { // otherwise many small fetches would not be limited
+		sys.Sleep(ctx, maxLimiterPoll)
 	}
 	return f.err
 }
@@ -189,7 +213,7 @@ func (f *fetch) failed(cause Cause, text string) error {
 }
 
 func (f *fetch) send(ctx context.Context, m Message) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout(f.cfg.Heartbeat))
+	ctx, cancel := context.WithTimeout(ctx, f.machine.cfg.Answer)
 	defer cancel()
 	var err error
 	if f.conn == nil {

@@ -168,3 +168,12 @@ func (l *RateLimiter) status(y *limiterAccount) (debt uint64, allowance Allowanc
 	}
 	return uint64(y.debt), Allowance{First: uint64(l.rate*frameTime.Seconds()/max(l.links, 1)) + 1, PerSec: uint64(rate/peers) + 1}
 }
+
+// delay returns when an account's debt should be checked again, or zero if it has none.
+func (l *RateLimiter) delay(y *limiterAccount) time.Duration {
+	debt, allowance := l.status(y)
+	if debt == 0 {
+		return 0
+	}
+	return min(time.Duration(debt)*time.Second/time.Duration(allowance.PerSec)+time.Millisecond, maxLimiterPoll)
+}

@@ -34,21 +34,25 @@ type SinkConfig struct {
 
 	// readOnly is set if the entries are not appended to a replica, so that later epochs need not be adopted first.
 	readOnly bool
+	// adaptive allows the source to change from zstd to S2.
+	adaptive bool
 }
 
 // Sink is the receiving side of one session, as a pure state machine. It is not safe for concurrent use.
 type Sink struct {
-	cfg     SinkConfig
-	state   sinkState
-	initial ReplicaState
-	version int
-	holder  geo.Region
+	cfg      SinkConfig
+	state    sinkState
+	initial  ReplicaState
+	version  int
+	holder   geo.Region
+	feedback bool // Welcome.Feedback
 
 	now, lastSeen, lastSent time.Duration // relative to the start of the session
 	wireBytes               uint64        // wire bytes received, including incomplete messages
 	sample                  tickSample
-	first                   uint64 // credit in the Hello
-	size                    int    // frame size in the Hello
+	first                   uint64 // credit in the Hello or the last resize
+	lowestFirst             uint64 // the lowest value of first, since frames in flight may predate a resize
+	size                    int    // frame size in the Hello or the last resize
 	narrow                  bool   // the path is slow, and the credit is reduced to suit it
 	allowed                 Allowance
 	paid                    uint64 // uncompressed bytes released by the rate limiter, if any
@@ -67,6 +71,7 @@ type Sink struct {
 	received      uint64 // total uncompressed bytes received
 	freed         uint64 // the part that has been applied
 	granted       uint64 // last grant sent to the source
+	receipted     uint64 // the part of received that a receipt has reported
 
 	head    Head
 	headAt  time.Duration
@@ -98,6 +103,7 @@ type pendingBytes struct {
 func NewSink(cfg SinkConfig) *Sink {
 	s := &Sink{cfg: cfg, nextFrame: 1, allowed: cfg.Allowance}
 	s.first, s.size = s.fitting()
+	s.lowestFirst = s.first
 	s.narrow = cfg.Pace != nil && cfg.Pace.frame(cfg.Frame) < cfg.Frame
 	return s
 }
@@ -129,6 +135,10 @@ func (s *Sink) Step(ev Event) []Action {
 		return s.maybeSendCredit(nil)
 	case Retuned:
 		return s.restart("credit, frame size or compression was changed")
+	case frameConfigured:
+		return s.setFrame(int(ev))
+	case positionsToRelay:
+		return s.relay(ev)
 	case Failed:
 		return s.end(ev.Cause, ev.Text)
 	}
@@ -216,7 +226,8 @@ func (s *Sink) tick(now time.Duration) []Action {
 	if s.state == sinkConnecting && now >= s.cfg.Answer {
 		return s.end(CauseSilent, fmt.Sprintf("no answer within %s", now.Round(time.Millisecond)))
 	}
-	if now-s.lastSeen > peerTimeout(s.cfg.Heartbeat) {
+	// A lost heartbeat is retransmitted about two round trips later.
+	if s.state != sinkConnecting && now-s.lastSeen > peerTimeout(s.cfg.Heartbeat)+2*s.cfg.RoundTrip {
 		return s.end(CauseSilent, fmt.Sprintf("nothing received for %s", (now-s.lastSeen).Round(time.Millisecond)))
 	}
 	if s.state == sinkStreaming && s.cfg.Pace != nil {

@@ -26,7 +26,17 @@ func (s *Sink) frame(f *Frame) []Action {
 	without := s.known.deleted.in(geo.Range{First: f.First + geo.Offset(skip), Last: f.Last()})
 	s.handed = max(s.handed, f.Last())
 	s.addPending(pendingBytes{last: f.Last(), raw: uint64(f.Raw)})
-	return s.maybeSendCredit([]Action{Apply{Frame: f, Skip: skip, Without: without}})
+	actions := []Action{Apply{Frame: f, Skip: skip, Without: without}}
+	return s.maybeSendCredit(s.maybeSendReceipt(actions))
+}
+
+// maybeSendReceipt lets the source measure the path's queue. Under a rate limit, bytes are scarcer than CPU time.
+func (s *Sink) maybeSendReceipt(actions []Action) []Action {
+	if !s.feedback || !s.cfg.adaptive || s.allowed.PerSec > 0 || s.received-s.receipted < receiptInterval {
+		return actions
+	}
+	s.receipted = s.received
+	return append(actions, Send{&receipt{session: s.cfg.Session, received: s.received}})
 }
 
 // hole accepts only holes that the replica's own epochs and deletions explain.
@@ -75,7 +85,7 @@ func (s *Sink) misnumbered(m Message, number uint64) []Action {
 // hasCredit reports whether a message of size bytes is within the credit, by the same rule as the source: an oversized
 // message is allowed once the Hello's full credit is available.
 func (s *Sink) hasCredit(size uint64) bool {
-	return s.received+size <= s.granted || s.granted >= s.received+s.first
+	return s.received+size <= s.granted || s.granted >= s.received+s.lowestFirst
 }
 
 func (s *Sink) creditExceeded(m Message, number, size uint64) []Action {

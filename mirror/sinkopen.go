@@ -30,6 +30,7 @@ func (s *Sink) start(initial ReplicaState) []Action {
 
 func (s *Sink) welcome(m *Welcome) []Action {
 	s.version, s.holder = m.Version, m.Holder
+	s.feedback = m.Feedback
 	if cause, text := s.validate(m); cause != "" {
 		return s.end(cause, text)
 	}

@@ -28,6 +28,8 @@ type sinkSession struct {
 	open    func(ctx context.Context, hello []byte) (Conn, error) // dials the holder
 	attempt *attempt                                              // released when the Welcome arrives
 	conn    Conn
+	holder  geo.Region
+	outbox  *positionOutbox
 
 	start    time.Time
 	in       chan received
@@ -74,6 +76,7 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	}
 	defer s.conn.Close()
 	defer func() { s.pool.resize(s.borrowed, 0) }()
+	s.step(ctx, Tick{time.Since(s.start)}) // silence must not be counted from before the dial
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
 	ticker := time.NewTicker(s.link.cfg.Heartbeat)
 	defer ticker.Stop()
@@ -108,12 +111,17 @@ func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) 
 		return Applied{s.applied.end(), s.recorded.Load()}
 	case <-s.advanced:
 		return Applied{s.applied.end(), s.recorded.Load()}
+	case <-s.outbox.filled:
+		return s.outbox.take()
 	case f := <-s.failures:
 		return f
 	case <-ticks:
-		if s.link.confirmRole() != s.machine.cfg.Confirm {
+		tuning, _ := s.link.tuned()
+		otherLimiter := limiterFor(s.link.cfg.Dialer, s.holder, tuning.Purse) != s.throttle.limiter
+		if otherLimiter || s.link.confirmRole() != s.machine.cfg.Confirm {
 			return Retuned{}
 		}
+		s.step(ctx, frameConfigured(tuning.Frame))
 		if path, ok := s.conn.(Counter); ok {
 			s.step(ctx, BytesReceived{path.Came()})
 		}

@@ -30,6 +30,7 @@ type Source struct {
 	sent    geo.Offset // last offset sent
 	bytes   uint64     // total uncompressed bytes sent
 	granted uint64
+	credit  uint64 // Hello.Credit, or that of the last resize
 	pending *Frame
 
 	looking     bool
@@ -121,6 +122,16 @@ func (s *Source) receive(m Message) []Action {
 		}
 		s.granted = max(s.granted, m.Granted)
 		return s.flush(nil)
+	case *resize:
+		s.credit = m.credit
+		return s.flush(nil)
+	case *receipt:
+		return nil
+	case *relayed:
+		if m.last > s.sent {
+			return s.refuse(nil, CauseConflict, fmt.Sprintf("%s relays offset %d, but was only sent up to %d", s.hello.To, m.last, s.sent))
+		}
+		return nil
 	}
 	return s.refuse(nil, CauseProtocol, fmt.Sprintf("unexpected %s", m.Kind()))
 }

@@ -55,7 +55,7 @@ func (s *Source) addDeletions(deletions []geo.Deletion) {
 // once everything before it has been applied. Otherwise it could never be sent, because the sink grants only the
 // applied bytes plus the credit.
 func (s *Source) hasCredit(size uint64) bool {
-	alone := s.granted >= s.bytes+s.hello.Credit
+	alone := s.granted >= s.bytes+s.credit
 	return alone || s.bytes+size <= s.granted
 }
 

@@ -25,6 +25,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	}
 	s.state, s.sent = sourceStreaming, from-1
 	s.granted = hello.Credit
+	s.credit = hello.Credit
 	s.lastDeletion = hello.Deletions
 	s.unsent = hello.Unsealed
 	if hello.From == 0 {
@@ -35,7 +36,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	codec := s.codec()
 	welcome := &Welcome{
 		Session: hello.Session, Version: s.version, Holder: held.Region, From: from,
-		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs,
+		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs, Feedback: true,
 	}
 	if hello.SkipsExpired {
 		welcome.FirstDeletion = hello.Deletions + 1

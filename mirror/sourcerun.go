@@ -33,6 +33,7 @@ type sourceSession struct {
 	seeks  chan Seek
 	// batches counts the batches that the log's reader has returned.
 	batches  atomic.Uint64
+	packing  packing
 	ended    bool
 	starving starving
 	group    sync.WaitGroup
@@ -62,7 +63,7 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 	if s.ended {
 		return
 	}
-	s.reportProgress(max(opened.Hello.From, 1)-1, true)
+	s.reportProgress(Progress{Region: opened.Hello.To, Last: max(opened.Hello.From, 1) - 1, Flushed: opened.Hello.Flushed, Opening: true})
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
 	s.group.Go(func() { s.watch(ctx) })
 	ticker := time.NewTicker(s.machine.Heartbeat())
@@ -88,18 +89,30 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 	}
 }
 
-// receive passes a message of the sink to the machine, and reports the position in a Credit that the machine has accepted.
+// receive passes a message of the sink to the machine, and acts on it once the machine has accepted it.
 func (s *sourceSession) receive(ctx context.Context, ev Event) {
 	s.step(ctx, ev)
+	if s.ended {
+		return
+	}
 	received, _ := ev.(Received)
-	if credit, ok := received.Message.(*Credit); ok && !s.ended {
-		s.reportProgress(credit.Applied, false)
+	switch m := received.Message.(type) {
+	case *Credit:
+		s.packing.selector.answered(time.Since(s.start))
+		s.reportProgress(Progress{Region: s.machine.hello.To, Last: m.Applied, Flushed: s.machine.hello.Flushed})
+	case *relayed:
+		s.reportProgress(Progress{Region: m.region, Last: m.last, Flushed: m.flushed, Opening: true, Relays: m.relays})
+	case *resize:
+		s.packing.size.Store(int64(max(m.frame, minFrame)))
+	case *receipt:
+		s.packing.selector.received(byteMark{m.received, time.Now()})
 	}
 }
 
-func (s *sourceSession) reportProgress(last geo.Offset, opening bool) {
-	if hello := s.machine.hello; s.progress != nil && !hello.Standby {
-		s.progress(Progress{Log: s.proof.Log, Region: hello.To, Last: last, Opening: opening, Flushed: hello.Flushed})
+func (s *sourceSession) reportProgress(p Progress) {
+	if s.progress != nil && !s.machine.hello.Standby {
+		p.Log = s.proof.Log
+		s.progress(p)
 	}
 }
 
@@ -136,11 +149,15 @@ func (s *sourceSession) step(ctx context.Context, ev Event) {
 	for _, action := range s.machine.Step(ev) {
 		switch a := action.(type) {
 		case Send:
+			if a.Message.Kind() == KindFrame {
+				s.packing.selector.sent(byteMark{s.machine.bytes, time.Now()})
+			}
 			if failed := s.send(ctx, a.Message); failed != nil {
 				s.step(ctx, *failed)
 				return
 			}
 		case Read:
+			s.packing.size.Store(int64(a.Frame))
 			s.group.Go(func() { s.read(ctx, a) })
 		case Look:
 			s.looks <- a // never blocks: the machine waits for the answer before it asks again
@@ -224,7 +241,11 @@ func (s *sourceSession) read(ctx context.Context, a Read) {
 		}
 		defer reader.Close()
 	}
-	p := &packing{reader: reader, next: a.From, codec: a.Codec, size: a.Frame, out: s.frames}
+	p := &s.packing
+	p.reader = reader
+	p.next = a.From
+	p.codec = a.Codec
+	p.out = s.frames
 	defer p.packer.Close()
 	err := p.run(ctx)
 	if ctx.Err() == nil {

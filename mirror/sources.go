@@ -60,6 +60,9 @@ type Progress struct {
 	Opening bool
 	// Flushed reports whether the replica's entries are synced to disk.
 	Flushed bool
+	// Relays is the number of regions through which the position has come. Such a position is always Opening, because a relay
+	// may drop the first report of a session.
+	Relays uint8
 }
 
 func (s *Sources) ready(log geo.CommitLog) bool { return s.Ready == nil || s.Ready(log) }

@@ -141,7 +141,8 @@ func TestShapesRequireNegotiation(t *testing.T) {
 	for agreed, want := range map[Codec]Codec{zstdLive: shapesFirst, zstdShapes: shapesFirst, zstdStrong: zstdFirst, zstdStream: zstdFirst} {
 		out := make(chan *Frame, 1)
 		_, entries := filled(1, false, None)
-		p := packing{reader: &readOnce{entries[0]}, next: 1, codec: agreed, size: 48 << 10, out: out, sent: time.Now().Add(time.Hour)}
+		p := packing{reader: &readOnce{entries[0]}, next: 1, codec: agreed, out: out, sent: time.Now().Add(time.Hour)}
+		p.size.Store(48 << 10)
 		if err := p.run(t.Context()); err != io.EOF {
 			t.Fatal(err)
 		}

@@ -1,8 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"time"
+
+	"geomq/geo"
 )
 
 // Tuning holds the settings that may change while a link runs.
@@ -10,6 +13,8 @@ type Tuning struct {
 	Credit uint64 // maximum uncompressed bytes in flight
 	Frame  int    // uncompressed bytes per frame
 	Codec  Codec
+	// Adaptive lets a link that is short of CPU time catch up with S2 instead of Zstd.
+	Adaptive bool
 	// Bank is the pool from which the link borrows when Credit limits its throughput. If it is nil, Credit is fixed.
 	Bank *CreditPool
 	// Purse is the rate limiter that the link shares with others, or nil for no limit. First gives the link priority
@@ -18,21 +23,32 @@ type Tuning struct {
 	First bool
 }
 
-// Tune changes the link's settings. Changing any of them except First restarts the session immediately.
+// Tune changes the link's settings. Changing any of them except First and Frame restarts the session immediately.
 func (l *Link) Tune(t Tuning) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t.Purse != nil {
-		t.Purse.setPriority(&l.account, t.First)
+	for limiter, account := range l.accounts {
+		limiter.setPriority(account, t.First)
 	}
 	prev := l.tuning
 	l.tuning = t
 	l.status.Credit = t.Credit
 	l.status.Codec = t.Codec
-	prev.First = t.First // a change of priority alone needs no restart
+	prev.First = t.First
+	prev.Frame = t.Frame // the session reads it at its next heartbeat
 	if prev != t {
 		l.retuned.Notify()
 	}
+}
+
+// accountAt returns the link's account at a rate limiter, which may be nil.
+func (l *Link) accountAt(limiter *RateLimiter) *limiterAccount {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if limiter != nil && l.accounts[limiter] == nil {
+		l.accounts[limiter] = &limiterAccount{priority: l.tuning.First}
+	}
+	return l.accounts[limiter]
 }
 
 // tuned returns the link's settings, and a channel that is closed when the session must restart with new ones.
@@ -40,6 +56,14 @@ func (l *Link) tuned() (Tuning, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tuning, l.retuned.Receive()
+}
+
+// limiterFor returns the rate limiter of a transfer from a holder. That is fallback, unless dialer has one for the holder's path.
+func limiterFor(dialer Dialer, holder geo.Region, fallback *RateLimiter) *RateLimiter {
+	if paths, ok := dialer.(interface{ Limiter(geo.Region) *RateLimiter }); ok {
+		return cmp.Or(paths.Limiter(holder), fallback)
+	}
+	return fallback
 }
 
 // throttle tracks the bytes that a session has received and the rate limiter has not released. It is empty without a

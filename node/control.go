@@ -73,6 +73,8 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 				n.clientStreams.Apply(r)
 			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
 				n.replicas.Tuning.Apply(r)
+			case r.Kind == control.NodeStarted && region == n.cfg.Region:
+				n.replicas.Tuning.NoteStart(r)
 			}
 		},
 	}

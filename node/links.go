@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -74,7 +75,7 @@ func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkCon
 	link := n.config().Link
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
 	cfg := mirror.LinkConfig{
-		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.shared.Store,
+		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.replicas.Tuning.Dialer(id), Replicas: n.shared.Store,
 		MaxEntry: n.shared.MaxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
 		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
@@ -92,6 +93,7 @@ func (n *Node) ownListener() *natslink.Listener {
 	l := n.listenerAs(geo.Region(n.cfg.Node))
 	l.Node = n.cfg.Node
 	l.Put = nil
+	l.Sockets = &n.linkSockets
 	l.OnNotify = n.witness.Answer
 	if n.master != nil {
 		l.OnNotify = n.handleNodeMessage
@@ -180,8 +182,17 @@ func (n *Node) newDialer() *natslink.Dialer {
 	return &natslink.Dialer{
 		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
 		TLS: n.credentials.ClientTLS(), Plaintext: n.credentials.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,
-		Region: addresses.RegionOf, Refused: n.credentials.Refused,
+		Region: addresses.RegionOf, Refused: n.credentials.Refused, WantsBBR: n.wantsBBR,
 	}
+}
+
+func (n *Node) wantsBBR() bool { return !n.config().Link.HostCongestion }
+
+// otherSites returns the other regions and the witnesses, and a channel that is closed when they may have changed.
+func (n *Node) otherSites() ([]geo.Region, <-chan struct{}) {
+	now, changed := n.settings.Now()
+	isOwn := func(site geo.Region) bool { return site == n.cfg.Region }
+	return slices.DeleteFunc(slices.Clone(now.Sites()), isOwn), changed
 }
 
 // serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.

@@ -19,6 +19,7 @@ import (
 	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/internal/feature/alerts"
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/confirmations"
@@ -78,6 +79,7 @@ type Node struct {
 	ready          chan struct{}
 	restart        restartSignal
 	dialer         *natslink.Dialer
+	linkSockets    wan.Sockets
 	admission      mirror.Admission
 	control        *controllog.Writer
 	recent         *controllog.Recent
@@ -305,6 +307,8 @@ func (n *Node) Run(ctx context.Context) error {
 	n.tasks.Go(func() { n.signalReady(workCtx) })
 	n.tasks.Go(func() { n.ledger.RunRetention(workCtx) })
 	n.tasks.Go(func() { n.replicas.WatchLag(workCtx) })
+	n.tasks.Go(func() { sys.Supervise(workCtx, n.otherSites, n.dialer.Monitor) })
+	n.tasks.Go(func() { n.linkSockets.Run(workCtx) })
 	n.tasks.Go(func() { n.duplicates.Watch(workCtx) })
 	n.tasks.Go(func() { n.credentials.Watch(workCtx, n.members.Members, n.events) })
 	n.tasks.Go(func() { n.alerts.Run(workCtx) })

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/vote"
+	"geomq/internal/base/wan"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/ha/master"
@@ -86,6 +87,10 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.logs.SomeFlushed()
 	cfg.Groups = assigned
+	n.linkSockets.WantsBBR = n.wantsBBR
+	if len(keys) > 0 || n.cfg.Insecure { // otherwise the node listens only on loopback
+		cfg.LinkConnected = n.linkSockets.Add
+	}
 	cfg.Permit = func() error { return n.shared.Role.Permit() }
 	if n.cfg.Broker.Elects() {
 		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
@@ -198,6 +203,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 func (n *Node) closeCycles() {
 	n.shared.Store.Placement, n.shared.Store.Recovery = n.queues, n.recovery
 	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
+	n.recovery.Limits = n.replicas.Tuning
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status
 	}
@@ -222,6 +228,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		Collectors: append(gatewayhttp.Collectors(n.gateway), n.latency), Clients: &n.clients,
 		Isolation: func() gateway.Isolation { return n.confirmations.Isolation("") },
 		Profiles:  profiles.Handler,
+		Latency:   func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status

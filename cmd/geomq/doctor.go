@@ -34,8 +34,9 @@ configuration, whether or not the node is running.
 
 It checks the configuration, certificate and users file; the permissions of
 files and keys; the data directory, its free space and its fsync latency; the
-open file limit, memory and clock; whether the ports are free; connectivity to
-and from every other node; and whether their versions, clocks and files agree.
+open file limit, memory, clock and BBR; whether the ports are free; connectivity
+to and from every other node, and the path MTU to other regions; and whether
+their versions, clocks and files agree.
 
 It changes nothing. If the node is not running, doctor listens on its ports for
 up to three seconds so that other nodes can test them.

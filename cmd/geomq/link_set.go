@@ -25,16 +25,18 @@ Overrides survive restarts. An override for one log takes precedence over one
 for all logs, and a newer one over an older one. geomq link show lists the
 effective settings and their sources.
 
---max-rate limits all these links together, including headers. Logs listed in
---first get that bandwidth until they have caught up; the others get 5 % of it
-meanwhile. A log with its own rate limit does not count towards the shared one.
+--max-rate limits all these links together, including headers, and the repairs,
+recoveries and detours that fetch from FROM. Logs listed in --first, and then
+also confirmed logs, get that bandwidth until they have caught up; the others
+get 5 % of it meanwhile. A log with its own rate limit does not count towards
+the shared one.
 Both flags take effect within a second.
 
 A limit below the write rate is refused if no other region has FROM's newest
 messages, because they would be lost with FROM. --anyway overrides this.
 
---credit, --frame and --compression restart the links, which takes one round
-trip. Control messages are never rate-limited.` + operationHelp,
+--credit and --compression restart the links, which takes five round trips.
+Control messages are never rate-limited.` + operationHelp,
 		Example: `  geomq link set us-east:ap-south --max-rate 5MB/s --for 4h --reason "backup window"
   geomq link set us-east:ap-south --max-rate 5MB/s --first ORDERS
   geomq link set us-east:ap-south --log AUDIT --compression zstd --yes

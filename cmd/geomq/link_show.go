@@ -157,6 +157,12 @@ func linkSource(s *detailView, l *admin.Link) {
 	}
 	s.pair("from", "%s", from)
 	s.pair("node", "%s", l.Node)
+	if l.Path != nil {
+		s.pair("path", "%s", l.Path)
+	}
+	if l.OriginPath != nil {
+		s.pair("origin's path", "%s", l.OriginPath)
+	}
 	if l.State != admin.LinkStreaming && l.Reason != "" {
 		s.pair("reason", "%s", l.Reason)
 		s.pair("cause", "%s", l.Cause)

@@ -20,9 +20,9 @@ import (
 type planFlags struct {
 	plan.Load
 
-	rate, size, subjects           string
-	rtt, outage, catchUp, retained string
-	log                            string
+	rate, size, subjects                 string
+	rtt, loss, outage, catchUp, retained string
+	log                                  string
 }
 
 func newPlan(a *app) *cobra.Command {
@@ -66,6 +66,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.StringVar(&l.rate, "rate", "", "publish `RATE` in each region with producers, e.g. 5k/s or 300/min (required)")
 	f.StringVar(&l.size, "size", "", "average message `SIZE`, e.g. 512B or 1KiB (required)")
 	f.StringVar(&l.rtt, "rtt", "", "round-trip `TIME` between regions, e.g. 80ms (required)")
+	f.StringVar(&l.loss, "loss", "0", "packet loss between regions in `PERCENT`, e.g. 0.1%")
 	f.StringVar(&l.outage, "outage", "", "longest `TIME` that a region may be down without missing messages, e.g. 12h (required)")
 	f.StringVar(&l.catchUp, "catch-up", "1h", "`TIME` allowed for catching up after the outage")
 	f.StringVar(&l.retained, "retention", "", "minimum retention `TIME` (default: as required by the outage)")
@@ -125,6 +126,11 @@ func (f *planFlags) read() error {
 		note(d.flag, err)
 		*d.to = time.Duration(read)
 	}
+	percent, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(f.loss, "%")), 64)
+	if err != nil {
+		note("loss", fmt.Errorf("%.40q is not a percentage; write e.g. 0.1%%", f.loss))
+	}
+	f.Loss = percent / 100
 	_, err = geo.ParseLogName(f.log)
 	note("log", err)
 	if f.Writers == 0 {
@@ -139,6 +145,9 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", formatNumber(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
 	s.title(term.Strong, "Bandwidth")
 	s.pair("each link", "%s; %s to catch up within %s after %s", bits(p.Link.Steady), bits(p.Link.CatchUp), l.catchUp, l.outage)
+	if p.WithoutBBR > 0 {
+		s.pair("each link without BBR", "at most about %s, at %.3g %% packet loss", bits(p.WithoutBBR), 100*l.Loss)
+	}
 	s.pair("egress of a region with producers", "%s; %s while another one catches up", bits(p.Out.Steady), bits(p.Out.CatchUp))
 	s.pair("ingress of a region", "%s; %s while it catches up", bits(p.In.Steady), bits(p.In.CatchUp))
 	s.pair("compression", "%.1f times smaller in steady state, %.1f times during catch-up%s", p.Steady, p.Behind, measured(l))
@@ -251,6 +260,9 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 		"lost_messages": rounded(p.Lost, 1), "lost_messages_after_outage": rounded(p.LostCutOff, 0),
 		"bytes_per_month": rounded(p.Month, 0), "cost_per_month": rounded(p.Cost, 2),
 		"configuration": p.YAML(l.Load, l.log), "doubts": orEmpty(p.Warnings),
+	}
+	if p.WithoutBBR > 0 {
+		document["link_without_bbr"] = rounded(p.WithoutBBR, 0)
 	}
 	if c := p.Confirm; c != nil {
 		document["confirm"] = map[string]any{"latency_seconds": c.Latency.Seconds(), "in_flight_messages": c.InFlight, "spare_regions": c.SpareRegions}

@@ -183,12 +183,18 @@ func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 // dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
 // keeps serving; moving its clients would make them resend messages that it has already stored.
 func (h *health) dead(opts Options) bool {
-	return h.silent >= opts.DeadAfter && (h.idle >= opts.DeadAfter || h.silent >= busyFactor*opts.DeadAfter)
+	timeout := h.deadAfter(opts)
+	return h.silent >= timeout && (h.idle >= timeout || h.silent >= busyFactor*timeout)
+}
+
+// deadAfter returns the silence after which the backend is dead. A distant one gets the time for two probes.
+func (h *health) deadAfter(opts Options) time.Duration {
+	return max(opts.DeadAfter, 2*h.rtt.Round(time.Millisecond))
 }
 
 // deadReason explains why the backend is considered dead.
 func (h *health) deadReason(opts Options) string {
-	text := "no probe has been answered for " + opts.DeadAfter.String()
+	text := "no probe has been answered for " + h.deadAfter(opts).String()
 	if why := orElse(h.refused, h.missed); why != "" {
 		text += ": " + why
 	}

@@ -20,6 +20,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/diskstall"
@@ -86,6 +87,7 @@ type ControlLog interface {
 type Network interface {
 	mirror.Dialer
 	mirror.Querier
+	wan.Reporter
 	// Notify sends a message about regions, groups or an election, and returns the reply.
 	Notify(ctx context.Context, to geo.Region, text []byte) (reply []byte, err error)
 	// Put sends a request to the feature that handles its subject, and returns the reply.

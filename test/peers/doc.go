@@ -98,7 +98,6 @@
 //	pipe from the listener    0.91  0.89   0.77   0.94
 //	six mappings fewer        0.90  1.00   0.91             1.15  1.11               0.96     0.96
 //	no search for expiry                          1.07                               1.10     0.85
-//	link.compression: s2                                    1.13  1.01  0.60  1.53
 //	link.compression: none                                  0.26  0.88  0.13  1.48
 //	fast-ingest batches                                     1.10  1.20
 //

@@ -64,6 +64,8 @@ type DashboardLinks struct {
 	WireBytes uint64 `json:"wire_bytes"`
 	// RTTSeconds is the longest round trip, nil if unknown.
 	RTTSeconds *float64 `json:"rtt_seconds,omitempty"`
+	// Path is the direct path, as the node of the link with the highest lag measures it.
+	Path *Path `json:"path,omitempty"`
 	// MaxRate is the operator's rate limit in bytes per second, or 0.
 	MaxRate uint64 `json:"max_rate,omitempty"`
 	// HeldBack explains the bottleneck.
@@ -151,6 +153,7 @@ func (d *DashboardLinks) add(l Link, stream string) {
 	}
 	if d.LagSeconds != nil && (l.LagSeconds == nil || *l.LagSeconds >= *d.LagSeconds) {
 		d.LagSeconds, d.Furthest = l.LagSeconds, stream
+		d.Path = DirectPath(&l)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/geo"
@@ -24,6 +25,9 @@ const (
 	HeldBySink    Bottleneck = "sink"    // the replica writes too slowly
 	HeldByCredit  Bottleneck = "credit"  // credit is below the bandwidth-delay product
 	HeldByPath    Bottleneck = "path"    // the network is saturated
+	HeldByLoss    Bottleneck = "loss"    // TCP slows down for lost packets
+	HeldByQueue   Bottleneck = "queue"   // packets wait in a long queue
+	HeldByBuffers Bottleneck = "buffers" // the socket buffers are too small
 	HeldBySource  Bottleneck = "source"  // the source reads too slowly
 	HeldByRegion  Bottleneck = "region"  // the replica's region is unreachable
 )
@@ -98,14 +102,22 @@ func (l *Link) bottleneck() Bottleneck {
 		return HeldByCap
 	case f.Unapplied > dominantFraction:
 		return HeldBySink
+	case l.creditLimited():
+		return HeldByCredit
+	case l.Path.bottleneck() != "":
+		return l.Path.bottleneck()
 	case f.Starved != nil && *f.Starved < dominantFraction && l.backlogInFlight():
 		return HeldByPath
 	case f.Starved != nil && *f.Starved < dominantFraction:
 		return HeldBySource
-	case l.bandwidthDelayProduct() > float64(l.Credit)/2 && !l.backlogInFlight():
-		return HeldByCredit
 	}
 	return HeldByPath
+}
+
+// creditLimited reports whether the source waits for credit, most of which is on the network.
+func (l *Link) creditLimited() bool {
+	starved := l.Flow.Starved == nil || *l.Flow.Starved >= dominantFraction
+	return starved && l.bandwidthDelayProduct() > float64(l.Credit)/2 && !l.backlogInFlight()
 }
 
 // backlogInFlight reports whether the whole backlog fits in the credit, in which case an idle source has already sent
@@ -171,7 +183,8 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 	}
 	e.Text, e.Command = Diagnose(s, worst, e.By, e.Log)
 	together, _ := s.sharedThroughput(worst)
-	e.Evidence = now.evidence(e.GoneSeconds, together)
+	e.Text += worst.workaround()
+	e.Evidence = slices.Concat(now.evidence(e.GoneSeconds, together), worst.pathEvidence())
 	return e
 }
 
@@ -262,9 +275,13 @@ func Diagnose(s *Status, l *Link, by Bottleneck, stream string) (text, command s
 	case HeldBySession:
 		return fmt.Sprintf("The link is %s: %s.", l.State, cmp.Or(l.Reason, "it is looking for a source")), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
 	case HeldBySink:
-		return fmt.Sprintf("%s cannot write messages as fast as they arrive: its disk or CPUs are busy.", l.To), l.cheaperCompression()
+		return fmt.Sprintf("%s cannot write messages as fast as they arrive: its disk or CPUs are busy.", l.To), ""
 	case HeldByCredit:
 		return fmt.Sprintf("The network has spare capacity, but the credit allows only %s in flight.", FormatSize(float64(l.Credit))), l.set("credit", fmt.Sprintf("%dMiB", min(4*l.Credit>>20, 1024)))
+	case HeldByLoss, HeldByQueue, HeldByBuffers:
+		if l.Path != nil {
+			return l.Path.diagnose(by, l.To)
+		}
 	case HeldBySource:
 		// Weaker compression would slow down a path that is only filling up.
 		return fmt.Sprintf("%s sends less than the credit allows: its disk or CPUs are busy, or the connection is still ramping up.", l.From), ""
@@ -275,7 +292,7 @@ func Diagnose(s *Status, l *Link, by Bottleneck, stream string) (text, command s
 // diagnoseNetwork is Diagnose for a saturated network.
 func (s *Status) diagnoseNetwork(l *Link) (text, command string) {
 	text = fmt.Sprintf("The network from %s is saturated", l.From)
-	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < dominantFraction {
+	if l.Path.bottleneck() == "" && l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < dominantFraction {
 		text = fmt.Sprintf("The backlog of %s is in flight, delayed by the network from %s", l.To, l.From)
 	}
 	if l.Compression != "zstd" {
@@ -283,7 +300,10 @@ func (s *Status) diagnoseNetwork(l *Link) (text, command string) {
 	}
 	together, contended := s.sharedThroughput(l)
 	if rate := uint64(0.95 * together); contended && rate >= LowestRate {
-		return text + ", and several logs share it.", l.set("max-rate", fmt.Sprintf("%dkB/s --first %s --for 1h", rate/1000, l.Log))
+		if first := s.logsToPrioritize(l); len(first) > 0 {
+			value := fmt.Sprintf("%dkB/s --first %s --for 1h", rate/1000, strings.Join(first, ","))
+			return text + ", and several logs share it: let the largest backlog wait for the others.", l.set("max-rate", value)
+		}
 	}
 	return text + ": add bandwidth or reduce the write rate.", ""
 }
@@ -296,6 +316,9 @@ func (l *Link) set(setting, value string) string {
 // raise returns the command that lifts the rate limit. Removing a per-log limit would fall back to the limit for all
 // logs, which may be lower, so it is doubled for its remaining duration instead.
 func (l *Link) raise(now time.Time) string {
+	if l.RelayLimited {
+		return fmt.Sprintf("geomq link unset %s:%s", l.From, l.To)
+	}
 	if l.scope("max-rate") == "" {
 		return fmt.Sprintf("geomq link unset %s:%s", l.Origin, l.To)
 	}
@@ -304,17 +327,6 @@ func (l *Link) raise(now time.Time) string {
 		command += fmt.Sprintf(" --for %.0fm", max(1, until.Sub(now).Minutes()))
 	}
 	return command
-}
-
-// cheaperCompression returns the command that selects a cheaper compression, if there is one.
-func (l *Link) cheaperCompression() string {
-	switch l.Compression {
-	case "zstd":
-		return l.set("compression", "s2")
-	case "none":
-		return ""
-	}
-	return l.set("compression", "none")
 }
 
 // setting returns the named setting, or the zero value if it is not reported.

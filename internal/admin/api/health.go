@@ -27,6 +27,8 @@ type Opening struct {
 	Percent *int `json:"percent,omitempty"`
 	// RemainingSeconds estimates the rest of the fetch from its average rate. It is nil until a rate has been measured.
 	RemainingSeconds *float64 `json:"remaining_seconds,omitempty"`
+	// LimitedPath is FROM:TO if an operator's rate limit for that path delays the fetch.
+	LimitedPath string `json:"limited_path,omitempty"`
 }
 
 // Progress returns a text like "42 % fetched, about 3 min remaining", or "" unless entries are being fetched.
@@ -37,6 +39,9 @@ func (o *Opening) Progress() string {
 	text := fmt.Sprintf("%d %% fetched", *o.Percent)
 	if o.RemainingSeconds != nil {
 		text += fmt.Sprintf(", about %s remaining", FormatAge(time.Duration(*o.RemainingSeconds*float64(time.Second))))
+	}
+	if o.LimitedPath != "" {
+		text += "; a rate limit delays it: to lift that, run geomq link unset " + o.LimitedPath
 	}
 	return text
 }

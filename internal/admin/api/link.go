@@ -73,11 +73,16 @@ type Link struct {
 	// MaxRate is the operator's limit, in bytes per second, for this link and those that share the limit. Zero means
 	// unlimited.
 	MaxRate uint64 `json:"max_rate,omitempty"`
+	// RelayLimited is set if that is the limit of the path from a relay, not the one for the origin.
+	RelayLimited bool `json:"relay_limited,omitempty"`
 	// Settings are the link's effective settings and their sources.
 	Settings []LinkSetting `json:"settings,omitempty"`
 	// Flow has recent throughput statistics. HeldBack is the bottleneck.
 	Flow     *LinkFlow  `json:"flow,omitempty"`
 	HeldBack Bottleneck `json:"held_back,omitempty"`
+	// Path is the network from From. OriginPath is that from Origin, if the two differ.
+	Path       *Path `json:"path,omitempty"`
+	OriginPath *Path `json:"origin_path,omitempty"`
 
 	Entries   uint64 `json:"entries"`
 	Frames    uint64 `json:"frames"`

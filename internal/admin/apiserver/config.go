@@ -12,6 +12,7 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/wan"
 )
 
 const (
@@ -49,6 +50,8 @@ type Config struct {
 	Version string
 	// PeerTimeout limits the wait for other nodes. The default is 2 s. A status of many logs gets up to 4 s more.
 	PeerTimeout time.Duration
+	// Latency, if set, returns the round trip to the farthest node, by which PeerTimeout is extended within those 4 s.
+	Latency func() time.Duration
 	// Gateway returns the status of the node's gateway. It is nil if the node has none.
 	Gateway func() gateway.Status
 	// Clients, if not nil, receives the reports that gateways send with their readiness requests.
@@ -75,4 +78,13 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.Log = slog.Default()
 	}
 	return cfg, nil
+}
+
+// peerTimeoutFor returns the time that other nodes have to respond to a request about a number of logs.
+func (cfg *Config) peerTimeoutFor(logs int) time.Duration {
+	extra := time.Duration(logs) * timeoutPerLog
+	if cfg.Latency != nil {
+		extra += wan.HandshakeRoundTrips * cfg.Latency()
+	}
+	return cfg.PeerTimeout + min(extra, maxExtraTimeout)
 }

@@ -87,7 +87,7 @@ func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.Delayed
 		}
 		query := url.Values{"scope": {string(api.ScopeLocal)}, "log": {log}, "limit": {strconv.Itoa(limit)}}
 		var part api.DelayedList
-		err := apiclient.Get(ctx, client, 2*s.cfg.PeerTimeout, api.Prefix+"later?"+query.Encode(), &part)
+		err := apiclient.Get(ctx, client, 2*s.cfg.peerTimeoutFor(0), api.Prefix+"later?"+query.Encode(), &part)
 		if errors.Is(err, api.ErrNoAnswer) {
 			return
 		}

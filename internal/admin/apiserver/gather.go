@@ -21,7 +21,7 @@ func (s *Server) All(ctx context.Context) api.Status {
 			others = append(others, n)
 		}
 	}
-	timeout := s.cfg.PeerTimeout + min(time.Duration(len(own.Logs))*timeoutPerLog, maxExtraTimeout)
+	timeout := s.cfg.peerTimeoutFor(len(own.Logs))
 	responses := queryAll(ctx, timeout, others, s.query)
 	responses = append(responses, queryAll(ctx, timeout, assess.UnqueriedDuplicates(own, peers, responses), s.query)...)
 	out := assess.Merge(own, peers, responses)

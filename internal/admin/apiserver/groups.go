@@ -44,7 +44,7 @@ func (s *Server) addLeaderReports(ctx context.Context, groups []api.Group) {
 		}
 	}
 	others := slices.DeleteFunc(s.nodesOf(s.region()), func(n api.Node) bool { return !n.Answering })
-	for _, g := range slices.Concat(queryAll(ctx, s.cfg.PeerTimeout, others, s.queryGroups)...) {
+	for _, g := range slices.Concat(queryAll(ctx, s.cfg.peerTimeoutFor(0), others, s.queryGroups)...) {
 		for _, reported := range g.Parts {
 			if part := parts[partID{g.Name, reported.Log, reported.Region}]; part != nil {
 				part.Problem = cmp.Or(part.Problem, reported.Problem)

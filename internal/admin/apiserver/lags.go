@@ -101,7 +101,7 @@ func (s *Server) serveLags(w http.ResponseWriter, r *http.Request) {
 	all := s.lags.history()
 	if api.Scope(r.URL.Query().Get("scope")) == api.ScopeAll {
 		others := slices.DeleteFunc(slices.Clone(s.cfg.Backend.Peers()), func(n api.Node) bool { return n.Self || !n.Answering })
-		for _, other := range queryAll(r.Context(), s.cfg.PeerTimeout, others, s.queryLags) {
+		for _, other := range queryAll(r.Context(), s.cfg.peerTimeoutFor(0), others, s.queryLags) {
 			mergeLags(&all, other)
 		}
 	}

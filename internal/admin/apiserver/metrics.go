@@ -132,6 +132,10 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- deadLettersDesc
 	out <- backupDesc
 	out <- refusedDesc
+	for _, m := range pathMetrics {
+		out <- m.desc
+	}
+	out <- pathInfoDesc
 	out <- heldBackDesc
 	out <- nodesDesc
 	out <- regionDesc
@@ -165,6 +169,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(n), append([]string{cause}, values...)...)
 		}
 	}
+	collectPaths(out, &local)
 	for _, d := range assess.DedupeDisks(local.Disks) {
 		collectDisk(d, out)
 	}

@@ -97,6 +97,7 @@ func Assess(s api.Status) api.Assessment {
 		result.Code = worse(result.Code, assessed.Safe)
 		result.Troubles = append(result.Troubles, throttledLinks(&s, &assessed)...)
 	}
+	result.Troubles = append(result.Troubles, blackHoles(&s)...)
 	return result
 }
 

@@ -238,7 +238,7 @@ func updateRegionState(r *api.Region) {
 func silentNodes(r api.Region, responses []Response) []string {
 	switch {
 	case r.State == api.RegionSlow:
-		return []string{fmt.Sprintf("%s: it is slow: it is still replicating, but none of its %d nodes responded in time, so its logs are not shown; try again, or query one of its nodes with --admin", r.Name, len(r.Nodes))}
+		return []string{fmt.Sprintf("%s: it is slow: its heartbeats still arrive, but none of its %d nodes responded in time, so its logs are not shown; try again, or query one of its nodes with --admin", r.Name, len(r.Nodes))}
 	case r.State == api.RegionUnreachable:
 		return []string{fmt.Sprintf("%s: none of its %d nodes responds, so its logs are not shown: %s", r.Name, len(r.Nodes), failureReason(r.Nodes[0], responses))}
 	case r.State == api.RegionUnknown && !r.Stopped.IsZero():

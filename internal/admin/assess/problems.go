@@ -102,6 +102,22 @@ func linkProblems(s *api.Status, l *api.Link) []api.Problem {
 	return []api.Problem{{Kind: api.ProblemLink, Grave: critical, Region: l.To, Log: stream, Node: l.Node, Gap: len(l.Missing) > 0, Text: text + "; " + linkAdvice(l, stream)}}
 }
 
+// blackHoles reports the paths that drop large packets.
+func blackHoles(s *api.Status) (all []api.Problem) {
+	for i := range s.Links {
+		l := &s.Links[i]
+		direct := api.DirectPath(l)
+		if direct == nil || direct.MTU == 0 {
+			continue
+		}
+		p := api.Problem{Kind: api.ProblemLink, Region: l.To, Text: api.BlackHoleText(string(l.Origin), string(l.To), direct.MTU)}
+		if !slices.Contains(all, p) { // one path carries many logs
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
 // throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
 func throttledLinks(s *api.Status, region *api.RegionAssessment) (all []api.Problem) {
 	for i := range s.Links {

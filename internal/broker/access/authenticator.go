@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/subtle"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 
@@ -28,7 +29,9 @@ type AuthConfig struct {
 	Keys [][]byte
 	// RequireCertificate says that the broker's TLS listener admits only clients with a certificate.
 	RequireCertificate bool
-	Log                *slog.Logger
+	// LinkConnected, if not nil, receives the TCP connection of each link.
+	LinkConnected func(id uint64, conn *net.TCPConn)
+	Log           *slog.Logger
 }
 
 // Authenticator authenticates the connections to a broker.
@@ -197,8 +200,21 @@ func (auth *Authenticator) admit(c server.ClientAuthentication, name, account st
 	if c.Kind() == server.LEAF {
 		perms = ForLeaf(perms)
 	}
+	if account == LinkAccount && auth.cfg.LinkConnected != nil {
+		auth.reportLink(c)
+	}
 	c.RegisterUser(&server.User{Username: name, Account: to, Permissions: perms})
 	return true
+}
+
+func (auth *Authenticator) reportLink(c server.ClientAuthentication) {
+	conn, err := private.SocketOf(c)
+	if err != nil {
+		auth.cfg.Log.Warn("a link keeps the host's congestion control, and its path is not measured", "error", err)
+	}
+	if conn != nil {
+		auth.cfg.LinkConnected(c.GetID(), conn)
+	}
 }
 
 // refusal starts each error sent to a rejected client. Client libraries match this text.

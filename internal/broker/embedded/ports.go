@@ -17,9 +17,9 @@ import (
 	"geomq/internal/broker/private"
 )
 
-// handshakeTimeout is the server's TLS timeout in seconds. The default of 2 is too short on a machine that starts many
-// brokers.
-const handshakeTimeout = 5.0
+// handshakeTimeout is the server's timeout for TLS and for the login, in seconds. The default of 2 is too short on a machine that
+// starts many brokers, and on a path with a full queue.
+const handshakeTimeout = 10.0
 
 // routeCAInterval is shorter than the second after which the server dials a failed route again.
 const routeCAInterval = 500 * time.Millisecond

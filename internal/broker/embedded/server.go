@@ -353,6 +353,7 @@ func (e *Server) launch(ctx context.Context) error {
 	opts.JetStreamLimits.DefaultMaxConsumers = maxConsumers
 	// Do not disconnect a client that is still reading. A large entry can take more than ten seconds on a slow link.
 	opts.WriteTimeout = server.WriteTimeoutPolicyRetry
+	opts.AuthTimeout = handshakeTimeout
 	e.cfg.secure(opts)
 	if err := e.cfg.Before(opts); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)

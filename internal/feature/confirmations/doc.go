@@ -52,7 +52,7 @@
 // advances. Polling would be slower, because a message that just misses a reply would wait for another round trip. A
 // report expires because the region may have lost its disk since.
 //
-// A region that replicates through another one does not report to the origin, and does not count. Nor does a slave,
+// A region that replicates through another one reports through that relay's link. A slave does not count,
 // because its master could not fetch the message from it. A paused link still confirms pending delayed messages, and
 // everything while its region is the origin's failover region.
 //

@@ -147,10 +147,17 @@ type position struct {
 	Last    geo.Offset `json:"last"`
 	Opening bool       `json:"opening,omitempty"`
 	Flushed bool       `json:"flushed,omitempty"`
+	// Relayed replaces Stream for a log of another origin, so that older brokers ignore the position.
+	Relayed string `json:"relayed,omitempty"`
+	Relays  uint8  `json:"relays,omitempty"`
 }
 
 // Progress receives the position of a replica from the source of its link. It does not block.
 func (s *Service) Progress(p mirror.Progress) {
+	if p.Log.Origin != s.region {
+		s.relay(p)
+		return
+	}
 	if !s.isConfirmable(p.Log) {
 		return
 	}
@@ -167,6 +174,21 @@ func (s *Service) Progress(p mirror.Progress) {
 	_ = conn.Publish(positionsSubject, data)                                                                                          // the next heartbeat repeats it
 }
 
+// relay passes a position in another origin's log to the link of that log, which may run on another broker.
+func (s *Service) relay(p mirror.Progress) {
+	log := s.Workers.Find(p.Log)
+	if log == nil || !log.Current().Confirm.Enabled() {
+		return
+	}
+	conn := s.conn.Load()
+	if conn == nil || log.Leads.Load() {
+		log.Link.Relay(p)
+		return
+	}
+	data, _ := json.Marshal(position{Relayed: p.Log.Stream(), Region: p.Region, Last: p.Last, Flushed: p.Flushed, Relays: p.Relays})
+	_ = conn.Publish(positionsSubject, data) // the next heartbeat repeats it
+}
+
 func (s *Service) receivePosition(m *nats.Msg) {
 	var p position
 	if json.Unmarshal(m.Data, &p) != nil {
@@ -174,6 +196,11 @@ func (s *Service) receivePosition(m *nats.Msg) {
 	}
 	if id, err := geo.ParseCommitLog(p.Stream); err == nil {
 		s.queueOf(id).observe(report{region: p.Region, last: p.Last, opening: p.Opening, flushed: p.Flushed})
+		return
+	}
+	id, _ := geo.ParseCommitLog(p.Relayed) // no log has an invalid name
+	if log := s.Workers.Find(id); log != nil && !log.IsOwn() {
+		log.Link.Relay(mirror.Progress{Log: id, Region: p.Region, Last: p.Last, Flushed: p.Flushed, Relays: p.Relays})
 	}
 }
 

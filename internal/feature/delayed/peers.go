@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/schedule"
+	"geomq/internal/base/wan"
 	"geomq/internal/feature/delayed/machine"
 )
 
@@ -92,7 +93,7 @@ func (w *logWorker) quorum() machine.Quorum {
 }
 
 func (w *logWorker) call(ctx context.Context, to geo.Region, request peerRequest) (reply peerReply, err error) {
-	ctx, cancel := context.WithTimeout(ctx, request.timeout()+transitTime)
+	ctx, cancel := wan.WithTimeout(ctx, request.timeout()+transitTime, w.scheduler.Network, to)
 	defer cancel()
 	data, err := w.scheduler.Network.Put(ctx, to, &nats.Msg{Subject: PeerSubject + string(w.name), Data: encode(request)})
 	if err == nil {

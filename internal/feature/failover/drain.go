@@ -11,6 +11,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -227,7 +228,7 @@ func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who str
 		if region == d.req.Region || slices.Contains(d.req.Without, region) {
 			continue
 		}
-		queries, cancel := context.WithTimeout(ctx, logs.QueryTimeout)
+		queries, cancel := wan.WithTimeout(ctx, logs.QueryTimeout, d.ctrl.Network, region)
 		there, _, err := mirror.QueryHolder(queries, d.ctrl.Network, region, own.ID, d.req.Region)
 		cancel()
 		left := uint64(extent.Last - min(there.Extent.Last, extent.Last))

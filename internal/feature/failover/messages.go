@@ -10,10 +10,12 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/logs"
 )
 
-// sendTimeout limits a message to another region.
+// sendTimeout limits a message to another region, unless its path needs longer. The two are not added, because a heartbeat to a
+// dead broker must be retried at another before the region counts as silent.
 const sendTimeout = 2 * time.Second
 
 // Message is a direct request or reply between nodes of different regions.
@@ -67,7 +69,7 @@ func (c *Controller) send(ctx context.Context, to geo.Region, m Message) {
 		c.Log.Error("could not encode a message to another region", "error", err)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(sendTimeout, wan.RequestRoundTrips*wan.MaxLatency(c.Network, to)))
 	defer cancel()
 	answer, err := c.Network.Notify(ctx, to, text)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/lifecycle"
 	"geomq/mirror"
 )
@@ -158,7 +159,7 @@ func (c *Controller) HasRead(region geo.Region, at geo.Offset) {
 
 // readAll queries the end of a region's control log, and briefly waits until it has been read that far.
 func (c *Controller) readAll(ctx context.Context, region geo.Region) bool {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel := wan.WithTimeout(ctx, sendTimeout, c.Network, region)
 	defer cancel()
 	there, _, err := mirror.QueryHolder(ctx, c.Network, region, geo.ControlLog(region), c.Config.Region)
 	if err != nil || there.Problem != "" || !there.Exists {

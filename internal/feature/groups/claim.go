@@ -8,6 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/wan"
 )
 
 // A part is first assigned to its origin, and a handover takes about a second. The client of an ephemeral consumer may
@@ -26,9 +27,9 @@ func (a Applications) claim(ctx context.Context, g *group.Definition) {
 		parts = append(parts, g.PartOf(log.ID, a.Config.Region))
 	}
 	request := a.Positions.claim(g, parts)
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
 	targets, _ := a.syncTargets()
+	ctx, cancel := wan.WithTimeout(ctx, claimTimeout, a.Network, targets...)
+	defer cancel()
 	silent := a.Regions.Silent()
 	var asking sync.WaitGroup
 	for _, target := range targets {

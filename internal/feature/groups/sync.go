@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/logs"
 )
 
@@ -274,7 +275,7 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 
 func (c *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
 	for _, m := range messages {
-		short, cancel := context.WithTimeout(ctx, sendTimeout)
+		short, cancel := wan.WithTimeout(ctx, sendTimeout, c.Network, region)
 		_, err := c.Node.SendUpdate(short, region, m)
 		cancel()
 		if err != nil {

@@ -40,8 +40,8 @@ type conn struct {
 	owned      bool
 	unanswered func() // called if the hello has no responder; nil at the source
 	// trip is the round trip to the server when the connection was opened.
-	trip time.Duration
-	path *countingDialer // nil at the source
+	trip   time.Duration
+	socket *socket // nil at the source
 }
 
 // Peer returns the subject on which only the other side listens.
@@ -51,7 +51,7 @@ func (c *conn) Peer() string { return c.peer }
 func (c *conn) RoundTrip() time.Duration { return c.trip }
 
 // Came implements mirror.Counter.
-func (c *conn) Came() uint64 { return c.path.received.Load() }
+func (c *conn) Came() uint64 { return c.socket.received.Load() }
 
 func open(nc *nats.Conn, listen, peer string, owned bool) (*conn, error) {
 	sub, err := nc.SubscribeSync(listen)

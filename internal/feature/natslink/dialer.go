@@ -13,6 +13,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
@@ -37,11 +38,14 @@ type Dialer struct {
 	Addresses func(geo.Region) []string
 	// Nodes reports whether a name is a specific node rather than a region. If it is nil, all names are regions.
 	Nodes func(geo.Region) bool
+	// WantsBBR, if set, reports whether new connections select BBR.
+	WantsBBR func() bool
 
 	dialling sync.WaitGroup // background dials of request connections
 
 	mu      sync.Mutex // guards the fields below
 	conns   map[geo.Region]*queryConn
+	paths   map[geo.Region]*path
 	avoided map[string]time.Time // when a broker last failed to respond for its region
 	closed  bool
 }
@@ -79,19 +83,19 @@ func errUnreachable(to geo.Region) error {
 	return fmt.Errorf("no node of region %s is reachable: start one, or check the network; if none ever was, check gossip.join in both regions", to)
 }
 
+// connectTimeout, plus the time for the network, limits the TCP handshake, and again the rest of the handshake.
+const connectTimeout = 2 * time.Second
+
 func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*nats.Conn, error) {
-	timeout := 2 * time.Second
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline))
-	}
-	if timeout <= 0 {
-		return nil, context.DeadlineExceeded
-	}
+	return d.connectWithMTU(ctx, to, address, d.Path(to).MTU)
+}
+
+func (d *Dialer) connectWithMTU(ctx context.Context, to geo.Region, address string, mtu int) (*nats.Conn, error) {
 	secure := d.TLS
 	if d.Region != nil {
 		secure = certs.ForRegion(d.TLS, d.Region(to))
 	}
-	nc, err := d.connectNATS(address, timeout, secure)
+	nc, err := d.connectNATS(ctx, to, address, mtu, secure)
 	if err != nil && d.Refused != nil {
 		d.Refused(address, err)
 	}
@@ -103,7 +107,7 @@ func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*n
 		if !tlsFailed {
 			return nc, err
 		}
-		plain, plainErr := d.connectNATS(address, timeout, nil)
+		plain, plainErr := d.connectNATS(ctx, to, address, mtu, nil)
 		if plainErr != nil {
 			return nil, err
 		}
@@ -113,10 +117,26 @@ func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*n
 	return nc, nil
 }
 
-func (d *Dialer) connectNATS(address string, timeout time.Duration, secure *tls.Config) (*nats.Conn, error) {
-	return nats.Connect(address, nats.SetCustomDialer(&countingDialer{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
+func (d *Dialer) connectNATS(ctx context.Context, to geo.Region, address string, mtu int, secure *tls.Config) (*nats.Conn, error) {
+	latency := d.Path(to).Latency
+	timeout := connectTimeout + wan.HandshakeRoundTrips*latency
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline))
+	}
+	if timeout <= 0 {
+		return nil, context.DeadlineExceeded
+	}
+	s := &socket{path: d.pathTo(to), timeout: min(timeout, connectTimeout+latency), mtu: mtu, bbr: d.WantsBBR != nil && d.WantsBBR()}
+	nc, err := nats.Connect(address, nats.SetCustomDialer(s), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
 		nats.Timeout(timeout), nats.FlusherTimeout(writeTimeout), nats.NoReconnect(), nats.SyncQueueLen(sinkQueueLen), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors are returned by Receive
+	if err != nil {
+		return nil, err
+	}
+	s.broker = nc.ConnectedServerName()
+	s.id, _ = nc.GetClientID() // fails only if the connection is closed already
+	s.path.add(s)
+	return nc, nil
 }
 
 // begin sends the hello and then measures the round trip, so that the reply is already on its way.
@@ -128,7 +148,8 @@ func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirr
 		nc.Close()
 		return nil, err
 	}
-	c.unanswered, c.path = unanswered, nc.Opts.CustomDialer.(*countingDialer)
+	c.unanswered = unanswered
+	c.socket = nc.Opts.CustomDialer.(*socket)
 	if err := nc.PublishRequest(subject, inbox, hello); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("request a session: %w", err)
@@ -138,5 +159,6 @@ func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirr
 		c.Close()
 		return nil, fmt.Errorf("measure the round trip to %s: %w", url, err)
 	}
+	c.socket.path.addLatency(c.trip)
 	return c, nil
 }

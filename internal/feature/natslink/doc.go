@@ -22,6 +22,12 @@
 // Messages are delivered in order. The session's credit bounds the bytes in flight, so NATS's own limits on pending
 // messages are disabled.
 //
+// # Paths
+//
+// A Dialer measures the latency of each destination, from which timeouts are derived. Its Monitor requests the TCP counters of the
+// busiest connection from that connection's broker, at geomq.tcp. When connections time out, it probes for an MTU black
+// hole, and lowers the segment size of later connections if there is one.
+//
 // # Why a client connection
 //
 // An operator has to open and secure only the client port. The cost is that entries pass through one more local server

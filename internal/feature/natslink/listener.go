@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
@@ -34,7 +35,9 @@ type Listener struct {
 	OnNotify func(data []byte) []byte
 	// Put handles a message from Dialer.Put. It may be nil.
 	Put func(ctx context.Context, m *nats.Msg) []byte
-	Log *slog.Logger
+	// Sockets, if not nil, are the broker's connections, whose counters Dialer.Monitor requests. It requires Node.
+	Sockets *wan.Sockets
+	Log     *slog.Logger
 }
 
 func (l *Listener) connect() (*nats.Conn, error) {
@@ -94,6 +97,12 @@ func (l *Listener) Run(ctx context.Context) error {
 		// No queue group: every node of a region receives all notifications.
 		if _, err := nc.Subscribe(l.subject(notifySubject), func(m *nats.Msg) { _ = m.Respond(l.OnNotify(m.Data)) }); err != nil {
 			return fmt.Errorf("listen for notifications at %s: %w", l.URL, err)
+		}
+	}
+	if l.Sockets != nil {
+		_, err := nc.Subscribe(l.subject(countersSubject), func(m *nats.Msg) { _ = m.Respond(answerCounters(l.Sockets, m.Data)) })
+		if err != nil {
+			return fmt.Errorf("listen for path monitors at %s: %w", l.URL, err)
 		}
 	}
 	<-ctx.Done()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -66,8 +67,12 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, request *nats.Msg) 
 		if err != nil {
 			return nil, err
 		}
+		sent := time.Now()
 		answer, err := nc.RequestMsgWithContext(ctx, request)
 		if err == nil {
+			if strings.HasPrefix(request.Subject, notifySubject) { // other handlers may wait for a disk or an entry
+				d.pathTo(to).addLatency(time.Since(sent))
+			}
 			return answer.Data, nil
 		}
 		if errors.Is(err, nats.ErrNoResponders) {

@@ -18,6 +18,7 @@ type Deps struct {
 	Regions       Regions
 	Queues        Queues
 	Blocks        Blocks
+	Limits        Limits
 	Purges        Purges
 	Confirmations Confirmations
 	Unloaded      Unloaded
@@ -37,6 +38,11 @@ type Workers interface {
 // cluster and then from holders. The error wraps broker.ErrNotInPlace if the whole log must be fetched again.
 type Blocks interface {
 	RepairBlocks(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
+}
+
+// Limits delays a transfer until the operator's rate limits are known.
+type Limits interface {
+	AwaitOverrides(context.Context, geo.CommitLog)
 }
 
 // Purges applies the deletions that other regions have made while the origin of a log was unavailable.

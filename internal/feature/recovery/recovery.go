@@ -10,6 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/internal/feature/recovery/machine"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
@@ -74,6 +75,9 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 		Others:       slices.DeleteFunc(slices.Clone(regions), func(r geo.Region) bool { return r == l.ID.Origin }),
 		QueryTimeout: logs.StartupWait, RecoveryTimeout: l.openWait(), Hint: uint64(time.Now().Unix()),
 	}
+	// The machine recognizes the wait for a lost tail by its length, so the other one must stay shorter.
+	network := wan.RequestRoundTrips * wan.MaxLatency(l.Querier, facts.Others...).Truncate(100*time.Millisecond)
+	facts.QueryTimeout += min(network, (facts.RecoveryTimeout-facts.QueryTimeout)/2)
 	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
 		return nil, err
 	}
@@ -275,7 +279,7 @@ func (rec *recovery) ask(ctx context.Context, region geo.Region) {
 
 // queryRegion queries a region for its last offset and, if whole is set, for its missing offsets.
 func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := wan.WithTimeout(ctx, timeout, l.Querier, region)
 	defer cancel()
 	ask := mirror.QueryHolder
 	if whole {

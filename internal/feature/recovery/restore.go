@@ -8,6 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/base/wan"
 	"geomq/internal/feature/recovery/machine"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
@@ -74,6 +75,7 @@ func (rec *recovery) pullBack(ctx context.Context, step machine.PullBack) (machi
 			return nil, err
 		}
 	}
+	rec.origin.manager.Limits.AwaitOverrides(ctx, rec.origin.ID)
 	began := time.Now()
 	failed, err := rec.pullPast(ctx, step)
 	if err != nil {
@@ -133,14 +135,16 @@ func (rec *recovery) pull(ctx context.Context, step machine.PullBack) *machine.P
 		case <-ticker.C:
 		}
 		s := link.Status()
-		rec.showPulled(s.From, s.Applied)
-		if s.Applied > applied || s.Deletions > deletions { // deletions are sent before any entry
+		rec.showPulled(&s)
+		rateLimited := s.Unpaid > 0
+		if s.Applied > applied || s.Deletions > deletions || rateLimited { // deletions are sent before any entry
 			applied = max(applied, s.Applied)
 			deletions = max(deletions, s.Deletions)
 			lastProgress = time.Now()
 		}
 		halted := s.State == mirror.StateHalted
-		if halted || time.Since(lastProgress) > pullTimeout {
+		handshake := wan.HandshakeRoundTrips * wan.MaxLatency(cfg.Dialer, s.From)
+		if halted || time.Since(lastProgress) > pullTimeout+handshake {
 			return &machine.PullFailed{Region: s.From, Contradicts: halted && s.Cause.Contradicts(), Reason: s.Reason}
 		}
 	}

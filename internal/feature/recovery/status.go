@@ -10,6 +10,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/feature/recovery/machine"
 	"geomq/internal/service/logs"
+	"geomq/mirror"
 )
 
 // show publishes the state of recovery for the admin API.
@@ -54,12 +55,17 @@ func (rec *recovery) showStep(text string) {
 }
 
 // showPulled publishes the progress of a pull.
-func (rec *recovery) showPulled(from geo.Region, applied geo.Offset) {
-	percent, remaining := rec.origin.progress.update(time.Now(), applied)
+func (rec *recovery) showPulled(link *mirror.LinkStatus) {
+	percent, remaining := rec.origin.progress.update(time.Now(), link.Applied)
+	var limitedPath string
+	if link.Flow.Unpaid > rateLimitedFraction {
+		limitedPath = fmt.Sprintf("%s:%s", link.From, rec.origin.Region)
+	}
 	rec.origin.Update(func(s *logs.State) {
 		if s.Recovery != nil {
 			shown := *s.Recovery
-			shown.From, shown.Pulled = cmp.Or(from, shown.From), applied
+			shown.From, shown.Pulled = cmp.Or(link.From, shown.From), link.Applied
+			shown.LimitedPath = limitedPath
 			shown.Percent, shown.RemainingSeconds = percent, remaining
 			s.Recovery = &shown
 		}
@@ -67,6 +73,8 @@ func (rec *recovery) showPulled(from geo.Region, applied geo.Offset) {
 }
 
 const (
+	// rateLimitedFraction is the fraction of time that a pull must wait for a rate limit before the status names that.
+	rateLimitedFraction = 0.25
 	// minRateSample is how long a pull is measured before its remaining time is estimated.
 	minRateSample = time.Second
 	// maxRemaining caps the estimate, so that it fits a time.Duration.

@@ -240,7 +240,7 @@ func (f *blockFetch) holder(held logs.Stored, name geo.Region, state mirror.Hold
 				r.First--
 			}
 			cfg := mirror.FetchConfig{
-				Log: f.copy.ID, Held: held, Holder: name, To: f.copy.Region, Dialer: mgr.Network,
+				Log: f.copy.ID, Held: held, Holder: name, To: f.copy.Region, Dialer: mgr.Tuning.Dialer(f.copy.ID),
 				Range: r, Lacking: state.Lacking, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat,
 			}
 			return mirror.Fetch(ctx, cfg, func(entries []entry.Entry) error {

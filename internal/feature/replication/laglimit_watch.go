@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -91,11 +92,11 @@ func (l *LagLimiter) release() {
 // poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
 // is the local last offset at the first poll.
 func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
-	ctx, cancel := context.WithTimeout(ctx, lagQueryTimeout)
+	others := l.OtherRegions()
+	ctx, cancel := wan.WithTimeout(ctx, lagQueryTimeout, l.Querier, others...)
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	others := l.OtherRegions()
 	maps.DeleteFunc(ends, func(region geo.Region, _ geo.Offset) bool { return !slices.Contains(others, region) })
 	for _, region := range others {
 		asking.Go(func() {

@@ -18,6 +18,7 @@ import (
 
 // pull runs the log's link and applies deletions while it is stopped, as long as no operation works on the copy.
 func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
+	c.manager.Tuning.AwaitOverrides(ctx, c.ID)
 	for ctx.Err() == nil {
 		requested := c.pauseRequested() // read before the pause, so that no request is missed
 		if c.waitOutPause(ctx, ofLink) {

@@ -139,7 +139,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
 		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: scrubRepairer{c}, Logger: c.Logger,
-		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Network, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
+		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Tuning.Dialer(c.ID), Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()
 	c.scrubber = scrubber

@@ -10,6 +10,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/wan"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -73,9 +74,12 @@ func (tuner Tuner) Tune() (next time.Time) {
 	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // explicitly set
 		pool = nil
 	}
+	// The producers of a confirmed log wait for its link, so another log's priority must not starve it.
+	implied := len(t.first.First) > 0 && tuner.Current().Confirm.Enabled()
 	tuner.Link.Tune(mirror.Tuning{
 		Credit: cmp.Or(t.credit.Credit, uint64(link.Credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: pool,
-		Purse: tuner.controller.limiters.of(tuner.limiterKey(&t)), First: slices.Contains(t.first.First, tuner.ID.Log),
+		Purse: tuner.controller.limiters.of(tuner.limiterKey(&t)), First: implied || slices.Contains(t.first.First, tuner.ID.Log),
+		Adaptive: t.compression.Compression == "" && !link.AlwaysZstd,
 	})
 	return t.next()
 }
@@ -125,6 +129,12 @@ func (tn *Tuning) UpdateLimits() {
 			parts[key].ours++
 		}
 	}
+	for _, region := range tn.Settings.Current().Regions { // a path without links may still carry detours and repairs
+		key := overrideKey(control.LinkSet, region, "")
+		if parts[key] == nil {
+			parts[key] = &part{rate: tn.limitOf(region, "").rate, links: 1}
+		}
+	}
 	for key, p := range parts {
 		ours := max(p.ours, 1) // also limits a link that this node is about to take over
 		tn.limiters.of(key).Set(p.rate*ours/p.links/tn.pullers(), int(ours))
@@ -170,7 +180,7 @@ func (tuner Tuner) Settings() []api.LinkSetting {
 		setting("first", "none", &t.first, false),
 		setting("credit", link.Credit.String(), &t.credit, link.Credit != defaults.Credit),
 		setting("frame", link.Frame.String(), &t.frame, link.Frame != defaults.Frame),
-		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression),
+		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression || link.AlwaysZstd),
 	}
 	if o, _ := tuner.pausedNow(); !o.Until.IsZero() {
 		pause := api.LinkSetting{Name: "pause", Value: "yes", Source: "order", At: o.At, Until: o.Until, Reason: o.Reason}
@@ -206,6 +216,10 @@ func (o *override) values() map[string]string {
 // Show adds the link's settings, rates and bottleneck to its description.
 func (tuner Tuner) Show(link *api.Link, f mirror.Flow) {
 	link.Settings, link.MaxRate = tuner.Settings(), tuner.MaxRate()
+	if limit := tuner.controller.limitFor(tuner.ID, link.From); limit.from == link.From && link.From != link.Origin {
+		link.MaxRate = limit.rate
+		link.RelayLimited = true
+	}
 	link.Flow = &api.LinkFlow{AppliedRate: f.Applied, WrittenRate: f.Written, WireRate: f.Wire, Capped: f.Unpaid, Unapplied: f.Full}
 	if f.Starved >= 0 {
 		link.Flow.Starved = &f.Starved
@@ -213,6 +227,10 @@ func (tuner Tuner) Show(link *api.Link, f mirror.Flow) {
 	now := time.Now()
 	if link.Silent(now) {
 		link.Flow.WrittenRate = 0 // unknown while the origin is unreachable
+	}
+	link.Path = api.DescribePath(link, link.From, wan.PathOf(tuner.Querier, link.From), now)
+	if link.From != link.Origin {
+		link.OriginPath = api.DescribePath(link, link.Origin, wan.PathOf(tuner.Querier, link.Origin), now)
 	}
 	link.HeldBack = link.Bottleneck(now)
 }

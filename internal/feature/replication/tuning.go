@@ -1,6 +1,13 @@
 package replication
 
 import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
@@ -21,9 +28,32 @@ type Tuning struct {
 	overrides overrideSet
 	limiters  limiterSet
 	pool      *mirror.CreditPool // credit pool of all links
+	restored  atomic.Bool        // the control log has been read beyond this node's start
 }
 
 // NewTuning returns a Tuning without overrides.
 func NewTuning(deps TuningDeps) *Tuning {
 	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(creditPoolSize)}
+}
+
+// restoreTimeout limits the wait of AwaitOverrides, since the control log may be waiting for an unreachable region.
+const restoreTimeout = 10 * time.Second
+
+// NoteStart receives the control.NodeStarted records of this region. The record of the current run follows all earlier overrides.
+func (tn *Tuning) NoteStart(r control.Record) {
+	if r.Node == tn.Config.Node && !r.At.Before(tn.Started) {
+		tn.restored.Store(true)
+	}
+}
+
+// AwaitOverrides delays the first transfer of a log to an empty disk until the region's rate limits have been recovered with its
+// control log. A slave writes no record of its start, and gets the limits from its master without crossing a limited path.
+func (tn *Tuning) AwaitOverrides(ctx context.Context, id geo.CommitLog) {
+	if id.Control() || !tn.DataDir.Marker.Previous().Missing {
+		return
+	}
+	sys.Poll(ctx, 50*time.Millisecond, func() bool {
+		isSlave := tn.Role.HasStandbys() && tn.Role.CheckLeader() != nil
+		return isSlave || tn.restored.Load() || time.Since(tn.Started) > restoreTimeout
+	})
 }

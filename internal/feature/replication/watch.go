@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
@@ -56,9 +57,24 @@ type pulled struct {
 // halted or out of disk space.
 func (mgr *Manager) WatchLag(ctx context.Context) {
 	type query struct{ open, unanswered atomic.Bool }
-	queries := map[geo.Region]*query{}
+	type route struct{ origin, holder geo.Region }
+	queries := map[route]*query{}
 	var asking sync.WaitGroup
 	defer asking.Wait()
+	// ask starts a query, unless the previous one is still in flight.
+	ask := func(r route, p *pulled) *query {
+		if queries[r] == nil {
+			queries[r] = new(query)
+		}
+		q := queries[r]
+		if !q.open.Swap(true) {
+			asking.Go(func() {
+				defer q.open.Store(false)
+				q.unanswered.Store(mgr.queryEnds(ctx, r.holder, p) != nil)
+			})
+		}
+		return q
+	}
 	began := time.Now()
 	for pause := fastLagInterval; sys.Sleep(ctx, pause); {
 		pause = min(mgr.Config.Link.Heartbeat, lagInterval)
@@ -70,20 +86,12 @@ func (mgr *Manager) WatchLag(ctx context.Context) {
 			if slices.ContainsFunc(p.links, (*mirror.Link).OriginRecovering) {
 				pause = min(pause, fastLagInterval)
 			}
-			if queries[origin] == nil {
-				queries[origin] = new(query)
-			}
-			q := queries[origin]
-			if q.open.Swap(true) {
-				continue
-			}
-			asking.Go(func() {
-				defer q.open.Store(false)
-				if !q.unanswered.Load() {
-					p.relays = nil
+			// A query over a cut path lasts until its timeout, so those to the relays must not wait for it.
+			if direct := ask(route{origin, origin}, p); direct.unanswered.Load() {
+				for _, relay := range p.relays {
+					ask(route{origin, relay}, p)
 				}
-				q.unanswered.Store(mgr.queryEnds(ctx, origin, p) != nil)
-			})
+			}
 		}
 	}
 }
@@ -110,19 +118,14 @@ func (mgr *Manager) pulls() map[geo.Region]*pulled {
 	return all
 }
 
-// queryEnds queries an origin, and its relays in parallel. It fails if the origin does not reply.
-func (mgr *Manager) queryEnds(ctx context.Context, origin geo.Region, p *pulled) error {
-	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+// queryEnds queries a holder for the last offsets of an origin's logs.
+func (mgr *Manager) queryEnds(ctx context.Context, holder geo.Region, p *pulled) error {
+	ctx, cancel := wan.WithTimeout(ctx, lagTimeout, mgr.Network, holder)
 	defer cancel()
 	for _, c := range p.copies {
 		c.initPosition(ctx)
 	}
-	var relays sync.WaitGroup
-	defer relays.Wait()
-	for _, region := range p.relays {
-		relays.Go(func() { _ = mirror.QueryEnds(ctx, mgr.Network, region, p.links) }) // retried at the next tick
-	}
-	return mirror.QueryEnds(ctx, mgr.Network, origin, p.links)
+	return mirror.QueryEnds(ctx, mgr.Network, holder, p.links)
 }
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
 // Now returns the Moment after everything that has been published so far. A replica may be missing any number of those
-// entries, so Now asks the origins for their ends. An origin that is silent, is recovering, or does not answer within
-// QueryTimeout gets a Floor that is not exact; Locate resolves it later.
+// entries, so Now asks the origins for their ends. An origin that is silent, is recovering, or does not answer in
+// time gets a Floor that is not exact; Locate resolves it later.
 func Now(ctx context.Context, on []*Log, silent []geo.Region) geo.Moment {
 	m := geo.MomentAt(time.Now().Add(-geo.ClockTolerance))
 	floors := make([]geo.Floor, len(on))
@@ -43,7 +44,7 @@ func (l *Log) end(ctx context.Context, silent []geo.Region) (last geo.Offset, ex
 	if l.IsOrigin() || l.NoOrigin() || slices.Contains(silent, l.ID.Origin) {
 		return extent.Last, open && err == nil
 	}
-	remote, cancel := context.WithTimeout(ctx, QueryTimeout)
+	remote, cancel := wan.WithTimeout(ctx, QueryTimeout, l.Querier, l.ID.Origin)
 	defer cancel()
 	origin, _, err := mirror.QueryHolder(remote, l.Querier, l.ID.Origin, l.ID, l.Region)
 	if err != nil || !origin.Ready {

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
 const (
-	// QueryTimeout limits one query for a log's state.
+	// QueryTimeout limits one query for a log's state, without the time for the network (see wan.WithTimeout).
 	QueryTimeout = 800 * time.Millisecond
 	// SlowQueryTimeout limits a query to a region that has not been answering. On a slow path, connecting alone takes
 	// several round trips.
@@ -26,7 +27,7 @@ var ErrIncompleteDeletions = errors.New("it did not return its deletions")
 
 // QueryAll queries regions concurrently for their state of the log.
 func (l *Log) QueryAll(ctx context.Context, regions []geo.Region) (replies map[geo.Region]mirror.HolderState, failed map[geo.Region]error) {
-	ctx, cancel := context.WithTimeout(ctx, SlowQueryTimeout)
+	ctx, cancel := wan.WithTimeout(ctx, SlowQueryTimeout, l.Querier, regions...)
 	defer cancel()
 	replies, failed = map[geo.Region]mirror.HolderState{}, map[geo.Region]error{}
 	var group sync.WaitGroup

@@ -11,7 +11,7 @@ import (
 	"geomq/mirror"
 )
 
-// fetchTimeout limits one attempt to fetch a block from one holder.
+// fetchTimeout limits the wait for the next entries of a block. Under a rate limit, the whole block may take longer.
 const fetchTimeout = 2 * time.Minute
 
 // Fetcher fetches entries from other holders.
@@ -61,11 +61,17 @@ func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.Bloc
 }
 
 func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Seal) (*Patch, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stalled := time.AfterFunc(fetchTimeout, cancel)
+	defer stalled.Stop()
 	c := comparison{local: s.digests}
 	c.remote.Begin(seal.Block)
-	if err := s.cfg.Fetcher.Fetch(ctx, holder, mirror.Due(seal), c.take); err != nil {
+	take := func(entries []entry.Entry) error {
+		stalled.Reset(fetchTimeout)
+		return c.take(entries)
+	}
+	if err := s.cfg.Fetcher.Fetch(ctx, holder, mirror.Due(seal), take); err != nil {
 		return nil, err
 	}
 	err := s.reader.Compare(ctx, seal, &c.remote)

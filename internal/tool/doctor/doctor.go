@@ -77,6 +77,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	e.dataDir()
 	e.limits()
 	e.clock()
+	e.congestion()
 	e.ports(ctx)
 	e.others(ctx)
 	return e.found

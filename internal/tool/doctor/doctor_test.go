@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -115,7 +116,7 @@ func TestPeerFindings(t *testing.T) {
 	for want, o := range map[string]peer{
 		"ok eu-west/b and this node reach each other on all ports":    {Node: there},
 		"problem eu-west/b rejects this node's credentials: ":         {Node: there, err: admin.ErrForbidden, tried: failed},
-		"notice eu-west/b is unreachable from all nodes: ":            {Node: away, err: admin.ErrNoAnswer, tried: failed},
+		"notice eu-west/b does not respond: ":                         {Node: away, err: admin.ErrNoAnswer, tried: failed},
 		"problem no connection from here to eu-west/b: admin at":      {Node: there, err: admin.ErrNoAnswer, tried: failed},
 		"problem no connection from eu-west/b to this node: admin at": {Node: there, back: failed},
 		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: admin.ErrNotFound},
@@ -130,9 +131,9 @@ func TestPeerFindings(t *testing.T) {
 func TestGuessAdminPort(t *testing.T) {
 	e := checker{Config: Config{Node: node()}}
 	for member, want := range map[string]string{
-		"b.example.com:7946": "http://b.example.com:8300", "[2001:db8::1]:8046": "http://[2001:db8::1]:8400", "127.0.0.1:7946": "", "b:1x": "", "b:65500": "",
+		"b.example.com:7946": "b.example.com:8300", "[2001:db8::1]:8046": "[2001:db8::1]:8400", "127.0.0.1:7946": "", "b:1x": "", "b:65500": "",
 	} {
-		if got := e.guessAdmin(member); got != want {
+		if got := e.guessAddress(member, e.Node.Listen.Admin); got != want {
 			t.Errorf("%s: %q, not %q", member, got, want)
 		}
 	}
@@ -159,6 +160,17 @@ func TestUsersFileThatAllowsUnlistedClientsIsReported(t *testing.T) {
 		chk.users()
 		if len(chk.found) != 1 || chk.found[0].State != want {
 			t.Errorf("%q: %s, want %s", policy, summary(chk.found...), want)
+		}
+	}
+}
+
+func TestMissingBBRIsANoticeWithARemedy(t *testing.T) {
+	for err, remedy := range map[error]string{syscall.ENOENT: "modprobe tcp_bbr", syscall.EPERM: "tcp_allowed_congestion_control"} {
+		if found := assessBBR(false, err); found.State != Notice || !strings.Contains(found.Text, remedy) {
+			t.Errorf("%v: %+v", err, found)
+		}
+		if found := assessBBR(true, err); found.State != OK {
+			t.Errorf("%v, with link.host_congestion: %+v", err, found)
 		}
 	}
 }

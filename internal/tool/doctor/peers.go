@@ -37,11 +37,14 @@ const (
 type peer struct {
 	admin.Node
 
-	there   admin.Connectivity // its own report
-	err     error              // why that request failed
-	tried   []admin.Attempt
-	back    []admin.Attempt // its probes of our ports
-	backErr error           // why that request failed
+	there     admin.Connectivity // its own report
+	err       error              // why that request failed
+	tried     []admin.Attempt
+	back      []admin.Attempt // its probes of our ports
+	backErr   error           // why that request failed
+	blackHole []Finding
+	// receiver is a node that receives heartbeats from its region, although no node of that region has answered the status.
+	receiver string
 	// ahead is how far its clock is ahead of ours, plus or minus margin.
 	ahead, margin time.Duration
 }
@@ -57,9 +60,13 @@ func (chk *checker) others(ctx context.Context) {
 	}
 	var all []*peer
 	for _, r := range st.Regions {
+		var receiver string
+		if r.State != admin.RegionUp {
+			receiver = receiverOf(&st, r.Name)
+		}
 		for _, n := range r.Nodes {
 			if n.Admin != "" && (n.Region != chk.Node.Region || n.Name != chk.Node.Node) {
-				all = append(all, &peer{Node: n})
+				all = append(all, &peer{Node: n, receiver: receiver})
 			}
 		}
 	}
@@ -68,10 +75,15 @@ func (chk *checker) others(ctx context.Context) {
 	for _, o := range all {
 		chk.found = append(chk.found, o.assess(whyNot)...)
 	}
+	unseen := false
 	for _, r := range st.Regions {
 		if len(r.Nodes) == 0 && r.Name != chk.Node.Region {
+			unseen = true
 			chk.add("others", Notice, "no node of %s is reachable: start one; if one is running, check gossip.join, gossip.key, and UDP between the regions", r.Name)
 		}
+	}
+	if unseen {
+		chk.probeMembersMTU(ctx, chk.Node.Gossip.Join)
 	}
 	for _, route := range chk.Node.Broker.Routes {
 		if err := chk.prober.Route(ctx, route); err != nil {
@@ -103,8 +115,8 @@ func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
 	members := distinct(append(slices.Clone(chk.Node.Gossip.Join), chk.savedPeers()...))
 	urls := slices.Clone(chk.Ask)
 	for _, member := range members {
-		if url := chk.guessAdmin(member); url != "" {
-			urls = append(urls, url)
+		if address := chk.guessAddress(member, cmp.Or(chk.Node.Advertise.Admin, chk.Node.Listen.Admin)); address != "" {
+			urls = append(urls, chk.scheme()+address)
 		}
 	}
 	if len(urls) == 0 {
@@ -126,6 +138,7 @@ func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
 		last = errors.Join(last, fmt.Errorf("%s: %s", url, peers.ProbeProblem(err)))
 	}
 	chk.pingMembers(ctx, members)
+	chk.probeMembersMTU(ctx, members)
 	return admin.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
 }
 
@@ -135,8 +148,8 @@ func (chk *checker) savedPeers() []string {
 	return known
 }
 
-// guessAdmin guesses a member's admin URL, assuming the same offset between gossip and admin port as on this node.
-func (chk *checker) guessAdmin(member string) string {
+// guessAddress guesses a member's counterpart of one of this node's addresses, assuming the same offset from the gossip port.
+func (chk *checker) guessAddress(member, own string) string {
 	host, _, err := net.SplitHostPort(member)
 	if err != nil || member == chk.Node.Advertise.Gossip || member == chk.Node.Listen.Gossip {
 		return ""
@@ -147,11 +160,23 @@ func (chk *checker) guessAdmin(member string) string {
 		return n
 	}
 	gossips := port(member)
-	guess := gossips + port(cmp.Or(chk.Node.Advertise.Admin, chk.Node.Listen.Admin)) - port(cmp.Or(chk.Node.Advertise.Gossip, chk.Node.Listen.Gossip))
+	guess := gossips + port(own) - port(cmp.Or(chk.Node.Advertise.Gossip, chk.Node.Listen.Gossip))
 	if gossips == 0 || guess <= 0 || guess > 65535 {
 		return ""
 	}
-	return chk.scheme() + net.JoinHostPort(host, strconv.Itoa(guess))
+	return net.JoinHostPort(host, strconv.Itoa(guess))
+}
+
+// probeMembersMTU tests the paths to gossip members that no status lists, because a black hole can also keep them from joining.
+func (chk *checker) probeMembersMTU(ctx context.Context, members []string) {
+	found := make([][]Finding, len(members))
+	var probes sync.WaitGroup
+	for i, member := range members {
+		address := chk.guessAddress(member, cmp.Or(chk.Node.Advertise.NATS, chk.Node.Listen.NATS))
+		probes.Go(func() { found[i] = chk.probeMTU(ctx, member, "", address) })
+	}
+	probes.Wait()
+	chk.found = append(chk.found, slices.Concat(found...)...)
 }
 
 // pingMembers checks whether gossip reaches the members.
@@ -206,6 +231,9 @@ func (chk *checker) probe(ctx context.Context, o *peer) {
 		ports = admin.Ports{Region: o.Region, Node: o.Name, Boot: o.Boot, NATS: o.NATS, Admin: o.Admin}
 	}
 	o.tried = chk.prober.Try(ctx, ports)
+	if o.Region != chk.Node.Region {
+		o.blackHole = chk.probeMTU(ctx, o.name(), o.Region, ports.NATS)
+	}
 }
 
 // probeBack asks the other nodes to probe our ports. If the node is not running, a temporary listener responds. whyNot
@@ -253,8 +281,12 @@ func (p *peer) assess(whyNot string) (found []Finding) {
 	}
 	found = assessAttempts("from here to "+p.name(), p.tried)
 	switch {
+	case len(p.blackHole) > 0: // it explains the probes that have failed
+		return p.blackHole
+	case p.err != nil && p.receiver != "" && len(found) > 0:
+		add("others", Notice, "%s is running, since %s receives its heartbeats: the path from this node is cut or congested", p.Region, p.receiver)
 	case p.err != nil && !p.Answering && len(found) > 0:
-		return []Finding{{"others", Notice, fmt.Sprintf("%s is unreachable from all nodes: start it, or check the network", p.name())}}
+		return []Finding{{"others", Notice, fmt.Sprintf("%s does not respond: start it, or check the network", p.name())}}
 	case errors.Is(p.err, admin.ErrForbidden): // the probe of its admin port failed for the same reason
 		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", p.name())}}
 	case errors.Is(p.err, admin.ErrNotFound):

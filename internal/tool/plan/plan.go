@@ -23,6 +23,8 @@ type Load struct {
 	Copies int
 	// RTT is the round trip between regions.
 	RTT time.Duration
+	// Loss is the fraction of packets that the paths lose at random.
+	Loss float64
 	// Outage is the longest region outage to survive without loss. CatchUp is the time allowed to catch up afterwards.
 	Outage, CatchUp time.Duration
 	// Retention is the minimum retention. Zero means just enough for the outage.
@@ -41,6 +43,8 @@ type Load struct {
 type Plan struct {
 	// Link is the bandwidth from one writing region to one other region.
 	Link Bandwidth
+	// WithoutBBR is the most that one link reaches with cubic at the Load's packet loss, or zero if there is none.
+	WithoutBBR float64
 	// Out is a writing region's egress. In is the busiest region's ingress.
 	Out, In Bandwidth
 	// Disk is the file system size per broker, including the free space reserved by disk.stop_replicas. Region is the
@@ -140,7 +144,11 @@ func New(l Load) (*Plan, error) {
 	}
 	raw := float64(l.Size) + wireOverhead
 	faster := 1 + l.Outage.Seconds()/l.CatchUp.Seconds() // the backlog plus new messages
-	p.Link = Bandwidth{l.Rate * raw / p.Steady, l.Rate * faster * raw / p.Behind}
+	sent := raw / (1 - l.Loss)                           // with retransmissions
+	p.Link = Bandwidth{l.Rate * sent / p.Steady, l.Rate * faster * sent / p.Behind}
+	if l.Loss > 0 && l.RTT > 0 && l.Regions > 1 {
+		p.WithoutBBR = cubicRate(l.RTT, l.Loss)
+	}
 	p.Link.CatchUp = max(p.Link.CatchUp, p.Link.Steady)
 	others, sources := float64(l.Regions-1), float64(l.Writers)
 	if l.Writers == l.Regions {
@@ -177,6 +185,15 @@ func New(l Load) (*Plan, error) {
 	return p, nil
 }
 
+// cubicRate returns the bytes per second of a connection with cubic, whose mean window is the larger of Reno's and its own
+// (RFC 9438).
+func cubicRate(roundTrip time.Duration, loss float64) float64 {
+	const segment = 1448
+	reno := math.Sqrt(1.5 / loss)
+	cubic := 1.054 * math.Pow(roundTrip.Seconds()/loss, 0.75)
+	return segment * max(reno, cubic) / roundTrip.Seconds()
+}
+
 // retentionFor returns 1.5 times the maximum lag, rounded up to hours, or to days above two days.
 func retentionFor(maxLag time.Duration) time.Duration {
 	const day = 24 * time.Hour
@@ -209,6 +226,10 @@ func (p *Plan) addWarnings(l Load, faster float64) {
 		add("catching up needs %.0f messages per second on each link, and the measured maximum is %d: add queues, which have their own links, or allow more time", catchingUp, maxLinkRate)
 	case inFlight > float64(p.Credit):
 		add("no credit is large enough for one link on this path: give the log more queues, which have links of their own")
+	}
+	if p.WithoutBBR > 0 && p.Link.CatchUp > p.WithoutBBR {
+		add("with this packet loss, links need BBR: check the hosts with geomq doctor; without it, the log needs %.0f equally busy queues",
+			math.Ceil(p.Link.CatchUp/p.WithoutBBR))
 	}
 	if l.Regions > 1 && l.Retention > 0 && p.Retention > l.Retention {
 		add("a retention of %s is too short for this outage: messages would be removed before the region returns", configs.Duration(l.Retention))
@@ -243,6 +264,7 @@ func (l Load) problems() error {
 	check(l.Confirm >= 0 && l.Confirm < max(l.Regions, 1), "%d other regions must confirm each message; with %d regions it must be from 0 to %d", l.Confirm, l.Regions, l.Regions-1)
 	check(l.Copies >= 1 && l.Copies <= 7, "the number of copies per region is %d; it must be from 1 to 7", l.Copies)
 	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip is %s; it must be from 0 to 10s", l.RTT)
+	check(l.Loss == 0 || (l.Loss >= 1e-8 && l.Loss <= 0.1), "the packet loss is %g %%; it must be 0, or from 0.000001 to 10 %%", 100*l.Loss)
 	check(l.Outage >= 0 && l.Outage <= maxDuration, "the outage is %s; it must be from 0 to 10 years", configs.Duration(l.Outage))
 	check(l.CatchUp >= time.Second && l.CatchUp <= maxDuration, "the time to catch up is %s; it must be at least a second", configs.Duration(l.CatchUp))
 	check(l.Retention >= 0 && l.Retention <= maxDuration, "the retention is %s; it must be at most 10 years", configs.Duration(l.Retention))

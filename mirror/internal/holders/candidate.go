@@ -28,7 +28,8 @@ type candidate struct {
 	avoided      string // human-readable reason
 	class        Class  // class of the failure for which it is avoided
 
-	ahead ahead
+	ahead      ahead
+	throughput throughput
 }
 
 // ahead tracks how long a candidate has been ahead of the current holder.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/wan"
 )
 
 // decide returns the decision for the current state.
@@ -59,7 +60,7 @@ func (c *Chooser) pick(now time.Duration) *candidate {
 		return nil
 	}
 	// If the origin has been flapping or is missing the next offset, wait for the relays' replies before retrying it.
-	preferRelay := c.holdDown > MinHoldDown || c.originMissing(now)
+	preferRelay := c.holdDown > MinHoldDown || c.originMissing(now) || c.originSlow(now)
 	if preferRelay && !c.settled(now) {
 		return nil
 	}
@@ -80,7 +81,8 @@ func (c *Chooser) retryTarget(now time.Duration) *candidate {
 // originUsable reports whether the origin responds and may be pulled from.
 func (c *Chooser) originUsable(now time.Duration) bool {
 	o := c.origin
-	return o.ready(now) && !o.isAvoided(now) && o.failed < maxFailures && (c.holdDown == MinHoldDown || o.good >= c.requiredReplies())
+	stable := c.holdDown == MinHoldDown || o.good >= c.requiredReplies()
+	return o.ready(now) && !o.isAvoided(now) && !c.originSlow(now) && o.failed < maxFailures && stable
 }
 
 // idle reports whether a relay has no new entries or has stalled while the origin has more. Such an origin is retried
@@ -96,7 +98,10 @@ func (c *Chooser) idle(now time.Duration, relay *candidate) bool {
 // shouldFailBack reports whether the origin has been healthy for long enough to switch back from a relay.
 func (c *Chooser) shouldFailBack(now time.Duration) bool {
 	o := c.origin
-	return o != nil && o.ready(now) && !o.isAvoided(now) && c.reaches(o) && (o.good >= c.requiredReplies() || c.starves(now))
+	if o == nil || c.originSlow(now) { // a relay that has nothing to send is left as Stalled
+		return false
+	}
+	return o.ready(now) && !o.isAvoided(now) && c.reaches(o) && (o.good >= c.requiredReplies() || c.starves(now))
 }
 
 // starves reports whether the current relay delivers nothing while the origin has more entries or has started an epoch.
@@ -119,7 +124,7 @@ func (c *Chooser) originMissing(now time.Duration) bool {
 // settled reports whether enough replies have arrived since the last holder was lost to choose a relay: all of them, or
 // those within Grace.
 func (c *Chooser) settled(now time.Duration) bool {
-	if now >= c.searching+Grace {
+	if now >= c.searching+c.grace() {
 		return true
 	}
 	for _, d := range c.candidates {
@@ -198,6 +203,8 @@ func (c *Chooser) leave(now time.Duration) Reason {
 		return Unanswered
 	case c.stalled != never && now-c.stalled >= StallTimeout && c.other(now) > c.applied:
 		return Stalled
+	case c.detour.target != nil:
+		return Slow
 	case c.current == c.origin:
 	case c.shouldFailBack(now):
 		return OriginHealthy
@@ -210,13 +217,14 @@ func (c *Chooser) leave(now time.Duration) Reason {
 // leaveUnresponsive abandons a connection attempt to an origin that answers neither the attempt nor a query.
 func (c *Chooser) leaveUnresponsive(now time.Duration) Reason {
 	o := c.origin
-	trusted := o.failed < maxFailures || now < c.opened+Grace // after repeated failures, a new attempt still gets Grace
+	handshake := Grace + wan.HandshakeRoundTrips*c.path.RoundTrip
+	trusted := o.failed < maxFailures || now < c.opened+handshake // after repeated failures, a new attempt still gets that time
 	answeredAttempt := c.session.LastSeen > c.opened
 	answeredQuery := o.ready(now) && trusted && !o.isAvoided(now)
 	if answeredAttempt || answeredQuery {
 		return ""
 	}
-	down := o.at >= c.searching || now >= c.searching+Grace
+	down := o.at >= c.searching || now >= c.searching+c.grace()
 	if !down || !c.settled(now) || c.halted || c.relay(now) == nil {
 		return ""
 	}

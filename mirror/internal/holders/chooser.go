@@ -75,6 +75,9 @@ type Chooser struct {
 	holdDown     time.Duration // how long the origin must respond before a failback
 	switches     uint64
 	last         *candidate // the holder that streamed last
+
+	path   OriginPath
+	detour detour
 }
 
 // New returns a Chooser for a link that starts at time 0.
@@ -124,6 +127,12 @@ func (c *Chooser) Step(now time.Duration, ev Event) Decision {
 	return c.decide(now)
 }
 
+// SetPath updates the measurements that later calls of Step use.
+func (c *Chooser) SetPath(path OriginPath) { c.path = path }
+
+// grace is Grace plus the time that the origin's reply spends on the network.
+func (c *Chooser) grace() time.Duration { return Grace + c.path.RoundTrip*3/2 }
+
 // Halted reports whether the link is waiting for a change because its origin, or every holder, contradicts the replica.
 func (c *Chooser) Halted() bool { return c.halted }
 
@@ -152,6 +161,10 @@ func (c *Chooser) progress(now time.Duration, p Progress) {
 		return
 	}
 	c.exists, c.applied = true, max(c.applied, p.Applied)
+	if !p.Lagging {
+		c.restartMeasurements()
+		c.detour.window = 0
+	}
 	for _, d := range c.candidates {
 		d.ahead.advance(c.position())
 	}
@@ -178,8 +191,14 @@ func (c *Chooser) startStreaming(now time.Duration, p Progress) {
 	if c.last != c.current && c.last != nil {
 		c.switches++
 	}
+	if c.last != c.current {
+		c.restartMeasurements()
+		c.detour.settledAt = now + slowStartRoundTrips*max(c.path.RoundTrip, c.current.reply.RoundTrip)
+	}
 	c.last = c.current
+	c.detour.target = nil
 	if c.current == c.origin {
+		c.detour.active = false
 		c.origin.avoid(never, "", Left)
 		if !c.failedBack {
 			c.failedBackAt = now
@@ -190,10 +209,16 @@ func (c *Chooser) startStreaming(now time.Duration, p Progress) {
 	}
 }
 
-// compare checks whether a holder that has replied is ahead of the current relay.
+// compare checks whether a holder that has replied is ahead of the current relay, or may be faster than the current holder.
 func (c *Chooser) compare(now time.Duration, d *candidate) {
-	if c.streaming && c.current != c.origin && d != c.current {
+	if !c.streaming || d == c.current {
+		return
+	}
+	if c.current != c.origin {
 		d.ahead.answer(now, c.known(now, d), c.position())
+	}
+	if c.session.Lagging {
+		c.measure(now, d)
 	}
 }
 

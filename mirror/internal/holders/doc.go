@@ -8,7 +8,7 @@
 //
 //   - The link pulls from the origin while it is healthy. The origin is tried immediately at startup and after each
 //     failure, in parallel with the queries.
-//   - If it does not respond within Grace, the link fails over to a relay that is ready, does not lag the replica, has
+//   - If it does not respond within Grace and its round trip, the link fails over to a relay that is ready, does not lag the replica, has
 //     an epoch table that extends the replica's, and still has the next offset. The relay with the highest offset wins;
 //     among those within Slack of it, the one with the lowest latency.
 //   - The link leaves the current holder if it receives nothing for Config.IdleTimeout, or no entries for StallTimeout
@@ -18,6 +18,7 @@
 //     the origin fails again within StablePeriod, the hold-down time doubles: 1 s, 2 s, 4 s, up to MaxHoldDown. A
 //     flapping path therefore does not interrupt the link at every flap. If only the origin has more entries, or it has
 //     started an epoch, the link fails back immediately, since there is no transfer to interrupt.
+//   - A link whose path is too slow to catch up tries a holder that is ahead, and keeps the faster of the two (slow.go).
 //   - With six or more holders, relays are queried proportionally less often, though within ReplyTTL, and not after
 //     every further attempt on the origin.
 //   - A link that adopts a holder's new epochs continues with that holder.

@@ -12,7 +12,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.searching = now
 	}
 	if c.streaming && ev.Class == Left {
-		c.searching = now - Grace // the better holder is already known
+		c.searching = now - c.grace() // the better holder is already known
 	}
 	streamed, halted := c.streaming, c.halted
 	c.current = nil
@@ -28,6 +28,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.next, d.retry = d, now+ev.Pause
 		return
 	}
+	c.restartMeasurements()
 	if again := d == c.origin && !streamed && d.failed > 0; !halted && !(again && c.intervalFactor() > 1) {
 		c.queryAll()
 	}
@@ -75,6 +76,8 @@ func (c *Chooser) left(now time.Duration, d *candidate, why Reason) {
 	switch why {
 	case Stalled, Lagging:
 		d.avoid(now+AvoidPeriod, string(why), Left)
+	case Slow:
+		c.leftSlow(now, d)
 	case Unanswered:
 		d.forget()
 	case OriginHealthy: // keep the relay as a fallback, at its last known position

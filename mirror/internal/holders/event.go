@@ -36,6 +36,7 @@ type (
 		Head      geo.Offset // the holder's last reported offset
 		Arrived   uint64     // incremented for each frame, and for each part of a large one
 		Busy      bool       // the replica is still applying received entries
+		Lagging   bool       // the replica lags, and neither its disk nor a rate limit is the cause
 		LastSeen  time.Duration
 	}
 	// Ended reports that the current session has ended.
@@ -49,6 +50,12 @@ type (
 	// Tick only advances the time.
 	Tick struct{}
 )
+
+// OriginPath describes the network to the origin.
+type OriginPath struct {
+	RoundTrip time.Duration
+	Lossy     bool
+}
 
 // Class categorises the end of a session for holder selection.
 type Class int
@@ -82,6 +89,7 @@ const (
 	Unanswered    Reason = "it does not respond"
 	Stalled       Reason = "it sends nothing although more entries exist"
 	Lagging       Reason = "another holder is far ahead of it"
+	Slow          Reason = "its path is too slow to catch up"
 	OriginHealthy Reason = "the origin is healthy again"
 )
 

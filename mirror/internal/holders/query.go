@@ -37,6 +37,8 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 	case c.halted, c.originRecovering(now):
 		every = HaltInterval
 	case !c.streaming || c.suspect(now):
+	case c.current == c.origin && d != c.origin && c.session.Lagging:
+		every = RelayQueryInterval
 	case c.current == c.origin || d == c.current:
 		return 0, false
 	case d != c.origin && d.ahead.far == 0:
@@ -88,8 +90,8 @@ func (c *Chooser) Next(now time.Duration) time.Duration {
 		}
 	}
 	switch {
-	case !c.streaming && now < c.searching+Grace:
-		next = min(next, c.searching+Grace)
+	case !c.streaming && now < c.searching+c.grace():
+		next = min(next, c.searching+c.grace())
 	case c.suspect(now):
 		next = min(next, now+100*time.Millisecond)
 	case c.streaming && c.current == c.origin:

@@ -61,6 +61,8 @@ func (c *Chooser) why(now time.Duration) string {
 		return ""
 	case o.isAvoided(now):
 		return fmt.Sprintf("%s is avoided: %s", o.region, o.avoided)
+	case c.originSlow(now):
+		return fmt.Sprintf("the path from %s was too slow", o.region)
 	case o.at == never || !o.replied:
 		return fmt.Sprintf("%s does not answer", o.region)
 	case !o.reply.Ready:

@@ -1,6 +1,7 @@
 package holders
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -31,6 +32,7 @@ type simRegion struct {
 	trip        time.Duration
 	refuses     Class         // the class of a refusal; Left for none
 	rate        int           // new entries per step
+	bandwidth   geo.Offset    // entries per step that a session carries; 0 means 5,000
 	handshake   time.Duration // time to open a session; 0 means two round trips
 }
 
@@ -105,7 +107,9 @@ func (w *world) fail(format string, args ...any) {
 func (w *world) step(ev Event) {
 	if w.session != nil {
 		s := w.session
-		w.do(w.c.Step(w.now, Progress{Streaming: s.streaming, Applied: w.applied, Head: s.head, Arrived: s.arrived, LastSeen: s.lastSeen}))
+		origin := w.regions[0]
+		lagging := origin.last > w.applied+geo.Offset(250*origin.rate) // by 2.5 s
+		w.do(w.c.Step(w.now, Progress{Lagging: lagging, Streaming: s.streaming, Applied: w.applied, Head: s.head, Arrived: s.arrived, LastSeen: s.lastSeen}))
 	}
 	if _, ok := ev.(Ended); ok {
 		w.note("%s ended %+v", w.session.with.name, ev)
@@ -251,7 +255,7 @@ func (w *world) stream() {
 		s.lastSeen, s.head = w.now, p.last
 	}
 	if !p.stalled && p.last > w.applied {
-		w.applied = min(p.last, w.applied+5000)
+		w.applied = min(p.last, w.applied+cmp.Or(p.bandwidth, 5000))
 		s.arrived++
 	}
 }

@@ -93,7 +93,7 @@ Logs are left out: a checksum cannot distinguish a new log, which is reloaded, f
 {{- $sync := false }}
 {{- range $c.logs }}{{ $sync = or $sync (eq (toString .flush) "sync") }}{{ end }}
 {{- $noScrub := regexMatch "^[0.]+[^0-9]*$" (toString ($c.scrub).rate) }}
-{{- range $section, $keys := dict "broker" (list "open_wait") "link" (list "credit" "frame" "compression" "via") "own" (list "max_bytes") }}
+{{- range $section, $keys := dict "broker" (list "open_wait") "link" (list "credit" "frame" "compression" "host_congestion" "via") "own" (list "max_bytes") }}
 {{- range $keys }}{{ $_ := unset (get $c $section | default dict) . }}{{ end }}
 {{- if not (get $c $section) }}{{ $_ := unset $c $section }}{{ end }}
 {{- end }}

@@ -1,0 +1,72 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/base/wan"
+	"geomq/internal/feature/natslink"
+)
+
+// congestion checks that the node can select BBR for its links.
+func (chk *checker) congestion() {
+	if len(chk.Node.Regions) > 1 && chk.Node.Role != configs.RoleWitness {
+		chk.found = append(chk.found, assessBBR(chk.Node.Link.HostCongestion, wan.CheckBBR()))
+	}
+}
+
+// assessBBR evaluates link.host_congestion and the result of wan.CheckBBR.
+func assessBBR(hostCongestion bool, err error) Finding {
+	const effect = ", so packet loss between regions slows replication severely: "
+	switch {
+	case hostCongestion:
+		return Finding{"network", OK, "links keep the host's congestion control, as link.host_congestion requests"}
+	case err == nil:
+		return Finding{"network", OK, "links can use BBR"}
+	case errors.Is(err, syscall.ENOENT):
+		return Finding{"network", Notice, "BBR is not loaded" + effect + "run modprobe tcp_bbr on the host, and list it in /etc/modules-load.d"}
+	case errors.Is(err, syscall.EPERM):
+		return Finding{"network", Notice, "BBR is restricted" + effect + "add bbr to the host's net.ipv4.tcp_allowed_congestion_control"}
+	}
+	return Finding{"network", Untried, "links cannot select BBR on this system: " + err.Error()}
+}
+
+// probeMTU returns the findings of a test of the path MTU to a broker. region is empty if it is unknown.
+func (chk *checker) probeMTU(ctx context.Context, name string, region geo.Region, address string) []Finding {
+	address = cmp.Or(chk.Node.Link.Via[region], address)
+	if address == "" {
+		return nil
+	}
+	dialer := natslink.Dialer{
+		Name: chk.Node.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(chk.prober.Secret) }, TLS: chk.prober.TLS,
+	}
+	if chk.Node.TLS.Optional {
+		dialer.Plaintext = func(string, error) {}
+	}
+	mtu, _ := dialer.ProbeMTU(ctx, region, address) // the other probes report an unreachable broker
+	if mtu == 0 {
+		return nil
+	}
+	return []Finding{{"others", Problem, api.BlackHoleText("this node", name, mtu)}}
+}
+
+// receiverOf returns a node of another region that currently receives the heartbeats of a region, or "".
+func receiverOf(st *admin.Status, region geo.Region) string {
+	const maxAge = 10 * time.Second // the status has waited for the nodes that do not respond
+	i := slices.IndexFunc(st.Links, func(l admin.Link) bool {
+		return l.From == region && l.State == admin.LinkStreaming && st.At.Sub(l.LastHeartbeat) < maxAge
+	})
+	if i < 0 {
+		return ""
+	}
+	return string(st.Links[i].To) + "/" + st.Links[i].Node
+}
