@@ -98,6 +98,7 @@ type (
 	LagCurve         = api.LagCurve
 	LagHistory       = api.LagHistory
 	LinkFlow         = api.LinkFlow
+	LinkPath         = api.Path
 	LogAssessment    = api.LogAssessment
 	Problem          = api.Problem
 	ProblemKind      = api.ProblemKind

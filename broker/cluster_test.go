@@ -137,7 +137,8 @@ func openCluster(t *testing.T) []*Broker {
 	return openBrokers(t, cfgs)
 }
 
-// TestCluster shares one cluster, which takes seconds to start. Each subtest has its own logs.
+// TestCluster shares one cluster, which takes seconds to start. Each subtest has its own logs. Those that write as fast as
+// they can are not parallel: together they fill a route faster than a broker reads it, so it misses its pings and is closed.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
@@ -172,7 +173,6 @@ func TestCluster(t *testing.T) {
 	for name, w := range writers {
 		if w != chained { // replicated streams never use this transport
 			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) {
-				parallelUnlessShort(t)
 				appendDuringStepDowns(t, brokers, name, w)
 			})
 		}
@@ -193,17 +193,8 @@ func TestCluster(t *testing.T) {
 		checkAgesPreserved(t, atLeader(t, brokers, l))
 	})
 	t.Run("queues with three copies are fenced while they are written", func(t *testing.T) {
-		parallelUnlessShort(t)
 		fencedCopiesAgree(t, brokers)
 	})
-}
-
-// parallelUnlessShort is t.Parallel for a subtest that writes as fast as it can. CI runs the race detector with -short. Several
-// such subtests then fill a route faster than a broker reads it, so the route misses its pings and is closed.
-func parallelUnlessShort(t *testing.T) {
-	if !testing.Short() {
-		t.Parallel()
-	}
 }
 
 // TestClusterBrokerRestarts is separate because its subtests stop brokers.

@@ -205,6 +205,7 @@ func TestEveryFieldIsInTheReference(t *testing.T) {
 	delete(want, "logs[].home") // only for buckets, which are not in the file
 	delete(want, "logs[].history")
 	delete(want, "logs[].confirm.lost_regions") // set by WithRegions
+	delete(want, "link.always_zstd")            // set by link.compression
 	got := map[string]bool{}
 	for _, f := range Reference() {
 		got[f.Path] = true

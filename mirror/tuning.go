@@ -87,7 +87,9 @@ func (s *sinkSession) updateThrottle(ctx context.Context) {
 	b := &s.throttle
 	if path, ok := s.conn.(*pathConn); ok {
 		wire := path.count()
-		b.limiter.charge(b.account, wire-b.wire)
+		if b.allowance.PerSec > 0 { // a new limit does not apply to the bytes before it
+			b.limiter.charge(b.account, wire-b.wire)
+		}
 		b.wire = wire
 	}
 	debt, allowance := b.limiter.status(b.account)

@@ -15,6 +15,7 @@ func TestDataLinksShareTheNodesAdmission(t *testing.T) {
 	cfg.Region = "us-east"
 	n := &Node{cfg: &cfg, settings: settings.New(settings.Deps{Membership: fixedMembership{}}, &cfg)}
 	n.shared.Config = &cfg
+	n.replicas = n.newReplicas()
 	for _, id := range []geo.CommitLog{
 		{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"},
 		{Log: "PAYMENTS", Queue: geo.SoleQueue, Origin: "ap-south"},

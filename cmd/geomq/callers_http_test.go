@@ -99,6 +99,7 @@ func nodeWithAllMetrics(t *testing.T) string {
 		st.Links[0].RTTSeconds, st.Links[0].LastHeartbeat = ptr(1.0), noon
 		st.Links[0].Refused = map[string]uint64{"lost": 1}
 		st.Links[0].MaxRate, st.Links[0].HeldBack = 1, "nothing"
+		st.Links[0].Path = &admin.LinkPath{Congestion: "bbr", MTU: 1400}
 		st.Certificates = []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: noon}}
 		st.Unlisted = []admin.Unlisted{{Region: "eu-west", Node: "eu-west-1"}}
 		st.Disks = []admin.Disk{{Region: "eu-west", Node: "eu-west-1", State: admin.DiskOK, Free: 1, Total: 2}}

@@ -66,7 +66,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.StringVar(&l.rate, "rate", "", "publish `RATE` in each region with producers, e.g. 5k/s or 300/min (required)")
 	f.StringVar(&l.size, "size", "", "average message `SIZE`, e.g. 512B or 1KiB (required)")
 	f.StringVar(&l.rtt, "rtt", "", "round-trip `TIME` between regions, e.g. 80ms (required)")
-	f.StringVar(&l.loss, "loss", "0", "packet loss between regions in `PERCENT`, e.g. 0.1%")
+	f.StringVar(&l.loss, "loss", "0", "packet loss between regions in `PERCENT`, e.g. 0.1%; 10% at most")
 	f.StringVar(&l.outage, "outage", "", "longest `TIME` that a region may be down without missing messages, e.g. 12h (required)")
 	f.StringVar(&l.catchUp, "catch-up", "1h", "`TIME` allowed for catching up after the outage")
 	f.StringVar(&l.retained, "retention", "", "minimum retention `TIME` (default: as required by the outage)")

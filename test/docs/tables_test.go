@@ -23,7 +23,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
-	"geomq/internal/admin/api"
 	"geomq/mirror/verify"
 )
 
@@ -149,7 +148,7 @@ func (fullBackend) Local() admin.Status {
 		Logs: []admin.Log{{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: admin.RoleReplica,
 			Stream: "ORDERS@us-east", State: admin.LogOpen, LastTime: time.Now(), Ledger: &admin.LedgerCount{}, Waiting: &admin.Waiting{}, Scrub: &admin.Scrub{}, Confirm: &admin.Confirmation{}}},
 		Links: []admin.Link{{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", State: admin.LinkStreaming,
-			LagEntries: &n, MaxRate: n, HeldBack: admin.HeldByCap, Path: &api.Path{Congestion: "bbr", MTU: 1400},
+			LagEntries: &n, MaxRate: n, HeldBack: admin.HeldByCap, Path: &admin.LinkPath{Congestion: "bbr", MTU: 1400},
 			LagBytes: &n, LagSeconds: &seconds, RTTSeconds: &seconds, LastHeartbeat: time.Now(),
 			Refused: map[string]uint64{"lost": 1}}},
 		Certificates: []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: time.Now()}},

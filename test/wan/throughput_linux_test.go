@@ -43,6 +43,23 @@ func TestSlowCatchUpFillsThePath(t *testing.T) {
 	}
 }
 
+// The first credit takes about 30 s, which exceeds the broker's deadline for a write.
+func TestSlowLinkKeepsItsConnectionOnANarrowPath(t *testing.T) {
+	t.Parallel()
+	d := deploy(t, netlab.Path{RoundTrip: typical.RoundTrip, Rate: 5 * netlab.Mbit}, withoutBBR, 1, 1)
+	before := d.link("BULK").Reconnects
+	d.fill("BULK", 1200*bodySize)
+	d.await(time.Minute, func() error {
+		if applied := d.link("BULK").Applied; applied < 1200 {
+			return fmt.Errorf("west ends at offset %d", applied)
+		}
+		return nil
+	})
+	if link := d.link("BULK"); link.Reconnects != before {
+		t.Errorf("the link has reconnected: %v", link.Refused)
+	}
+}
+
 func TestSlowLargeMessagesDoNotFailConfirmedPublishes(t *testing.T) {
 	t.Parallel()
 	d := deploy(t, netlab.Path{RoundTrip: 80 * time.Millisecond, Rate: 100 * netlab.Mbit, Loss: 0.01}, "", 1, 1)

@@ -10,13 +10,14 @@ import (
 	"geomq/internal/base/wan"
 )
 
-// PathCut is the condition of a path from a region that this node cannot reach, although another region can.
-const PathCut wan.Condition = "cut"
+// pathCut is the condition of a path from a region that this node cannot reach, although another region can.
+const pathCut wan.Condition = "cut"
 
 // Path describes the network from a region to the node that runs a link.
 type Path struct {
-	From      geo.Region    `json:"from"`
-	Condition wan.Condition `json:"condition"`
+	From geo.Region `json:"from"`
+	// Condition is clear, full, loss, queue, buffers, unreachable or cut.
+	Condition string `json:"condition"`
 	// MTU is the largest packet that arrives, if larger ones are dropped silently.
 	MTU int `json:"mtu,omitempty"`
 
@@ -37,12 +38,13 @@ func DescribePath(l *Link, from geo.Region, measured wan.Path, now time.Time) *P
 		return nil
 	}
 	p := &Path{
-		From: from, Condition: measured.Condition, MTU: measured.MTU, Congestion: measured.Congestion, HostCongestion: measured.HostCongestion,
+		From: from, Condition: string(measured.Condition), MTU: measured.MTU,
+		Congestion: measured.Congestion, HostCongestion: measured.HostCongestion,
 		RTTSeconds: measured.RoundTrip.Seconds(), MinRTTSeconds: measured.MinRoundTrip.Seconds(), Retransmitted: measured.Retransmitted,
 	}
-	heardThroughRelay := from == l.Origin && !l.Silent(now) && l.OriginAsked.Sub(measured.Answered) > time.Second
-	if p.Condition == wan.Unreachable && heardThroughRelay {
-		p.Condition = PathCut
+	seenByRelay := from == l.Origin && !l.Silent(now) && l.OriginAsked.Sub(measured.Answered) > time.Second
+	if measured.Condition == wan.Unreachable && seenByRelay {
+		p.Condition = string(pathCut)
 	}
 	return p
 }
@@ -61,7 +63,7 @@ var conditionTexts = map[wan.Condition]string{
 	wan.Queue:       "delayed by a long queue",
 	wan.Buffers:     "limited by socket buffers",
 	wan.Unreachable: "no reply",
-	PathCut:         "cut, although other regions get replies",
+	pathCut:         "cut, although other regions get replies",
 }
 
 // String returns a text like "round trip 95 ms (80 ms without queueing), 1.0 % retransmitted, bbr, saturated".
@@ -71,7 +73,7 @@ func (p *Path) String() string {
 		parts = append(parts, fmt.Sprintf("round trip %.0f ms (%.0f ms without queueing), %.1f %% retransmitted, %s",
 			1000*p.RTTSeconds, 1000*p.MinRTTSeconds, 100*p.Retransmitted, p.Congestion))
 	}
-	if text := conditionTexts[p.Condition]; text != "" {
+	if text := conditionTexts[wan.Condition(p.Condition)]; text != "" {
 		parts = append(parts, text)
 	}
 	if p.MTU > 0 {
@@ -83,18 +85,12 @@ func (p *Path) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// BlackHoleText describes an MTU black hole between two places, and its remedy.
-func BlackHoleText(a, b string, mtu int) string {
-	return fmt.Sprintf("the path between %s and %s silently drops large packets (an MTU black hole); links avoid them, but gossip, "+
-		"commands and clients cannot: let ICMP through, or lower the MTU of the hosts at both ends to %d", a, b, mtu)
-}
-
 // bottleneck returns what the sending kernel identifies as the limit, or "" if no data waits for the network. p may be nil.
 func (p *Path) bottleneck() Bottleneck {
 	if p == nil {
 		return ""
 	}
-	switch p.Condition {
+	switch wan.Condition(p.Condition) {
 	case wan.Full:
 		return HeldByPath
 	case wan.Loss:
@@ -150,8 +146,8 @@ func (l *Link) workaround() string {
 	switch {
 	case direct == nil:
 	case direct.MTU > 0:
-		return " Note that " + BlackHoleText(string(l.Origin), string(l.To), direct.MTU) + "."
-	case direct.Condition == PathCut:
+		return " Note that " + wan.BlackHoleText(string(l.Origin), string(l.To), direct.MTU) + "."
+	case direct.Condition == string(pathCut):
 		return fmt.Sprintf(" Its node %s cannot reach %s, although another region can: check the network between the two.", l.Node, l.Origin)
 	case l.From != l.Origin && l.NotOrigin != "" && l.State == LinkStreaming:
 		return fmt.Sprintf(" It replicates through %s, because %s.", l.From, l.NotOrigin)

@@ -42,6 +42,6 @@ func collectPaths(out chan<- prometheus.Metric, local *api.Status) {
 	for from, p := range paths {
 		send(out, pathMetrics, p, string(from), string(local.Region))
 		out <- prometheus.MustNewConstMetric(pathInfoDesc, prometheus.GaugeValue, 1,
-			string(p.Condition), p.Congestion, string(from), string(local.Region))
+			p.Condition, p.Congestion, string(from), string(local.Region))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 
@@ -110,7 +111,7 @@ func blackHoles(s *api.Status) (all []api.Problem) {
 		if direct == nil || direct.MTU == 0 {
 			continue
 		}
-		p := api.Problem{Kind: api.ProblemLink, Region: l.To, Text: api.BlackHoleText(string(l.Origin), string(l.To), direct.MTU)}
+		p := api.Problem{Kind: api.ProblemLink, Region: l.To, Text: wan.BlackHoleText(string(l.Origin), string(l.To), direct.MTU)}
 		if !slices.Contains(all, p) { // one path carries many logs
 			all = append(all, p)
 		}

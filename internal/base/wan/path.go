@@ -2,6 +2,7 @@ package wan
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"geomq/geo"
@@ -73,4 +74,10 @@ func MaxLatency(transport any, regions ...geo.Region) (latency time.Duration) {
 // WithTimeout returns a context for requests to regions, which expires after timeout plus the time for the network.
 func WithTimeout(ctx context.Context, timeout time.Duration, transport any, to ...geo.Region) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, timeout+RequestRoundTrips*MaxLatency(transport, to...))
+}
+
+// BlackHoleText describes an MTU black hole between two places, and its remedy.
+func BlackHoleText(a, b string, mtu int) string {
+	return fmt.Sprintf("the path between %s and %s silently drops large packets (an MTU black hole); links avoid them, but gossip, "+
+		"commands and clients cannot: let ICMP through, or lower the MTU of the hosts at both ends to %d", a, b, mtu)
 }

@@ -1,9 +1,12 @@
 package wan
 
 import (
-	"maps"
+	"context"
 	"net"
 	"sync"
+	"time"
+
+	"geomq/internal/base/sys"
 )
 
 // BBR is the kernel's name of that congestion control.
@@ -14,15 +17,15 @@ type Sockets struct {
 	// WantsBBR reports whether the node is configured to select BBR.
 	WantsBBR func() bool
 
-	mu      sync.Mutex // guards the fields below
-	byID    map[uint64]*socket
-	pruneAt int // size of byID at which closed connections are removed
+	mu   sync.Mutex // guards byID and its sockets
+	byID map[uint64]*socket
 }
 
 type socket struct {
 	conn    *net.TCPConn
 	bbr     bool
 	startup startupState
+	sent    uint32 // packets without retransmissions, at the last check
 }
 
 // Add registers a connection under the broker's ID for it, and selects its congestion control.
@@ -37,13 +40,46 @@ func (s *Sockets) Add(id uint64, conn *net.TCPConn) {
 		s.byID = map[uint64]*socket{}
 	}
 	s.byID[id] = added
-	if len(s.byID) > s.pruneAt {
-		maps.DeleteFunc(s.byID, func(_ uint64, known *socket) bool {
-			_, err := ReadCounters(known.conn)
-			return err != nil
-		})
-		s.pruneAt = 2 * len(s.byID)
+}
+
+const (
+	// writeTimeout is the broker's deadline for a write.
+	writeTimeout = 10 * time.Second
+	// A connection without BBR is checked in one of this many rounds.
+	roundsPerCheck = 10
+)
+
+// Run maintains the connections, and forgets the closed ones, until ctx is cancelled.
+func (s *Sockets) Run(ctx context.Context) {
+	for round := 0; sys.Tick(ctx, startupCheckInterval); round++ {
+		s.mu.Lock()
+		for id, socket := range s.byID {
+			due := socket.bbr || round%roundsPerCheck == 0
+			if due && socket.check() != nil {
+				delete(s.byID, id)
+			}
+		}
+		s.mu.Unlock()
 	}
+}
+
+// check returns an error if the connection is closed.
+func (s *socket) check() error {
+	counters, err := ReadCounters(s.conn)
+	if err != nil {
+		return err
+	}
+	if s.bbr {
+		s.startup.keepReady(s.conn, counters)
+	}
+	// The broker writes a link's whole credit with one deadline, and TLS cannot resume a write that has timed out. A slow path
+	// would thus lose its connection, so the deadline moves while the path carries data.
+	sent := counters.Packets - counters.Retransmissions
+	if sent == s.sent || counters.Unsent == 0 {
+		return nil
+	}
+	s.sent = sent
+	return s.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
 // Poll returns the counters of a connection. If BBR has been loaded or configured since the connection was opened, Poll

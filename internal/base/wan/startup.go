@@ -1,10 +1,8 @@
 package wan
 
 import (
-	"context"
+	"net"
 	"time"
-
-	"geomq/internal/base/sys"
 )
 
 // When a quiet connection recovers from a lost packet, BBR can mistake the rate of its few messages for the bandwidth of the path.
@@ -31,27 +29,11 @@ func (s *startupState) needsRestart(c Counters) bool {
 	return restart
 }
 
-// Run keeps the connections ready for bursts until ctx is cancelled.
-func (s *Sockets) Run(ctx context.Context) {
-	for sys.Tick(ctx, startupCheckInterval) {
-		s.check()
-	}
-}
-
-func (s *Sockets) check() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, socket := range s.byID {
-		if !socket.bbr {
-			continue
-		}
-		counters, err := ReadCounters(socket.conn)
-		if err != nil {
-			delete(s.byID, id)
-		} else if socket.startup.needsRestart(counters) {
-			restartBBR(socket.conn)
-			counters, _ = ReadCounters(socket.conn) // after an error, the next check forgets the connection
-			socket.startup.highestRate = counters.pacingRate
-		}
+// keepReady restarts BBR if the connection's counters call for that.
+func (s *startupState) keepReady(conn *net.TCPConn, c Counters) {
+	if s.needsRestart(c) {
+		restartBBR(conn)
+		c, _ = ReadCounters(conn) // after an error, the next check forgets the connection
+		s.highestRate = c.pacingRate
 	}
 }

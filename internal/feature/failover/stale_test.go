@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/base/wan"
 	"geomq/internal/service"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/logs"
@@ -53,6 +54,8 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 }
 
 type unreachable struct{ service.Network }
+
+func (unreachable) Path(geo.Region) wan.Path { return wan.Path{} }
 
 func (unreachable) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
 	return nil, context.DeadlineExceeded

@@ -15,10 +15,10 @@ type rateLimit struct {
 }
 
 // limitOf returns the limit for a log from a region, or else that for all logs.
-func (tn *Tuning) limitOf(from geo.Region, log geo.LogName) rateLimit {
+func (s *overrideSet) limitOf(from geo.Region, log geo.LogName) rateLimit {
 	for _, name := range []geo.LogName{log, ""} {
 		key := overrideKey(control.LinkSet, from, name)
-		for _, o := range tn.overrides.at(key) {
+		for _, o := range s.at(key) {
 			if o.MaxRate > 0 {
 				return rateLimit{from: from, key: key, rate: o.MaxRate}
 			}
@@ -29,23 +29,19 @@ func (tn *Tuning) limitOf(from geo.Region, log geo.LogName) rateLimit {
 
 // limitFor returns the limit of a transfer of a log from a holder: that of the holder's path or of the log's origin, whichever
 // is lower. Control logs have none, because they carry the limits.
-func (tn *Tuning) limitFor(id geo.CommitLog, holder geo.Region) rateLimit {
-	if id.Control() || holder == tn.Config.Region {
+func (s *overrideSet) limitFor(id geo.CommitLog, holder geo.Region) rateLimit {
+	if id.Control() {
 		return rateLimit{}
 	}
-	ofPath := tn.limitOf(holder, id.Log)
-	ofOrigin := tn.limitOf(id.Origin, id.Log)
+	ofPath := s.limitOf(holder, id.Log)
+	ofOrigin := s.limitOf(id.Origin, id.Log)
 	if ofOrigin.rate > 0 && (ofPath.rate == 0 || ofOrigin.rate <= ofPath.rate) {
 		return ofOrigin
 	}
 	return ofPath
 }
 
-// Dialer returns the dialer for the links, repairs and recovery of a log, which applies the rate limits.
-func (tn *Tuning) Dialer(id geo.CommitLog) mirror.Dialer {
-	return limitedDialer{Network: tn.Network, tuning: tn, log: id}
-}
-
+// limitedDialer dials the holders of one log.
 type limitedDialer struct {
 	service.Network
 	tuning *Tuning
@@ -54,7 +50,7 @@ type limitedDialer struct {
 
 // Limiter returns the rate limiter of a transfer from a holder, or nil. Package mirror calls it.
 func (d limitedDialer) Limiter(holder geo.Region) *mirror.RateLimiter {
-	limit := d.tuning.limitFor(d.log, holder)
+	limit := d.tuning.overrides.limitFor(d.log, holder)
 	if limit.rate == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/wan"
@@ -132,7 +133,7 @@ func (tn *Tuning) UpdateLimits() {
 	for _, region := range tn.Settings.Current().Regions { // a path without links may still carry detours and repairs
 		key := overrideKey(control.LinkSet, region, "")
 		if parts[key] == nil {
-			parts[key] = &part{rate: tn.limitOf(region, "").rate, links: 1}
+			parts[key] = &part{rate: tn.overrides.limitOf(region, "").rate, links: 1}
 		}
 	}
 	for key, p := range parts {
@@ -216,7 +217,7 @@ func (o *override) values() map[string]string {
 // Show adds the link's settings, rates and bottleneck to its description.
 func (tuner Tuner) Show(link *api.Link, f mirror.Flow) {
 	link.Settings, link.MaxRate = tuner.Settings(), tuner.MaxRate()
-	if limit := tuner.controller.limitFor(tuner.ID, link.From); limit.from == link.From && link.From != link.Origin {
+	if limit := tuner.controller.overrides.limitFor(tuner.ID, link.From); limit.from == link.From && link.From != link.Origin {
 		link.MaxRate = limit.rate
 		link.RelayLimited = true
 	}
@@ -228,11 +229,22 @@ func (tuner Tuner) Show(link *api.Link, f mirror.Flow) {
 	if link.Silent(now) {
 		link.Flow.WrittenRate = 0 // unknown while the origin is unreachable
 	}
-	link.Path = api.DescribePath(link, link.From, wan.PathOf(tuner.Querier, link.From), now)
+	link.Path = api.DescribePath(link, link.From, tuner.path(link.From), now)
 	if link.From != link.Origin {
-		link.OriginPath = api.DescribePath(link, link.Origin, wan.PathOf(tuner.Querier, link.Origin), now)
+		link.OriginPath = api.DescribePath(link, link.Origin, tuner.path(link.Origin), now)
 	}
 	link.HeldBack = link.Bottleneck(now)
+}
+
+// path returns the measurements of the path from a region.
+func (tuner Tuner) path(from geo.Region) wan.Path {
+	p := wan.PathOf(tuner.Querier, from)
+	// A rate limit releases data in bursts, which wait in the socket although the path has spare capacity.
+	limited := tuner.controller.overrides.limitOf(from, "").rate > 0
+	if limited && p.Condition == wan.Full && p.RoundTrip < p.MinRoundTrip*5/4 {
+		p.Condition = wan.Clear
+	}
+	return p
 }
 
 // MaxRate returns the rate limit in bytes per second that the link shares with others, or 0 if there is none.

@@ -57,3 +57,8 @@ func (tn *Tuning) AwaitOverrides(ctx context.Context, id geo.CommitLog) {
 		return isSlave || tn.restored.Load() || time.Since(tn.Started) > restoreTimeout
 	})
 }
+
+// Dialer returns the dialer for the links, repairs and recovery of a log, which applies the rate limits.
+func (tn *Tuning) Dialer(id geo.CommitLog) mirror.Dialer {
+	return limitedDialer{Network: tn.Network, tuning: tn, log: id}
+}

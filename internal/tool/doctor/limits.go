@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/internal/base/wan"
 	"geomq/internal/tool/plan"
 )
 
@@ -72,4 +73,11 @@ func assessClock(synchronised, known bool, up time.Duration) Finding {
 		return Finding{"clock", Notice, fmt.Sprintf("the clock is not synchronised yet; the machine started %s ago: check again in a few minutes", up.Round(time.Second))}
 	}
 	return Finding{"clock", Notice, "the clock is not synchronised: start chrony or systemd-timesyncd (timedatectl set-ntp true)"}
+}
+
+// congestion checks that the node can select BBR for its links.
+func (chk *checker) congestion() {
+	if len(chk.Node.Regions) > 1 && chk.Node.Role != configs.RoleWitness {
+		chk.found = append(chk.found, assessBBR(chk.Node.Link.HostCongestion, wan.CheckBBR()))
+	}
 }

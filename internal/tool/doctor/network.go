@@ -5,24 +5,17 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/admin/api"
 	"geomq/internal/base/wan"
 	"geomq/internal/feature/natslink"
+	"geomq/internal/service/peers"
 )
-
-// congestion checks that the node can select BBR for its links.
-func (chk *checker) congestion() {
-	if len(chk.Node.Regions) > 1 && chk.Node.Role != configs.RoleWitness {
-		chk.found = append(chk.found, assessBBR(chk.Node.Link.HostCongestion, wan.CheckBBR()))
-	}
-}
 
 // assessBBR evaluates link.host_congestion and the result of wan.CheckBBR.
 func assessBBR(hostCongestion bool, err error) Finding {
@@ -41,22 +34,22 @@ func assessBBR(hostCongestion bool, err error) Finding {
 }
 
 // probeMTU returns the findings of a test of the path MTU to a broker. region is empty if it is unknown.
-func (chk *checker) probeMTU(ctx context.Context, name string, region geo.Region, address string) []Finding {
-	address = cmp.Or(chk.Node.Link.Via[region], address)
+func probeMTU(ctx context.Context, prober *peers.Prober, name string, region geo.Region, address string) []Finding {
+	address = cmp.Or(prober.Via[region], address)
 	if address == "" {
 		return nil
 	}
 	dialer := natslink.Dialer{
-		Name: chk.Node.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(chk.prober.Secret) }, TLS: chk.prober.TLS,
+		Name: prober.Own.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(prober.Secret) }, TLS: prober.TLS,
 	}
-	if chk.Node.TLS.Optional {
+	if prober.TLS != nil && strings.HasPrefix(prober.Own.Admin, "http://") { // TLS is optional
 		dialer.Plaintext = func(string, error) {}
 	}
 	mtu, _ := dialer.ProbeMTU(ctx, region, address) // the other probes report an unreachable broker
 	if mtu == 0 {
 		return nil
 	}
-	return []Finding{{"others", Problem, api.BlackHoleText("this node", name, mtu)}}
+	return []Finding{{"others", Problem, wan.BlackHoleText("this node", name, mtu)}}
 }
 
 // receiverOf returns a node of another region that currently receives the heartbeats of a region, or "".

@@ -173,7 +173,7 @@ func (chk *checker) probeMembersMTU(ctx context.Context, members []string) {
 	var probes sync.WaitGroup
 	for i, member := range members {
 		address := chk.guessAddress(member, cmp.Or(chk.Node.Advertise.NATS, chk.Node.Listen.NATS))
-		probes.Go(func() { found[i] = chk.probeMTU(ctx, member, "", address) })
+		probes.Go(func() { found[i] = probeMTU(ctx, &chk.prober, member, "", address) })
 	}
 	probes.Wait()
 	chk.found = append(chk.found, slices.Concat(found...)...)
@@ -232,7 +232,7 @@ func (chk *checker) probe(ctx context.Context, o *peer) {
 	}
 	o.tried = chk.prober.Try(ctx, ports)
 	if o.Region != chk.Node.Region {
-		o.blackHole = chk.probeMTU(ctx, o.name(), o.Region, ports.NATS)
+		o.blackHole = probeMTU(ctx, &chk.prober, o.name(), o.Region, ports.NATS)
 	}
 }
 

@@ -228,8 +228,7 @@ func (p *Plan) addWarnings(l Load, faster float64) {
 		add("no credit is large enough for one link on this path: give the log more queues, which have links of their own")
 	}
 	if p.WithoutBBR > 0 && p.Link.CatchUp > p.WithoutBBR {
-		add("with this packet loss, links need BBR: check the hosts with geomq doctor; without it, the log needs %.0f equally busy queues",
-			math.Ceil(p.Link.CatchUp/p.WithoutBBR))
+		add("with this packet loss, links need BBR: check the hosts with geomq doctor")
 	}
 	if l.Regions > 1 && l.Retention > 0 && p.Retention > l.Retention {
 		add("a retention of %s is too short for this outage: messages would be removed before the region returns", configs.Duration(l.Retention))

@@ -78,7 +78,8 @@ func (c *Chooser) evaluate(now time.Duration, d *candidate, last geo.Offset) {
 	growth := (float64(last) - float64(t.last)) / seconds
 	withinWindow := c.applied >= t.last
 	catchesUp := (rate-growth)*MaxCatchUp.Seconds() >= float64(last-c.applied)
-	if withinWindow || catchesUp {
+	stalled := c.lastData <= t.began // such a holder is left as Stalled, and avoided
+	if withinWindow || catchesUp || stalled {
 		return
 	}
 	c.current.throughput.rate = rate
