@@ -26,7 +26,7 @@ var mutations = []mutant{
 	{"the frame's number is not checked", "mirror/sinkflow.go", "case f.Number != s.nextFrame:", "case false:", links, "EachFaultIsCountedUnderItsCause"},
 	{"the frame's offset is not checked", "mirror/sinkflow.go", "case f.First > s.handed+1:", "case false:", links, ""},
 	{"overlap is applied again", "mirror/sinkflow.go", "Skip: skip, Without", "Skip: 0 * skip, Without", links, ""},
-	{"credit is not checked by the sink", "mirror/sinkflow.go", "return s.received+size <= s.granted || s.granted >= s.received+s.first", "return true", links, ""},
+	{"credit is not checked by the sink", "mirror/sinkflow.go", "return s.received+size <= s.granted || s.granted >= s.received+s.lowestFirst", "return true", links, ""},
 	{"credit is granted for bytes that the rate limiter has not released", "mirror/pace.go", "s.received-s.Unpaid()+s.window()", "s.received+s.window()", links, "RateLimitIsExact"},
 	{"credit is ignored by the source", "mirror/sourceflow.go", "return alone || s.bytes+size <= s.granted", "return alone || true", links, "CreditBoundsBytesInFlight"},
 	{"a frame is dropped", "mirror/sourceflow.go", "return append(actions, Send{f})", "if s.number%7 == 3 {\n\t\treturn actions\n\t}\n\treturn append(actions, Send{f})", links, "ReplicaMatchesOriginUnderNetworkFaults"},
