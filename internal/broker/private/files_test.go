@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -228,6 +229,10 @@ func (s *fileServer) mutate(t *rapid.T) {
 // A start from a checkpoint has the same result as the server's own rebuild from all blocks, under retention, deletions,
 // trimming, skipped offsets, compression and a torn last write.
 func TestReindexMatchesFullRebuild(t *testing.T) {
+	if testing.Short() { // rapid would run two cases, which are too few for the ratio below
+		must(t, flag.Set("test.short", "false"))
+		defer flag.Set("test.short", "true")
+	}
 	tried, reindexed := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		dir := t.TempDir()
