@@ -218,6 +218,11 @@ func (n *Node) Deletions(ctx context.Context, id geo.CommitLog) ([]geo.Deletion,
 	return n.shared.Store.Records.Deletions.All(ctx, id)
 }
 
+// LinkConnecting reports whether the link of a log is connecting, or has never run.
+func (n *Node) LinkConnecting(id geo.CommitLog) bool {
+	return n.workers.of(id).Link.Status().State == mirror.StateConnecting
+}
+
 // LinkStopped reports whether the link of a log has run and is not running now.
 func (n *Node) LinkStopped(id geo.CommitLog) bool {
 	return n.workers.of(id).Link.Status().State == mirror.StateClosed

@@ -17,6 +17,13 @@ import (
 // pause pauses the links from us-east into a region for an hour.
 func (w *deployment) pause(region geo.Region) {
 	w.t.Helper()
+	// A node with an empty disk may be ready before its links start, and a link that has never run does not count as stopped.
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		if w.nodes[region].LinkConnecting(orders) {
+			return fmt.Errorf("the link into %s has not started", region)
+		}
+		return nil
+	})
 	op := admin.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true}
 	wantOutcome(w.t, 0)(w.nodes[region].Backend().PauseLinks(w.t.Context(), op, ignoreSteps))
 	w.awaitLink(region, func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
