@@ -157,3 +157,19 @@ func TestFetchKeepsToTheRateLimit(t *testing.T) {
 		}
 	})
 }
+
+// A source whose reader has stalled sends only heartbeats, although it has a backlog.
+func TestHeartbeatsAloneDoNotMeasureAPath(t *testing.T) {
+	s := NewSink(SinkConfig{Log: ordersLog, Credit: 16 << 20, Frame: maxFrame, Heartbeat: time.Second, Pace: new(pace)})
+	s.Step(Start{})
+	s.Step(Received{&Welcome{Version: MaxVersion, From: 1, Codec: "none", Epochs: geo.FirstEpochs(), Feedback: true}})
+	beat := &Beat{Head: Head{First: 1, Last: 1000}}
+	for second := range 5 {
+		s.Step(Received{beat})
+		s.Step(BytesReceived{uint64((second + 1) * len(Encode(nil, beat)))})
+		s.Step(Tick{time.Duration(second) * time.Second})
+	}
+	if rate := s.cfg.Pace.rate(); rate != 0 || !s.Streaming() {
+		t.Errorf("the path is estimated at %.0f bytes per second; streaming: %v", rate, s.Streaming())
+	}
+}

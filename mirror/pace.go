@@ -59,6 +59,9 @@ func (s *Sink) measure() {
 	if s.allowed.PerSec > 0 {
 		return // this would measure the rate limit, not the path
 	}
+	if max(s.received-last.received, s.wireBytes-last.wireBytes) <= partSize {
+		return // little more than heartbeats has arrived, so the holder is slow or the path is down
+	}
 	carried := float64(s.received - last.received)
 	if s.wireBytes > 0 { // a large frame spans several heartbeats but is counted as received in one
 		carried = float64(s.wireBytes-last.wireBytes) * max(1, float64(s.received)/float64(s.wireBytes))
@@ -176,6 +179,11 @@ func (s *Sink) backlog() uint64 {
 		return s.InFlight()
 	}
 	return s.InFlight() + uint64(float64(s.received)*float64(s.head.Last-s.handed)/float64(s.handed+1-s.from))
+}
+
+// waitsForPath reports whether more than a window of entries has yet to arrive, and the replica keeps up with writing them.
+func (s *Sink) waitsForPath() bool {
+	return s.backlog()-s.InFlight() > s.window() && s.InFlight() < s.credit()/2
 }
 
 // wants returns how much credit to borrow at the given throughput, and at least what has already been granted.

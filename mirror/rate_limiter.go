@@ -10,6 +10,8 @@ import (
 const (
 	// minNormalShare is the fraction of the rate that is reserved for links without priority.
 	minNormalShare = 0.05
+	// reservationTime is how long a backlogged link keeps its priority without receiving a frame.
+	reservationTime = time.Second
 	// maxDebtTime is how far a link may run ahead of the rate, so that the limiter is never idle: about two frames.
 	maxDebtTime = 3 * frameTime / 2
 	// maxLimiterPoll is the longest interval at which a link checks how much of its debt has been released.
@@ -28,6 +30,8 @@ type RateLimiter struct {
 	links   float64    // number of links that share the rate, with or without a debt
 	at      time.Time  // time of the last refill
 	waiting map[*limiterAccount]bool
+	// Until reservedUntil, links without priority get only minNormalShare, even if the rest of the rate is unused.
+	reservedUntil time.Time
 }
 
 // Set limits the given number of links to a total of rate wire bytes per second. A rate of 0 removes the limit.
@@ -65,6 +69,9 @@ func (l *RateLimiter) refill() {
 		return
 	}
 	priority, rest := l.owed(true), l.owed(false)
+	if now.Before(l.reservedUntil) {
+		priority = budget
+	}
 	forRest := min(rest, max(minNormalShare*budget, budget-priority))
 	l.share(false, forRest)
 	l.share(true, budget-forRest)
@@ -140,6 +147,17 @@ func (l *RateLimiter) charge(y *limiterAccount, bytes uint64) {
 	l.waiting[y] = true
 }
 
+// reserve records that a link has a backlog. While TCP retransmits a packet, the link receives nothing and has no debt. If other
+// links used its share meanwhile, their bursts would cause the next loss, so a link with priority keeps it.
+func (l *RateLimiter) reserve(y *limiterAccount) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if y.priority {
+		l.refill()
+		l.reservedUntil = l.at.Add(reservationTime)
+	}
+}
+
 // setPriority sets whether a link has priority.
 func (l *RateLimiter) setPriority(y *limiterAccount, priority bool) {
 	l.mu.Lock()
@@ -163,7 +181,7 @@ func (l *RateLimiter) status(y *limiterAccount) (debt uint64, allowance Allowanc
 	if l.waiting[y] {
 		peers = l.count(y.priority)
 	}
-	if !y.priority && l.count(true) > 0 {
+	if !y.priority && (l.count(true) > 0 || l.at.Before(l.reservedUntil)) {
 		rate *= minNormalShare
 	}
 	return uint64(y.debt), Allowance{First: uint64(l.rate*frameTime.Seconds()/max(l.links, 1)) + 1, PerSec: uint64(rate/peers) + 1}

@@ -23,7 +23,7 @@ func TestSourceRestartsStalledReader(t *testing.T) {
 		w.logMu.Lock()
 		defer w.logMu.Unlock()
 		if !strings.Contains(w.log.String(), "nothing after offset 1 of ORDERS@us-east was read in us-east for 20s although it ends at 3000") {
-			t.Error("the reason for ending the session was not logged")
+			t.Errorf("the reason for ending the session was not logged:\n%s", &w.log)
 		}
 	})
 }

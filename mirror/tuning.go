@@ -96,6 +96,9 @@ func (s *sinkSession) updateThrottle(ctx context.Context) {
 	if received := s.machine.received; received > b.received {
 		b.received = received
 		b.open = append(b.open, byteCounts{b.wire, received})
+		if allowance.PerSec > 0 && s.machine.waitsForPath() {
+			b.limiter.reserve(b.account)
+		}
 	}
 	prev := b.paid
 	if debt == 0 {

@@ -43,6 +43,8 @@ const (
 	maxIdleSeconds = 2
 	// saturatedFraction is the share of time above which the mean throughput reflects the network's capacity.
 	saturatedFraction = 0.9
+	// settleTime is how long the averages of a LinkFlow take to reflect a change.
+	settleTime = 15 * time.Second
 )
 
 // LinkFlow has a link's statistics for about the last ten seconds. Fractions are shares of that time, from 0 to 1.
@@ -192,7 +194,7 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 // whether prioritizing one log would help: the network limits several logs, and they would share one rate limit.
 func (s *Status) sharedThroughput(l *Link) (together float64, contended bool) {
 	lagging := map[geo.LogName]bool{}
-	contended = l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved >= saturatedFraction
+	contended = l.fillsPath(s.At)
 	for i := range s.Links {
 		o := &s.Links[i]
 		if o.Origin != l.Origin || o.To != l.To || o.Log.Internal() || o.State != LinkStreaming {
@@ -205,6 +207,16 @@ func (s *Status) sharedThroughput(l *Link) (together float64, contended bool) {
 		contended = contended && o.From == l.From && o.scope("max-rate") == ""
 	}
 	return together, contended && len(lagging) > 1
+}
+
+// fillsPath reports whether the link has waited for the network long enough for the mean throughput to reflect its capacity.
+func (l *Link) fillsPath(now time.Time) bool {
+	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved >= saturatedFraction {
+		return true
+	}
+	// A source that spends time on compression waits for credit less often, although its kernel reports a full path.
+	lagging := l.LagSeconds != nil && *l.LagSeconds >= settleTime.Seconds()
+	return lagging && now.Sub(l.Since) >= settleTime && l.Path.bottleneck() == HeldByPath
 }
 
 // findLog returns a region's copy of a stream, or nil if it is not reported.
