@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/s2"
@@ -71,9 +72,9 @@ func (c Codec) compress(dst, raw []byte) []byte {
 		return encoder().EncodeAll(raw, dst)
 	case S2:
 		at := len(dst)
-		dst = append(dst, make([]byte, s2.MaxEncodedLen(len(raw)))...)
+		dst = slices.Grow(dst, s2.MaxEncodedLen(len(raw)))
 		//lint:ignore SA1019 links have agreed on S2, which MinLZ isn't
-		return dst[:at+len(s2.Encode(dst[at:], raw))]
+		return dst[:at+len(s2.Encode(dst[at:cap(dst)], raw))]
 	}
 	return append(dst, raw...)
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -103,8 +104,15 @@ func AppendDigests(dst []Digest, entries []Entry) []Digest {
 // Combine returns the digest of consecutive offsets, given the digest of each (zero for a hole).
 func Combine(digests []Digest) Digest {
 	h := sha256.New()
-	for i := range digests {
-		h.Write(digests[i][:])
+	// The hash is faster with many blocks in one write.
+	const perWrite = 128
+	buffer := make([]byte, 0, perWrite*len(Digest{}))
+	for some := range slices.Chunk(digests, perWrite) {
+		buffer = buffer[:0]
+		for i := range some {
+			buffer = append(buffer, some[i][:]...)
+		}
+		h.Write(buffer)
 	}
 	var sum [sha256.Size]byte
 	h.Sum(sum[:0])

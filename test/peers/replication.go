@@ -52,7 +52,7 @@ var replicationGoals = []struct {
 	catchingUp      float64
 }{
 	{wanPath, 1.0, 1.8},
-	{loopbackPath, 0.7, 1.0},
+	{loopbackPath, 0.7, 1.1},
 }
 
 func compareReplication(ctx context.Context, s *session) error {

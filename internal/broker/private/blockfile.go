@@ -73,10 +73,13 @@ func newHash(key string) *highwayhash.Digest64 {
 }
 
 // codec encodes and decodes the records of one block, whose checksums depend on its stream and number.
-type codec struct{ hash *highwayhash.Digest64 }
+type codec struct {
+	hash    *highwayhash.Digest64
+	scratch *[checksumSize]byte // a local variable would be allocated for each record
+}
 
 func codecOf(stream string, number uint32) codec {
-	return codec{newHash(fmt.Sprintf("%s-%d", stream, number))}
+	return codec{newHash(fmt.Sprintf("%s-%d", stream, number)), new([checksumSize]byte)}
 }
 
 func (c codec) sum(dst, start []byte, r *record) []byte {
@@ -190,9 +193,8 @@ func (c codec) recordAt(data []byte) (record, int) {
 	if length < minRecord || length > len(data) {
 		return record{}, 0
 	}
-	var sum [checksumSize]byte
 	r, ok := splitRecord(data[:length])
-	if !ok || !bytes.Equal(c.sum(sum[:0], data, &r), r.checksum) {
+	if !ok || !bytes.Equal(c.sum(c.scratch[:0], data, &r), r.checksum) {
 		return record{}, 0
 	}
 	return r, length

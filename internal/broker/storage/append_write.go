@@ -14,7 +14,7 @@ import (
 )
 
 // writeBatch is the number of entries written between checks that the Appender may continue.
-const writeBatch = 128
+const writeBatch = 1024
 
 // write stores entries directly. They are applied when it returns. The caller must hold a.sending.
 func (a *Appender) write(entries []entry.Entry) error {

@@ -29,6 +29,9 @@ const (
 	busyInterval = 10 * time.Millisecond
 )
 
+// scanEntries is the number of entries after which a Replay that has not reached the log's end bypasses the server's cache.
+const scanEntries = 4096
+
 // Replay is like Reader, but much cheaper, because it reads the in-process store and is woken by its writes. In a
 // cluster it uses a Reader if this broker has no current copy, and from an offset that a follower's copy is missing until it
 // has reached the log's end. One goroutine may call Next, and any may call Close.
@@ -72,7 +75,7 @@ func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
 }
 
 // BypassCache makes the Replay read the local block files where it can, until it reaches the log's end. A slow scan then does not
-// keep whole blocks in the server's memory. It must be called before Next.
+// keep whole blocks in the server's memory. It must not be called concurrently with Next.
 func (r *Replay) BypassCache() {
 	if r.backlog == nil {
 		return
@@ -138,6 +141,9 @@ func (r *Replay) stored(ctx context.Context, wait bool) ([]entry.Entry, error) {
 		complete := !wait && r.log.API.Leads(r.log.ID.Stream()) // a follower may not have applied the newest entries
 		entries, err := r.backlog.read()
 		r.recent += len(entries)
+		if r.recent >= scanEntries && r.backlog.loader == nil && r.backlog.files == nil {
+			r.BypassCache()
+		}
 		switch {
 		case err != nil:
 			return nil, r.readError(err)
