@@ -148,8 +148,8 @@ func (tr *traffic) awaitLagBelow(limit time.Duration) {
 	tr.d.t.Helper()
 	before := tr.lag()
 	began := time.Now()
-	// A producer may leave only a fifth of the path for its backlog.
-	tr.d.await(max(40*time.Second, 5*before), func() error {
+	// A remedy may restart the link, and a producer may leave only a fifth of the path for its backlog.
+	tr.d.await(max(40*time.Second, 20*time.Second+5*before), func() error {
 		if lag := tr.lag(); lag >= limit {
 			return fmt.Errorf("the lag is %s; it was %s", lag, before)
 		}
