@@ -121,6 +121,46 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	c.awaitInOrder(t, 80)
 }
 
+// The last message before a failover is replicated only after the group has processed its retry. Skipping it moves the group to
+// the point where it must wait for the failover region's backlog.
+func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	need(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}))(t)
+	w.send("us-east", numbers(1, 9))
+	w.holds("eu-west", "ORDERS@us-east", 9)
+	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.pause("eu-west")
+	w.send("us-east", numbers(10, 10))
+	w.stop("us-east")
+	w.resume("eu-west")
+	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.send("eu-west", numbers(10, 10))
+	c := &orderRecorder{blockAt: 11, resume: make(chan struct{})}
+	c.startMember(w, "eu-west", "ORDERS")
+	c.awaitInOrder(t, 10)
+
+	// While the group is paused, it does not search for duplicates.
+	west := w.client("eu-west")
+	need(west.PauseConsumer(t.Context(), "ORDERS", "LEDGER", time.Now().Add(time.Hour)))(t)
+	w.send("eu-west", numbers(11, 20))
+	w.start("us-east")
+	w.await("us-east")
+	w.holds("eu-west", "ORDERS@us-east", 10)
+	w.holds("us-east", "ORDERS@eu-west", 11)
+	c.startMember(w, "us-east", "ORDERS@us-east")
+	for _, region := range []geo.Region{"eu-west", "us-east"} {
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
+	}
+	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Region == "us-east" })
+	w.send("us-east", numbers(21, 30))
+	need(west.ResumeConsumer(t.Context(), "ORDERS", "LEDGER"))(t)
+	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	close(c.resume)
+	c.awaitInOrder(t, 30)
+}
+
 // The members run in a third region, so the logs stay assigned there. They are blocked until after the failback.
 func TestOrderedGroupWithMembersInAThirdRegion(t *testing.T) {
 	t.Parallel()

@@ -116,12 +116,16 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if waits, err := (pendingMessages{w, g, state}).awaitsReplica(ctx, &p); waits || err != nil {
 			return p, err
 		}
-		if _, ready, err := w.skipDuplicates(ctx, g, state, &p); !ready {
+		found, ready, err := w.skipDuplicates(ctx, g, state, &p)
+		if !ready {
 			return p, err
+		}
+		if found && g.Ordered { // at the new position it may have to wait for another log, which the next round decides
+			return p, nil
 		}
 		state.watchdog.stop()
 		p, state.moved = p.Give(v.Own()), true
-		err := w.serve(ctx, g, state, p, &v.Here)
+		err = w.serve(ctx, g, state, p, &v.Here)
 		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated
 		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer's count has changed
 		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
