@@ -12,12 +12,18 @@ import (
 // shownLines is the number of first and of last log lines that a failed test prints.
 const shownLines = 150
 
-// Log returns a logger for in-process nodes. Its output is printed if the test fails.
+// Log returns a logger for in-process nodes. Its output is printed if the test fails. A line with the attribute
+// missed_event fails the test: a periodic sweep has found work that an event should have started.
 func Log(t testing.TB) *slog.Logger {
 	output := new(lines)
 	t.Cleanup(func() {
 		output.mu.Lock()
 		defer output.mu.Unlock()
+		for _, line := range output.all {
+			if strings.Contains(line, " missed_event=true") {
+				t.Error(line)
+			}
+		}
 		if all := output.all; parallel.Failed(t) {
 			if len(all) > 2*shownLines {
 				all = append(append(all[:shownLines:shownLines], "…\n"), all[len(all)-shownLines:]...)

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -19,6 +20,10 @@ const ackOverdue = roundInterval * 3 / 2
 type ackWatchdog struct {
 	mu    sync.Mutex // guards timer; held while acknowledgements are added
 	timer *time.Timer
+
+	// These are set by suspend. Only the worker uses them.
+	resume       context.Context
+	cancelResume func() bool
 }
 
 // start watches a consumer if its members may acknowledge messages. The watchdog must be stopped before the consumer
@@ -48,12 +53,53 @@ func (d *ackWatchdog) start(held logs.Stored, positions *Positions, key Position
 	d.timer = timer
 }
 
+// suspend stops the timer of an idle consumer until resume is cancelled.
+func (d *ackWatchdog) suspend(resume context.Context) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if timer := d.timer; timer != nil {
+		timer.Stop()
+		d.resume = resume
+		d.cancelResume = context.AfterFunc(resume, func() { timer.Reset(0) })
+	}
+}
+
+// resumed reports whether a suspension has ended.
+func (d *ackWatchdog) resumed() bool { return d.resume != nil && d.resume.Err() != nil }
+
+// endSuspension restarts the timer if it is suspended.
+func (d *ackWatchdog) endSuspension() {
+	if d.resume != nil && d.cancelResume() {
+		d.timer.Reset(ackOverdue) // only the worker replaces the timer
+	}
+	d.resume = nil
+}
+
 // stop returns once no more acknowledgements will be added.
 func (d *ackWatchdog) stop() {
+	d.endSuspension()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil {
 		d.timer.Stop()
 		d.timer = nil
 	}
+}
+
+// roundMonitor detects that a worker is blocked, and may miss the events of its idle consumers. Only the worker calls its methods.
+type roundMonitor struct {
+	// overdue is cancelled when ackOverdue has passed since the last call of progress.
+	overdue context.Context
+	timer   *time.Timer
+}
+
+// progress records that a round has begun or ended.
+func (m *roundMonitor) progress() {
+	if m.timer != nil && m.timer.Stop() {
+		m.timer.Reset(ackOverdue)
+		return
+	}
+	overdue, cancel := context.WithCancel(context.Background())
+	m.overdue = overdue
+	m.timer = time.AfterFunc(ackOverdue, cancel)
 }

@@ -41,6 +41,9 @@ type consumer struct {
 	stall         stallMonitor
 	adoption      adoptionState
 	watchdog      ackWatchdog
+	events        idleState
+	// reportedMembers is set if the latest report said that this region has members.
+	reportedMembers bool
 	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.
 	cancelled map[geo.Offset]int
 }

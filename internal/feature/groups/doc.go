@@ -10,7 +10,7 @@
 // a message may be processed twice, but is never skipped.
 //
 // worker.go has that goroutine's loop, and lists the consumers. reconcile.go reconciles one group in four phases: remove,
-// prepare, observe and advance. stall.go reports problems and stuck groups.
+// prepare, observe and advance. idle.go decides which groups a round skips. stall.go reports problems and stuck groups.
 //
 // A handover carries the pending messages to the next region, and members' replies are forwarded to it.
 //

@@ -112,6 +112,7 @@ func (w *logWorker) exempt(ctx context.Context, g *group.Definition, state *cons
 		state.cancelled = map[geo.Offset]int{}
 	}
 	state.cancelled[offset]++
+	state.wake()
 	return w.ensureConsumer(ctx, g, state)
 }
 

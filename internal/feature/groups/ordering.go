@@ -43,6 +43,7 @@ type orderState struct {
 	draining   time.Time    // when a region was first seen draining; zero if none is
 	returnedAt time.Time    // when the producers count as failed back; zero outside a failback
 	ahead      *group.Ahead // for the next handover
+	active     bool         // a failover can make the origins' logs wait for each other
 	limited    bool         // the consumer has a limit
 }
 
@@ -82,6 +83,7 @@ func (s strict) enforce(ctx context.Context, v *group.View) error {
 	if err != nil {
 		return err
 	}
+	s.state.active = lines != nil
 	origin := s.ID.Origin
 	if own := lines.Of(origin); own != nil && s.hasSynced(s.group) { // the regions' states may be outdated before that
 		own.Progress.Failovers = lines.Observe(origin, s.Region, s.state.producers(own, time.Now()))

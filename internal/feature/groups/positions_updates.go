@@ -30,6 +30,33 @@ type Update struct {
 // Cursor marks the changes that have been sent to a region.
 type Cursor struct{ own, any uint64 }
 
+// changeCount returns a number that grows with each change to any part.
+func (pos *Positions) changeCount() uint64 {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return pos.changes
+}
+
+// version returns a number that grows with each change to a part.
+func (pos *Positions) version(k PositionKey) uint64 {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	if s := pos.shares[k.Group][k.Part]; s != nil {
+		return s.any
+	}
+	return 0
+}
+
+// groupVersion is like version for all parts of a group.
+func (pos *Positions) groupVersion(name string) (version uint64) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	for _, s := range pos.shares[name] {
+		version = max(version, s.any)
+	}
+	return version
+}
+
 // Dirty signals that there may be changes to send.
 func (pos *Positions) Dirty() <-chan struct{} { return pos.dirty }
 

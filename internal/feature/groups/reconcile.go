@@ -17,10 +17,13 @@ type reconciler struct {
 	*logWorker
 	g     *group.Definition
 	state *consumer
+	sweep bool // the consumer was idle
 }
 
 // update reconciles the group, and records whether it has a consumer.
 func (r reconciler) update(ctx context.Context) error {
+	r.sweep = r.state.events.idle
+	r.state.leaveIdle()
 	if r.state.life != r.g.Life {
 		r.state.life = r.g.Life
 		r.state.members = time.Time{} // the members of a deleted group must not attract the work of its successor
@@ -143,6 +146,9 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	if err := r.completeView(ctx, share, &view); err != nil {
 		return err
 	}
+	if r.sweep {
+		r.checkSweep(ctx, c, share, &view)
+	}
 	next, err := r.step(ctx, g, state, view)
 	if err != nil {
 		return err
@@ -150,7 +156,9 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	view.Progress = next
 	backlog, blocked := countBacklog(r.logWorker, g, state, c, view)
 	backlog.Stuck = r.reportStuck(blocked)
-	r.coord.Positions.Report(share.PositionKey, next, time.Since(state.members) < memberTimeout, backlog)
+	state.reportedMembers = time.Since(state.members) < memberTimeout
+	r.coord.Positions.Report(share.PositionKey, next, state.reportedMembers, backlog)
+	r.maybeIdle(c, &view)
 	return nil
 }
 
@@ -215,6 +223,7 @@ func (r reconciler) read(c broker.Consumer, exists bool) error {
 		if r.state.stamp != (broker.Stamp{}) {
 			r.activeAt = time.Now()
 		}
+		r.state.wake()
 		r.state.stamp = stamp
 		r.state.acked = acked
 		r.end = max(r.end, acked.Last)

@@ -73,19 +73,9 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 		b.Unknown = fmt.Sprintf("%s has not started on this log yet", v.Self)
 	}
 	if !w.IsOrigin() {
-		link := w.Link.Status()
-		switch lag, _, fresh := link.Lag(); {
-		case w.NoOrigin():
-			if link.Head.Last > v.End {
-				b.Unknown = fmt.Sprintf("the replica in %s is lagging", v.Self)
-			}
-		case !fresh || !link.Origin:
-			b.Unknown = fmt.Sprintf("the replica in %s is not receiving from %s", v.Self, w.ID.Origin)
-		case lag > 0:
-			b.Unknown = fmt.Sprintf("the replica in %s is lagging", v.Self)
-		}
+		b.Unknown = cmp.Or(whyIncomplete(w), b.Unknown)
 		// Without newer messages elsewhere, as after the loss of the origin, nothing is held up.
-		if floor := v.Progress.Done.Floor(); floor > v.End && link.Head.Last > floor {
+		if floor := v.Progress.Done.Floor(); floor > v.End && w.Link.Status().Head.Last > floor {
 			blocked = fmt.Sprintf("the replica ends before the group's position %d; see geomq link ls", floor)
 		}
 	} else if floor := v.Progress.Done.Floor(); floor > v.End {
@@ -95,6 +85,25 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 		blocked = "retried dead letters are waiting, but no member fetches from this stream"
 	}
 	return b, blocked
+}
+
+// whyIncomplete returns why the local copy of the log may lack messages, or "".
+func whyIncomplete(w *logWorker) string {
+	if w.IsOrigin() {
+		return ""
+	}
+	link := w.Link.Status()
+	lag, _, fresh := link.Lag()
+	lagging := lag > 0
+	if w.NoOrigin() {
+		lagging = link.Head.Last > w.end
+	} else if !fresh || !link.Origin {
+		return fmt.Sprintf("the replica in %s is not receiving from %s", w.Region, w.ID.Origin)
+	}
+	if lagging {
+		return fmt.Sprintf("the replica in %s is lagging", w.Region)
+	}
+	return ""
 }
 
 // reportProblem stores a consumer's reconciliation error, and logs it once.
@@ -108,6 +117,7 @@ func (r reconciler) reportProblem(ctx context.Context, err error) {
 		return
 	}
 	r.listed, r.held = time.Time{}, logs.Stored{}
+	r.state.wake()
 	r.state.retry = time.Now().Add(time.Second)
 	missing := errors.Is(err, broker.ErrNoLog) // the log's own status explains that
 	if missing && r.g.IsRetry() {

@@ -87,6 +87,9 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.steppedAt = time.Now()
 	}
 	state.step = next
+	if next != group.Rest {
+		state.wake()
+	}
 	switch next {
 	case group.Rest:
 		return p, nil

@@ -40,6 +40,8 @@ type logWorker struct {
 	ended      time.Time // when end was last refreshed without a listing
 	listed     time.Time // when consumers was listed; zero forces a refresh
 	activeAt   time.Time // last member activity
+	log        logState  // as of the latest full round
+	rounds     roundMonitor
 	duplicates roundSearch
 	acks       *ackRouter
 	consumers  map[string]broker.Consumer
@@ -57,6 +59,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	defer w.pauseOnExit()
 	defer l.clearReports()
 	defer w.stopWatching()
+	w.rounds.progress()
 	w.acks = newAckRouter(l)
 	var routing sync.WaitGroup
 	defer routing.Wait()
@@ -91,11 +94,13 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 			w.handleDeadLetter(ctx, m)
 		case m := <-joined:
 			if state := w.known[groupOf(m)]; state != nil {
+				state.wake()
 				state.members = time.Now()
 				state.absence = nil
 			}
 		case m := <-left:
 			if state := w.known[groupOf(m)]; state != nil {
+				state.wake()
 				state.absence = &absence{left: true}
 				state.moved = true
 			}
@@ -136,7 +141,7 @@ func (w *logWorker) pauseOnExit() {
 	pauseConsumers(ctx, w.Log, w.held, running)
 }
 
-// round reconciles all groups, or only those that have changed, and reports whether any group needs further rounds.
+// round reconciles all groups that are not idle, or only those that have changed, and reports whether any group needs further rounds.
 func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (active bool) {
 	if !slices.Equal(definitions, w.all) {
 		w.all, w.on = definitions, nil
@@ -148,6 +153,14 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		w.forgetOthers()
 	}
 	w.duplicates = roundSearch{}
+	before := w.log
+	if all && len(w.on) > 0 {
+		w.rounds.progress()
+		defer w.rounds.progress()
+		w.log = readLogState(ctx, w)
+	}
+	changes := w.log.since(&before)
+	changes.shares = changes.shares || !all // a new assignment may have started this round
 	var probeErr error
 	for _, g := range w.on {
 		state := w.known[g.Name]
@@ -160,12 +173,15 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		}
 		active = true
 		probeErr = cmp.Or(probeErr, state.probeErr)
+		r := reconciler{logWorker: w, g: g, state: state}
+		if r.staysIdle(changes) {
+			continue
+		}
 		changed := state.revision != g.Revision || w.share(g).Turn != state.turn
 		due := all || changed || state.inTransition(g)
 		if !due || time.Now().Before(state.retry) {
 			continue
 		}
-		r := reconciler{w, g, state}
 		r.reportProblem(ctx, r.update(ctx))
 	}
 	w.Task("check for messages without deliveries left").Report(ctx, probeErr)
@@ -195,13 +211,17 @@ func (w *logWorker) warn(kind control.Kind, name, text string) {
 	w.Events.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
 }
 
-// list refreshes the log's extent and consumers, unless that was done recently.
-func (w *logWorker) list(ctx context.Context) error {
+func (w *logWorker) listingDue() bool {
 	pause := listInterval
 	if time.Since(w.activeAt) > idleInterval {
 		pause = idleInterval
 	}
-	if time.Since(w.listed) < pause && !w.arrivedSince(w.listed) {
+	return time.Since(w.listed) >= pause || w.arrivedSince(w.listed)
+}
+
+// list refreshes the log's extent and consumers, unless that was done recently.
+func (w *logWorker) list(ctx context.Context) error {
+	if !w.listingDue() {
 		return nil
 	}
 	held := w.held
