@@ -48,13 +48,15 @@ type Follower struct {
 
 // Run reads until ctx is cancelled.
 func (f *Follower) Run(ctx context.Context) {
+	// On an empty disk the log appears within moments, and the node's links wait until it has been read.
+	backoff := sys.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	for ctx.Err() == nil {
 		err := f.read(ctx)
 		if errors.Is(err, mirror.ErrNoLog) {
 			err = nil // its link has yet to create the replica
 		}
 		f.task().Report(ctx, err)
-		sys.Sleep(ctx, recheckInterval)
+		sys.Sleep(ctx, backoff.Next())
 	}
 }
 
