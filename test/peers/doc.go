@@ -21,7 +21,12 @@
 //   - rocketmq-replicated does the same with three copies and asynchronous flush.
 //   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback.
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
-//     nats-server.
+//     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements.
+//   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
+//   - groups creates 100 durable consumers (-groups) on such clusters, each with a topic and a member of its own. geomq's
+//     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per
+//     second and group. It then kills a broker without clients, and then the region, and waits until each group has four new
+//     messages. Idle clusters would slow each other down, so each turn starts its own, and there is no warm-up.
 //   - steady publishes 4,000 events at 1,000 per second without message IDs. It measures the TCP payload towards the
 //     replica (the goal is 220 bytes per event), and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five

@@ -99,11 +99,11 @@ type natsClient struct {
 	publishErr atomic.Pointer[error]
 }
 
-// connect returns a client that stays connected until the session ends.
+// connect returns a client that stays connected until the session ends. address may list several servers, in order of preference.
 func (s *session) connect(ctx context.Context, address string) (*natsClient, error) {
 	var conn *nats.Conn
 	err := lab.Within(ctx, "connect to "+address, func(context.Context) (err error) {
-		conn, err = nats.Connect(address)
+		conn, err = nats.Connect(address, nats.DontRandomize(), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond))
 		return err
 	})
 	if err != nil {

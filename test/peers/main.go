@@ -31,7 +31,9 @@ var comparisons = []comparison{
 	{"rocketmq-sync", "RocketMQ's Java client, synchronous flush", compareRocketMQ(configs.FlushSync, 1)},
 	{"rocketmq-replicated", "RocketMQ's Java client, three copies", compareRocketMQ(configs.FlushAsync, 3)},
 	{"kafka", "Replication between two regions", compareReplication},
-	{"nats", "A durable consumer on `ORDERS`", compareDurableConsumers},
+	{"nats", "A durable consumer on `ORDERS`", compareDurableConsumers(1)},
+	{"nats-replicated", "A durable consumer on `ORDERS`, three copies", compareDurableConsumers(3)},
+	{"groups", "Many consumer groups on three brokers", compareGroups},
 	{"steady", "A link at a steady 1,000 events/s", compareSteadyLinks},
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
 }
@@ -49,6 +51,7 @@ type options struct {
 	input       string
 	events      int
 	volume      int
+	groups      int
 	rounds      int
 	warmUp      int
 	pause       time.Duration
@@ -91,6 +94,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.StringVar(&o.input, "input", "", "an NDJSON `file` of events, optionally gzipped (default: generated events)")
 	flags.IntVar(&o.events, "events", 200_000, "the size of a backlog; the other measurements scale with it")
 	flags.IntVar(&o.volume, "volume", 5_000_000, "the messages that the comparison volume stores between its measurements")
+	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparison groups")
 	flags.IntVar(&o.rounds, "rounds", 5, "the number of measured rounds")
 	flags.IntVar(&o.warmUp, "warm-up", 3, "the number of earlier rounds for servers in a JVM; the others get at most one")
 	flags.DurationVar(&o.pause, "pause", 2*time.Second, "the time after a measurement in which geomq starts to seal its log")
@@ -118,6 +122,8 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 		return o, fmt.Errorf("-events must be at least %d", minEvents)
 	case o.rounds < 1:
 		return o, errors.New("-rounds must be at least 1")
+	case o.groups < 1:
+		return o, errors.New("-groups must be at least 1")
 	case o.warmUp < 0 || o.volume < 0:
 		return o, errors.New("-warm-up and -volume must not be negative")
 	}

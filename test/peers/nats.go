@@ -5,14 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo"
-	"geomq/internal/base/sys"
 	"geomq/internal/tool/lab"
 )
 
@@ -24,116 +20,82 @@ const (
 var (
 	consumeCallback = workload{"`Consume`", goal{ratioToPeer, 0.9}}
 	fetchBatches    = workload{"`Fetch(100)`", goal{ratioToPeer, 0.9}}
+	confirmEach     = workload{name: "`Next` and `DoubleAck`"}
 )
 
-// A streamServer has a stream ORDERS with a backlog.
-type streamServer struct {
-	*system
-	client *natsClient
+// compareDurableConsumers reads ORDERS in one of three regions, where it is a virtual stream, and on plain servers.
+func compareDurableConsumers(brokers int) func(context.Context, *session) error {
+	return func(ctx context.Context, s *session) error {
+		var all []streamServer
+		for _, b := range s.streamBinaries() {
+			server, err := startStreamServer(ctx, s, b, brokers, nil)
+			if err != nil {
+				return err
+			}
+			if err := server.fill(ctx, s); err != nil {
+				return err
+			}
+			all = append(all, server)
+		}
+		return alternate(ctx, s, all, streamServer.readBacklog)
+	}
 }
 
-// compareDurableConsumers reads ORDERS in one of three regions, where it is a virtual stream, and on a plain server.
-func compareDurableConsumers(ctx context.Context, s *session) error {
-	var all []streamServer
-	for _, b := range s.binaries() {
-		d, err := s.deploy(ctx, b, lab.Topology{Regions: []geo.Region{originRegion, replicaRegion, thirdRegion}}, nil)
-		if err != nil {
-			return err
-		}
-		server, err := fillStream(ctx, s, d.system, d.nodes[0].NATS)
-		if err != nil {
-			return err
-		}
-		all = append(all, server)
+func (server streamServer) readBacklog(ctx context.Context, t turn) error {
+	if err := server.measure(ctx, t, consumeCallback, server.messages, consumeAll); err != nil {
+		return err
 	}
-	if !s.alone {
-		server, err := startPlainNATS(ctx, s)
-		if err != nil {
-			return err
-		}
-		all = append(all, server)
+	if err := server.measure(ctx, t, fetchBatches, server.messages, fetchAll); err != nil {
+		return err
 	}
-	return alternate(ctx, s, all, func(server streamServer, ctx context.Context, t turn) error {
-		if err := server.measure(ctx, t, consumeCallback, consumeAll); err != nil {
-			return err
-		}
-		return server.measure(ctx, t, fetchBatches, fetchAll)
-	})
+	return server.measure(ctx, t, confirmEach, server.messages/100, confirmAll)
 }
 
-// startPlainNATS runs the version of nats-server that geomq embeds, without any of geomq's code in the data path.
-func startPlainNATS(ctx context.Context, s *session) (streamServer, error) {
-	var address string
-	if err := sys.ReserveAddresses(&address); err != nil {
-		return streamServer{}, err
-	}
-	data := filepath.Join(s.dir, "nats")
-	file := data + ".conf"
-	if err := os.WriteFile(file, fmt.Appendf(nil, "listen: %q\njetstream {store_dir: %q}\n", address, data), 0o644); err != nil {
-		return streamServer{}, err
-	}
-	// Setting GOGC to its default disables geomq's heap pacer.
-	process, err := lab.Start("env", "GOGC=100", s.geomq, "bench", "nats-server", file)
-	if err != nil {
-		return streamServer{}, err
-	}
-	s.onClose(process.Kill)
-	plain := s.addSystem("Plain NATS", peer, s.watch([]*lab.Process{process}, []string{data}))
-	return fillStream(ctx, s, plain, address)
-}
-
-func fillStream(ctx context.Context, s *session, system *system, address string) (streamServer, error) {
+func (server streamServer) fill(ctx context.Context, s *session) error {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
-	client, err := s.connect(ctx, address)
-	if err != nil {
-		return streamServer{}, err
-	}
-	if _, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: lab.Log, Subjects: []string{lab.Topic}}); err != nil {
-		return streamServer{}, err
-	}
 	var subjects []string
 	for i := range backlogSubjects {
 		subjects = append(subjects, fmt.Sprint("orders.backlog.", i))
 	}
-	if err := client.publishAll(ctx, s.bodies[:s.events], subjects...); err != nil {
-		return streamServer{}, err
+	if err := server.client.publishAll(ctx, s.bodies[:s.events], subjects...); err != nil {
+		return err
 	}
-	system.messages = s.events
-	err = turn{session: s, system: system}.settle(ctx)
-	system.pause = 0 // consumers leave nothing to seal
-	return streamServer{system, client}, err
+	server.messages = s.events
+	err := turn{session: s, system: server.system}.settle(ctx)
+	server.pause = 0 // consumers leave nothing to seal
+	return err
 }
 
-// measure reads the backlog with a new durable consumer.
-func (server streamServer) measure(ctx context.Context, t turn, w workload, read func(context.Context, jetstream.Consumer, *backlog) error) error {
+// measure reads the first count messages of the backlog with a new durable consumer.
+func (server streamServer) measure(ctx context.Context, t turn, w workload, count int, read func(context.Context, jetstream.Consumer, *backlog) error) error {
 	const durable = "reader"
 	consumer, err := server.client.CreateConsumer(ctx, lab.Log, jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.backlog.>"})
 	if err != nil {
 		return err
 	}
-	b := newBacklog(t.session.bodies[:server.messages])
+	b := newBacklog(t.session.bodies[:count])
 	work := func() (float64, error) {
 		if err := read(ctx, consumer, b); err != nil {
 			return 0, err
 		}
-		return perSecond(server.messages-1, time.Since(b.began)), nil
+		return perSecond(count-1, time.Since(b.began)), nil
 	}
-	if err := t.throughput(ctx, server.messages, work, w); err != nil {
+	if err := t.throughput(ctx, count, work, w); err != nil {
 		return err
 	}
-	if err := lab.Within(ctx, "store the consumer's position", func(ctx context.Context) error { return checkPosition(ctx, consumer) }); err != nil {
+	if err := lab.Within(ctx, "store the consumer's position", func(ctx context.Context) error { return checkPosition(ctx, consumer, server.messages-count) }); err != nil {
 		return err
 	}
 	return server.client.DeleteConsumer(ctx, lab.Log, durable)
 }
 
-func checkPosition(ctx context.Context, consumer jetstream.Consumer) error {
+func checkPosition(ctx context.Context, consumer jetstream.Consumer, unread int) error {
 	info, err := consumer.Info(ctx)
 	if err != nil {
 		return err
 	}
-	if info.NumPending > 0 || info.NumAckPending > 0 {
+	if info.NumPending != uint64(unread) || info.NumAckPending > 0 {
 		return fmt.Errorf("%d messages are undelivered and %d unacknowledged", info.NumPending, info.NumAckPending)
 	}
 	return nil
@@ -214,4 +176,21 @@ func fetchAll(ctx context.Context, consumer jetstream.Consumer, b *backlog) erro
 		}
 	}
 	return ctx.Err()
+}
+
+// confirmAll reads one message at a time, and waits for the confirmation of each acknowledgement.
+func confirmAll(ctx context.Context, consumer jetstream.Consumer, b *backlog) error {
+	for b.left > 0 {
+		m, err := consumer.Next()
+		if err != nil {
+			return err
+		}
+		if err := m.DoubleAck(ctx); err != nil {
+			return err
+		}
+		if err := b.remove(m.Data()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

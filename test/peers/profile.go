@@ -42,7 +42,7 @@ func (t turn) startProfiles(measurement string) ([]profile, error) {
 			conn.Close()
 			return nil, err
 		}
-		name := fmt.Sprintf("%s.%s.%s.%d.pprof", t.session.name, measurement, node.Config.Region, t.round)
+		name := fmt.Sprintf("%s.%s.%s.%d.pprof", t.session.name, measurement, node.Config.Node, t.round)
 		started = append(started, profile{conn.(*net.TCPConn), filepath.Join(t.session.profiles, name)})
 	}
 	return started, nil
