@@ -126,7 +126,7 @@ func (r reconciler) staysIdle(changes logChanges) bool {
 // maybeIdle makes the consumer idle if only an event can give it more work. c and v are the inputs of its latest step.
 func (r reconciler) maybeIdle(c broker.Consumer, v *group.View) {
 	state := r.state
-	if r.listed.Sub(state.events.eventAt) < idleAfter || !state.atRest(c, v) || state.awaitsTimeout(c) {
+	if r.listed.Sub(state.events.eventAt) < idleAfter || !state.atRest(c, v) || state.awaitsTimeout(c, r.began) {
 		return
 	}
 	state.events.idle = true
@@ -149,20 +149,20 @@ func (c *consumer) atRest(info broker.Consumer, v *group.View) bool {
 }
 
 // awaitsTimeout reports whether the consumer's next step or report can change just because time passes.
-func (c *consumer) awaitsTimeout(info broker.Consumer) bool {
+func (c *consumer) awaitsTimeout(info broker.Consumer, reconciled time.Time) bool {
 	membersMayExpire := info.Waiting == 0 && c.reportedMembers
-	newlyAssigned := time.Since(c.since) < memberTimeout+roundInterval
+	newlyAssigned := reconciled.Sub(c.since) < memberTimeout
 	return membersMayExpire || newlyAssigned || !c.stall.since.IsZero() || !c.expiry.suspectedAt.IsZero()
 }
 
 // checkSweep logs a warning if an idle consumer has work although there was no event. Tests fail for that line.
-func (r reconciler) checkSweep(ctx context.Context, c broker.Consumer, share Share, v *group.View) {
+func (r reconciler) checkSweep(ctx context.Context, c broker.Consumer, v *group.View) {
 	step := group.Next(*v)
-	if step == group.Rest && (c.Paused || share.Done.Covers(v.Progress.Done)) {
-		return
+	was := r.state.events.info
+	if step == group.Rest && c.Deliveries <= was.Deliveries {
+		return // the position may still have passed other topics, which JetStream does at the next pull request
 	}
 	// An event may have happened since the round began, and only the listing shows that another node has changed the consumer.
-	was := r.state.events.info
 	now := readLogState(ctx, r.logWorker)
 	switch {
 	case !v.Here.Exists || c.Paused != was.Paused || c.Marks != was.Marks || c.Delivered < was.Delivered:

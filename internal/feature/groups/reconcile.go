@@ -17,11 +17,13 @@ type reconciler struct {
 	*logWorker
 	g     *group.Definition
 	state *consumer
+	began time.Time
 	sweep bool // the consumer was idle
 }
 
 // update reconciles the group, and records whether it has a consumer.
 func (r reconciler) update(ctx context.Context) error {
+	r.began = time.Now()
 	r.sweep = r.state.events.idle
 	r.state.leaveIdle()
 	if r.state.life != r.g.Life {
@@ -147,7 +149,7 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 		return err
 	}
 	if r.sweep {
-		r.checkSweep(ctx, c, share, &view)
+		r.checkSweep(ctx, c, &view)
 	}
 	next, err := r.step(ctx, g, state, view)
 	if err != nil {

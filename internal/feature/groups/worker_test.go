@@ -77,7 +77,7 @@ func startWorker(t *testing.T) testWorker {
 }
 
 func (w testWorker) addGroup(name string, scope group.Scope) {
-	w.Positions.Define(&group.Definition{Name: name, Revision: 1, Life: 1, Topic: "orders.>", Scope: scope, AckWait: time.Minute, MaxAckPending: 10})
+	w.Positions.Define(&group.Definition{Name: name, Revision: 1, Life: 1, Topic: "orders.created", Scope: scope, AckWait: time.Minute, MaxAckPending: 10})
 }
 
 // block never interrupts the reconciliation of a group with scope everywhere.
@@ -86,13 +86,18 @@ func (w testWorker) block() {
 	<-w.node.stalled
 }
 
+func (w testWorker) publish(subject string) {
+	w.t.Helper()
+	if _, err := w.held.Store.Broker.Conn().Request(subject, nil, time.Minute); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
 // process publishes a message, acknowledges it as a member of a group, and waits until the position has reached offset.
 func (w testWorker) process(name string, offset geo.Offset) {
 	w.t.Helper()
+	w.publish("orders.created")
 	conn := w.held.Store.Broker.Conn()
-	if _, err := conn.Request("orders.created", nil, time.Minute); err != nil {
-		w.t.Fatal(err)
-	}
 	testkit.Await(w.t, time.Minute, func(context.Context) error {
 		m, err := conn.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east."+name, []byte(`{"batch":1,"no_wait":true}`), time.Second)
 		if err != nil {
@@ -100,6 +105,11 @@ func (w testWorker) process(name string, offset geo.Offset) {
 		}
 		return m.AckSync() // fails for a status message
 	})
+	w.awaitPosition(name, offset)
+}
+
+func (w testWorker) awaitPosition(name string, offset geo.Offset) {
+	w.t.Helper()
 	testkit.Await(w.t, 20*time.Second, func(context.Context) error {
 		if shares := w.Positions.Shares(name); len(shares) != 1 || shares[0].Done.Floor() != offset {
 			return fmt.Errorf("offset %d is acknowledged, but the position is %+v", offset, shares)
@@ -153,6 +163,15 @@ func TestEventsWakeIdleGroups(t *testing.T) {
 		"message while the worker is blocked": func(w testWorker) {
 			w.block()
 			w.process("archive", 1)
+		},
+		// In a cluster, JetStream moves a consumer past other topics only at its next pull request. The reset has the same effect.
+		"message of another topic": func(w testWorker) {
+			w.publish("orders.cancelled")
+			w.awaitIdle()
+			if err := w.held.ResetConsumer(w.t.Context(), "billing", 1); err != nil {
+				w.t.Fatal(err)
+			}
+			w.awaitPosition("billing", 1)
 		},
 		"definition": func(w testWorker) {
 			paused := *w.Positions.Definition("billing")
