@@ -217,15 +217,17 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 // The origin is killed twice during its rebuild, with the same final result.
 func TestOriginKilledDuringRebuild(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: wholeLogs})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) { c.Broker.RebuildWholeLogs = true }})
 	h := holeHistory()
-	fill(t, r, h, 1, 180)
+	// The entries fill three block files of the default size, and take many frames, so that the rebuild can be seen in progress.
+	const size = 100_000
+	fillWith(t, r, h, 1, 180, size)
 	holds(t, r, h, "eu-west", 180)
 	r.Kill(t, "eu-west")
-	fill(t, r, h, 181, 240)
+	fillWith(t, r, h, 181, 240, size)
 	punchHole(t, r, h)
-	r.Rate(t, "eu-west", "us-east", 20_000)
-	r.Rate(t, "us-east", "eu-west", 20_000)
+	r.Rate(t, "eu-west", "us-east", 5*size)
+	r.Rate(t, "us-east", "eu-west", 5*size)
 	r.Launch(t, "us-east")
 	r.Restart(t, "eu-west")
 	js := connect(t, r.site(t, "us-east").Region)
