@@ -17,6 +17,7 @@ import (
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/blocks"
 	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/gate"
@@ -51,7 +52,9 @@ type Broker struct {
 	localSecret   []byte                // the secret for connections to this process's own server
 	logins        *access.Authenticator // nil if anyone may connect
 	members       *gate.HeldPulls       // holds back the requests of group members
-	earlyPulls    gate.EarlyPulls
+	consumers     *consumers.Manager
+	earlyAPI      gate.EarlyRequests // requests to jsapi.ConsumerEndpoints
+	earlyPulls    gate.EarlyRequests
 	teams         *tenants.Teams
 	own           *tenants.ClientStreams // clients' streams; set when the first server starts
 	bucketStreams                        // set when the first server starts
@@ -86,6 +89,8 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
+	b.consumers = newConsumers(ctx, b)
+	b.infos.Cursors = b.consumers.Count
 	b.engine = embedded.New(b.embedded())
 	b.openGate(ctx)
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
@@ -111,11 +116,17 @@ func (b *Broker) embedded() embedded.Config {
 		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
 	}
 	c.Teams = b.teams.Accounts
-	c.Recovered = b.blocks.Recovered
+	c.Recovered = func() {
+		b.blocks.Recovered()
+		if !b.cfg.clustered() {
+			b.consumers.Cursors().Discover()
+		}
+	}
 	c.Unloadable = b.blocks.Unloadable
 	c.Leading = func(s *server.Server, account, stream string) {
 		b.isolation.Elected(s, account, stream)
 		taps{b}.installAtLeader(s, account, stream)
+		b.consumers.Cursors().Elected(stream)
 	}
 	c.Before = func(opts *server.Options) error {
 		if err := b.stale.Remove(); err != nil {
@@ -153,12 +164,14 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
+	b.consumers.Start(ctx, b.api)
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	b.bucketStreams = bucketStreams{tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}, b.own, b.engine}
-	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
+	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
+	b.earlyAPI.Release(b.api.System)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
 		if err := b.leads().ServeEchoes(); err != nil {
@@ -215,6 +228,9 @@ func (b *Broker) Await(ctx context.Context, what string, attempt func() error) e
 // After a failed fsync, the first call only stops the server and returns an error that wraps ErrEngine. Unsynced messages may
 // then be lost, as after a power failure.
 func (b *Broker) Restart(ctx context.Context) error {
+	if b.Failing() == nil {
+		b.consumers.Cursors().Flush(ctx)
+	}
 	if err := b.engine.Restart(ctx); err != nil {
 		return err
 	}
@@ -290,7 +306,10 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 
 // Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *snapshot.Archives {
-	return &snapshot.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed}
+	return &snapshot.Archives{
+		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed,
+		Cursors: b.consumers.Export,
+	}
 }
 
 func (b *Broker) leads() *cluster.Leaderships { return cluster.NewLeaderships(b.cfg.Name, b.api) }
@@ -302,6 +321,7 @@ func (b *Broker) Close() error {
 		if b.stopVirtual != nil {
 			b.stopVirtual()
 		}
+		b.consumers.Close()
 		b.members.Close()
 		b.reports.Close()
 		b.blocks.Close()

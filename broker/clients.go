@@ -121,7 +121,10 @@ func (b *Broker) Withhold(streams []string, reason string) error {
 func (b *Broker) HoldMembers(groups ...string) error { return b.gate.HoldMembers(groups...) }
 
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
-func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
+func (b *Broker) ProtectGroup(name string) error {
+	b.gate.Protect(name)
+	return nil
+}
 
 // UnprotectGroup undoes ProtectGroup.
 func (b *Broker) UnprotectGroup(name string) { b.gate.Unprotect(name) }
@@ -134,9 +137,9 @@ func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
 	return consumers.LocalDurables(b.server())
 }
 
-// isGroup is Config.IsGroup, which may be nil.
+// isGroup reports whether a consumer belongs to a protected group.
 func (b *Broker) isGroup(stream, name string) bool {
-	return b.cfg.IsGroup != nil && b.cfg.IsGroup(stream, name)
+	return b.gate.IsProtected(name) && b.cfg.IsGroup != nil && b.cfg.IsGroup(stream, name)
 }
 
 // Clients returns the names of the client connections to this broker.
@@ -230,7 +233,9 @@ func (b *Broker) About(of func(stream string) map[string]string) { b.infos.SetMe
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
-func (b *Broker) Monitoring() http.Handler { return access.Monitoring(b.server, b.virtual) }
+func (b *Broker) Monitoring() http.Handler {
+	return access.Monitoring(b.server, b.virtual, b.consumers)
+}
 
 // Leaf is a NATS server that is attached as a leaf node.
 type Leaf = tenants.Leaf

@@ -56,6 +56,7 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
 	}
+	b.consumers.Cursors().Forget(ctx, id)
 	return nil
 }
 

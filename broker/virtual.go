@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 
@@ -11,7 +12,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/gate"
@@ -31,7 +34,21 @@ type (
 func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
+		Consumers: b.consumers,
 	})
+}
+
+func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
+	reports := cluster.CursorReports{Reports: b.reports}
+	cfg := consumers.ManagerConfig{Cluster: reports, Config: cursors.Config{
+		Name: b.cfg.Name, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload), Server: b.server, Damage: b.blocks, Log: b.cfg.Log,
+		Token:      access.Token(b.cfg.Secret, jsapi.CursorsStream),
+		CheckInbox: func(subject string) error { return b.virtual.CheckInbox(subject) },
+	}}
+	cfg.Node, _ = b.cfg.Catalog.(consumers.Node)
+	manager := consumers.NewManager(ctx, cfg)
+	reports.Announce(manager)
+	return manager
 }
 
 // runVirtual serves the virtual streams until stop is called.
@@ -39,11 +56,6 @@ func runVirtual(ctx context.Context, b *Broker, s *virtual.Server) (stop func())
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
-	running.Go(func() {
-		if err := consumers.ServeLeader(ctx, b.api, b.cfg.Name); err != nil {
-			b.cfg.Log.Warn("the consumers that this broker leads lose their delivery counts when their groups are handed over", "error", err)
-		}
-	})
 	return func() {
 		cancel()
 		running.Wait()
@@ -79,7 +91,7 @@ func (v virtualBroker) Intercept(name string) (pullPrefixes []string, err error)
 	return []string{jsapi.Prefix + jsapi.NextEndpoint, gate.HeldPullSubject}, v.b.gate.Intercept(name)
 }
 
-// holdPulls makes a server that is about to start hold the pull requests that geomq serves.
+// holdPulls makes a server that is about to start hold the pull and API requests that geomq serves.
 func (v virtualBroker) holdPulls(s *server.Server) error {
 	var subjects []string
 	if !v.b.cfg.clustered() {
@@ -96,18 +108,25 @@ func (v virtualBroker) holdPulls(s *server.Server) error {
 	if err != nil {
 		return err
 	}
-	return v.b.earlyPulls.Hold(app, subjects)
+	system, err := s.LookupAccount(access.SystemAccount)
+	if err != nil {
+		return err
+	}
+	return errors.Join(v.b.earlyPulls.Hold(app, subjects), v.b.earlyAPI.Hold(system, []string{v.b.gate.ProtectedAPI() + ">"}))
 }
 
 func (v virtualBroker) ReleasePulls() error {
-	conn := v.b.api.Conn
+	return errors.Join(release(&v.b.earlyAPI, v.b.api.System), release(&v.b.earlyPulls, v.b.api.Conn))
+}
+
+func release(held *gate.EarlyRequests, conn *nats.Conn) error {
 	if !conn.IsConnected() { // after a restart, it has yet to subscribe again
 		return nats.ErrConnectionReconnecting
 	}
 	if err := conn.Flush(); err != nil {
 		return err
 	}
-	v.b.earlyPulls.Release(conn)
+	held.Release(conn)
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// catalog implements broker.Catalog. The broker uses it from its start, before the node's components exist.
+// catalog implements broker.Catalog and consumers.Node. The broker uses it from its start, before the node's components exist.
 type catalog struct {
 	node  *Node
 	ready atomic.Bool // set once the node's components exist
@@ -89,6 +89,23 @@ func (c *catalog) Group(name string) *group.Definition {
 		return g
 	}
 	return nil
+}
+
+func (c *catalog) Downgrading() bool { return c.ready.Load() && c.node.groups.Downgrading() }
+
+func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error) {
+	if !c.ready.Load() {
+		return nil, admin.ErrNotReady
+	}
+	held, err := c.node.shared.Store.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return held.Explained(ctx, extent.Epochs)
 }
 
 func (c *catalog) Sequences() broker.Sequences { return c.node.sequences }

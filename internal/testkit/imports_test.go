@@ -45,15 +45,18 @@ const private = "geomq/internal/broker/private"
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/internal/broker/datadir",   // files of a stopped server
-	"geomq/internal/broker/access",    // the connection of a rejected client
-	"geomq/internal/broker/blocks",    // block files
-	"geomq/internal/broker/cluster",   // Raft groups
-	"geomq/internal/broker/consumers", // consumers
-	"geomq/internal/broker/embedded",  // the server and its accounts
-	"geomq/internal/broker/gate",      // subscriptions, while embedded starts the server
-	"geomq/internal/broker/jsapi",     // local answers to requests of the JetStream API
-	"geomq/internal/broker/storage",   // the entries of logs
+	"geomq/internal/broker/datadir",           // files of a stopped server
+	"geomq/internal/broker/access",            // the connection of a rejected client
+	"geomq/internal/broker/blocks",            // block files
+	"geomq/internal/broker/cluster",           // Raft groups
+	"geomq/internal/broker/consumers",         // consumers
+	"geomq/internal/broker/consumers/cursors", // the store from which cursors read
+	"geomq/internal/broker/consumers/driver",  // the types that both drivers use
+	"geomq/internal/broker/consumers/legacy",  // the JetStream consumers of groups
+	"geomq/internal/broker/embedded",          // the server and its accounts
+	"geomq/internal/broker/gate",              // subscriptions, while embedded starts the server
+	"geomq/internal/broker/jsapi",             // local answers to requests of the JetStream API
+	"geomq/internal/broker/storage",           // the entries of logs
 }
 
 // foreign lists the layers that may import each third-party library.

@@ -54,6 +54,9 @@ func withoutTokens(response []byte) []byte {
 
 // Infos rewrites JetStream's stream info responses for clients.
 type Infos struct {
+	// Cursors returns the number of a stream's consumers that JetStream does not know.
+	Cursors func(stream string) int
+
 	extraMetadata atomic.Pointer[func(stream string) map[string]string]
 }
 
@@ -67,9 +70,41 @@ const infoEndpoint = "STREAM.INFO."
 // For returns the response of endpoint as clients may see it.
 func (i *Infos) For(endpoint string, response []byte) []byte {
 	response = withReachableTotal(withoutMirrors(withoutTokens(response)))
+	response = i.withCursors(response)
 	if extraMetadata := i.extraMetadata.Load(); extraMetadata != nil {
 		response = withMetadata(response, (*extraMetadata)(strings.TrimPrefix(endpoint, infoEndpoint)))
 	}
+	return response
+}
+
+// withCursors adds the cursors to the consumer counts in a stream info or a list of them.
+func (i *Infos) withCursors(response []byte) []byte {
+	var parsed struct {
+		Config struct{ Name string }
+		State  struct {
+			Consumers int `json:"consumer_count"`
+		}
+		Streams []json.RawMessage
+	}
+	if json.Unmarshal(response, &parsed) != nil {
+		return response
+	}
+	cursors := i.Cursors(parsed.Config.Name)
+	if cursors == 0 && len(parsed.Streams) == 0 {
+		return response
+	}
+	var info, state map[string]json.RawMessage
+	_ = json.Unmarshal(response, &info) // cannot fail, here and below: it has been parsed
+	if json.Unmarshal(info["state"], &state) == nil {
+		state["consumer_count"], _ = json.Marshal(parsed.State.Consumers + cursors)
+		info["state"], _ = json.Marshal(state)
+	} else {
+		for at, stream := range parsed.Streams {
+			parsed.Streams[at] = i.withCursors(stream)
+		}
+		info["streams"], _ = json.Marshal(parsed.Streams)
+	}
+	response, _ = json.Marshal(info)
 	return response
 }
 

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -24,8 +26,14 @@ type VirtualStreams interface {
 	Details(ctx context.Context, consumers, config bool) ([]server.StreamDetail, error)
 }
 
+// Cursors lists the consumers that the server does not know.
+type Cursors interface {
+	Count(stream string) int
+	CursorInfos(ctx context.Context, stream string) ([]*server.ConsumerInfo, error)
+}
+
 // Monitoring serves the monitoring endpoints of the running server, with secrets redacted.
-func Monitoring(running func() *server.Server, virtual VirtualStreams) http.Handler {
+func Monitoring(running func() *server.Server, virtual VirtualStreams, cursors Cursors) http.Handler {
 	// Not at package level: the linker would keep the whole server in programs that start none.
 	pages := map[string]page{
 		"/varz":    {(*server.Server).HandleVarz, nil},
@@ -53,7 +61,7 @@ func Monitoring(running func() *server.Server, virtual VirtualStreams) http.Hand
 					http.Error(w, "cannot list the logs: "+err.Error()+"; retry", http.StatusServiceUnavailable)
 					return
 				}
-				w = jszWriter{w, details}
+				w = jszWriter{w, r, details, cursors}
 			}
 			p.serve(running(), w, r)
 		})
@@ -66,10 +74,12 @@ func isSet(query url.Values, name string) bool {
 	return set
 }
 
-// jszWriter adds streams to the logs' account in a response of /jsz. It relies on the response being written in one call.
+// jszWriter adds streams and cursors to the logs' account in a response of /jsz. It relies on the response being written in one call.
 type jszWriter struct {
 	http.ResponseWriter
+	request *http.Request
 	streams []server.StreamDetail
+	cursors Cursors
 }
 
 // Write implements io.Writer.
@@ -80,6 +90,7 @@ func (w jszWriter) Write(response []byte) (int, error) {
 	}
 	for _, account := range info.AccountDetails {
 		if account.Name == datadir.AppAccount {
+			info.Consumers += w.addCursors(account.Streams)
 			account.Streams = append(account.Streams, w.streams...)
 		}
 	}
@@ -89,6 +100,34 @@ func (w jszWriter) Write(response []byte) (int, error) {
 	}
 	_, err = w.ResponseWriter.Write(extended)
 	return len(response), err
+}
+
+// cursorsTimeout limits the wait for the cursors of parts that other brokers lead.
+const cursorsTimeout = 2 * time.Second
+
+// addCursors adds the cursors to streams, and returns their number.
+func (w jszWriter) addCursors(streams []server.StreamDetail) (total int) {
+	ctx, cancel := context.WithTimeout(w.request.Context(), cursorsTimeout)
+	defer cancel()
+	var queries sync.WaitGroup
+	defer queries.Wait()
+	for i := range streams {
+		stream := &streams[i]
+		count := w.cursors.Count(stream.Name)
+		stream.State.Consumers += count
+		total += count
+		if count == 0 || !isSet(w.request.URL.Query(), "consumers") {
+			continue
+		}
+		queries.Go(func() {
+			infos, _ := w.cursors.CursorInfos(ctx, stream.Name) // those of a part without a leader are omitted
+			for _, info := range infos {
+				info.Config = nil
+			}
+			stream.Consumer = append(stream.Consumer, infos...)
+		})
+	}
+	return total
 }
 
 // redactingWriter removes Tokens from responses. It relies on each response being written in one call.

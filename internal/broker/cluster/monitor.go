@@ -83,6 +83,10 @@ func (m *monitor) tick(s *server.Server) {
 	}
 	m.discard(m.deadlocks.check(nodes, paused, peers))
 	report.CatchingUp = len(paused) > 0 || slices.ContainsFunc(nodes, server.RaftNode.IsObserver)
+	if local := m.reports.cursors; local != nil {
+		report.SupportsCursors = local.SupportsCursors()
+		report.Cursors = local.CursorCounts()
+	}
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
 }

@@ -50,13 +50,18 @@ type message struct {
 	CatchingUp bool `json:"catching_up,omitempty"`
 	// Delay is the broker's recent scheduling delay.
 	Delay time.Duration `json:"delay,omitempty"`
-	at    time.Time
-	text  string
+	// SupportsCursors is not set by older versions, or before a downgrade. Cursors counts them on the logs that the broker leads.
+	SupportsCursors bool           `json:"supports_cursors,omitempty"`
+	Cursors         map[string]int `json:"cursors,omitempty"`
+
+	at   time.Time
+	text string
 }
 
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
+	cursors LocalCursors // set before Exchange
 	updates sys.Signal
 	stop    func()
 	sending sync.WaitGroup

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
 )
 
 // teamSeparator stands between a team and its consumer's name in the stored name; see package tenants.
@@ -43,7 +43,7 @@ type Durable struct {
 // isClientDurable reports whether a client created the consumer with a durable name. Groups' consumers
 // and those that feed another stream are not.
 func isClientDurable(cfg *server.ConsumerConfig) bool {
-	return cfg != nil && cfg.Durable != "" && cfg.Metadata[metaLife] == "" && !cfg.Direct && !cfg.Sourcing
+	return cfg != nil && cfg.Durable != "" && !OfGroup(cfg) && !cfg.Direct && !cfg.Sourcing
 }
 
 // Durable returns the consumer that a client of team, which may be empty, has created as name.
@@ -53,7 +53,7 @@ func (l *Log) Durable(ctx context.Context, team, name string) (Durable, error) {
 	if team != "" {
 		stored = team + teamSeparator + name
 	}
-	info, err := l.consumerInfo(ctx, stored)
+	info, err := l.legacy.Info(ctx, stored)
 	if err != nil {
 		return Durable{}, fmt.Errorf("look up the consumer %s of %s: %w", stored, l.id, err)
 	}
@@ -62,7 +62,7 @@ func (l *Log) Durable(ctx context.Context, team, name string) (Durable, error) {
 	}
 	cfg := *info.Config
 	d := Durable{
-		Settings: Config{Name: stored, Topics: jsapi.Filters(&cfg), AckWait: cfg.AckWait, Backoff: cfg.BackOff, MaxDeliver: cfg.MaxDeliver, MaxAckPending: cfg.MaxAckPending},
+		Settings: driver.ConfigOf(&cfg),
 		Created:  info.Created, DeliverSubject: cfg.DeliverSubject, Unsupported: unsupported(&cfg), InPlace: team == "" && l.convertible(&cfg),
 		Paused: info.Paused, InFlight: info.NumAckPending, Floor: geo.Offset(info.AckFloor.Stream), deliveries: info.Delivered.Consumer,
 	}
@@ -95,28 +95,20 @@ func unsupported(cfg *server.ConsumerConfig) string {
 // convertible reports whether the settings that JetStream cannot update are those of a group's consumer.
 func (l *Log) convertible(cfg *server.ConsumerConfig) bool {
 	return cfg.DeliverSubject == "" && cfg.DeliverPolicy == server.DeliverAll && cfg.AckPolicy == server.AckExplicit &&
-		!cfg.MemoryStorage && (cfg.Replicas == 0 || l.api.Standalone) && cfg.MaxWaiting >= server.JSWaitQueueDefaultMax
+		!cfg.MemoryStorage && (cfg.Replicas == 0 || l.manager.api.Standalone) && cfg.MaxWaiting >= server.JSWaitQueueDefaultMax
 }
 
 // DurableAcked reads the state of d. current is false if the file lags behind d, or is not on this server:
 // a client can ask for memory storage, or for fewer replicas than the log has.
 func (l *Log) DurableAcked(d *Durable) (acked Acked, current bool, err error) {
-	acked, err = l.Acked(d.Settings.Name)
+	acked, err = l.legacy.Acked(d.Settings.Name)
 	return acked, acked.Deliveries >= d.deliveries && len(acked.Open) <= d.InFlight, err
 }
 
 // ConvertDurable turns a paused Durable with InPlace into a group's consumer in one update. It keeps its state, and
 // its clients stay bound to it.
 func (l *Log) ConvertDurable(ctx context.Context, cfg Config, marks Marks) error {
-	info, err := l.consumerInfo(ctx, cfg.Name)
-	if err == nil {
-		kept := server.ConsumerConfig{
-			MaxWaiting: info.Config.MaxWaiting, PauseUntil: info.Config.PauseUntil,
-			Metadata: map[string]string{metaLife: fmt.Sprint(marks.Life), metaTurn: fmt.Sprint(marks.Turn)},
-		}
-		_, err = l.putConsumer(ctx, cfg.applyTo(kept), server.ActionUpdate)
-	}
-	if err != nil {
+	if err := l.legacy.Adopt(ctx, cfg, marks); err != nil {
 		return fmt.Errorf("convert the consumer %s of %s: %w", cfg.Name, l.id, err)
 	}
 	return nil

@@ -12,12 +12,8 @@ import (
 type (
 	// Acked is a consumer's acknowledgement state.
 	Acked = private.Acked
-	// Stamp is a cheap fingerprint of a consumer's state.
-	Stamp = private.Stamp
 	// Delivery identifies one delivery of a message.
 	Delivery = private.Delivery
-	// Acks passes acknowledgements to consumers without routing each of them. The zero value passes none.
-	Acks = private.Acks
 )
 
 var (
@@ -26,9 +22,6 @@ var (
 	// ErrNotLeader is returned if another broker leads a consumer, or none does.
 	ErrNotLeader = private.ErrNotLeader
 )
-
-// AcksOf returns the Acks of an account.
-func AcksOf(app *server.Account) (Acks, error) { return private.AcksOf(app) }
 
 // Return takes back deliveries that no client has received, so that they are not counted. It fails unless the server
 // leads the consumer.

@@ -48,14 +48,13 @@ type Config struct {
 
 // Gate blocks client publishes or routes them to queues.
 type Gate struct {
-	cfg Config
+	cfg       Config
+	protected sync.Map // has the names of group consumers as its keys
 
 	mu      sync.Mutex              // guards the fields below and serializes changes
 	blocked map[geo.Topic]bool      // blocked topics
 	spread  map[geo.Topic][]Mapping // mappings for the topics of logs with several queues
 	routers []*keyRouter            // route messages to queues by a header
-	// protected are the names of group consumers.
-	protected map[string]bool
 	// virtual are the names of virtual streams.
 	virtual map[string]bool
 	// withheld are the streams that clients may not read, and withheldWhy the reason.
@@ -65,9 +64,9 @@ type Gate struct {
 
 // New returns a Gate. Use Install to apply it to a server.
 func New(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}, virtual: map[string]bool{}}
+	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, virtual: map[string]bool{}}
 	for _, name := range cfg.Protected {
-		g.protected[name] = true
+		g.Protect(name)
 	}
 	for _, topic := range cfg.Shut {
 		g.blocked[topic] = true
@@ -141,10 +140,8 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 			return err
 		}
 	}
-	for name := range g.protected {
-		if err := g.protect(s, name); err != nil {
-			return err
-		}
+	if err := g.redirectConsumerAPI(s); err != nil {
+		return err
 	}
 	for name := range g.virtual {
 		if err := g.intercept(s, name); err != nil {

@@ -41,50 +41,37 @@ func (g *Gate) redirectPulls(s *server.Server) error {
 	return nil
 }
 
-// ProtectedAPI returns the prefix, in the system account, to which this broker redirects requests
-// that create or update a consumer with a protected name. It differs between brokers, so that a
+// ProtectedAPI returns the prefix, in the system account, to which this broker redirects the requests
+// to jsapi.ConsumerEndpoints. It differs between brokers, so that a
 // request never depends on another broker.
 func (g *Gate) ProtectedAPI() string {
 	return "geomq.protected." + g.cfg.Token("consumers at "+g.cfg.Name) + "."
 }
 
-// Protect redirects requests that create or update a consumer of this name to ProtectedAPI.
-func (g *Gate) Protect(name string) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.protected[name] = true
-	return g.protect(g.cfg.Server(), name)
+// Protect records that clients must not reconfigure the consumers of a group.
+func (g *Gate) Protect(name string) { g.protected.Store(name, nil) }
+
+// IsProtected reports whether Protect is in effect for a group.
+func (g *Gate) IsProtected(name string) bool {
+	_, protected := g.protected.Load(name)
+	return protected
 }
 
-func (g *Gate) protect(s *server.Server, name string) error {
+func (g *Gate) redirectConsumerAPI(s *server.Server) error {
 	system, err := s.LookupAccount(g.cfg.SystemAccount)
 	if err != nil {
-		return fmt.Errorf("protect the consumers of group %s: %w", name, err)
+		return err
 	}
-	for _, e := range createEndpoints(name) {
-		if err := system.AddMapping(jsapi.Prefix+e[0]+"*."+e[1], g.ProtectedAPI()+e[0]+"{{wildcard(1)}}."+e[1]); err != nil {
-			return fmt.Errorf("protect the consumers of group %s: %w", name, err)
+	for _, endpoint := range jsapi.ConsumerEndpoints {
+		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
+			return fmt.Errorf("redirect the requests for consumers: %w", err)
 		}
 	}
 	return nil
 }
 
-// createEndpoints returns the endpoints that create a consumer, as the parts before and after the stream's name.
-func createEndpoints(name string) [][2]string {
-	return [][2]string{{"CONSUMER.CREATE.", name}, {"CONSUMER.CREATE.", name + ".>"}, {"CONSUMER.DURABLE.CREATE.", name}}
-}
-
 // Unprotect undoes Protect.
-func (g *Gate) Unprotect(name string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.protected, name)
-	if system, err := g.cfg.Server().LookupAccount(g.cfg.SystemAccount); err == nil {
-		for _, e := range createEndpoints(name) {
-			system.RemoveMapping(jsapi.Prefix + e[0] + "*." + e[1])
-		}
-	}
-}
+func (g *Gate) Unprotect(name string) { g.protected.Delete(name) }
 
 // Forget undoes Protect and HoldMembers.
 func (g *Gate) Forget(names []string) {
@@ -121,10 +108,7 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, endpoint := range []string{
-		"CONSUMER.CREATE.%s", "CONSUMER.CREATE.%s.>", "CONSUMER.DURABLE.CREATE.%s.>", "CONSUMER.INFO.%s.>", "CONSUMER.DELETE.%s.>",
-		"CONSUMER.UNPIN.%s.>", "CONSUMER.LIST.%s", "CONSUMER.NAMES.%s", "STREAM.MSG.GET.%s", jsapi.VirtualReset + ".%s.>",
-	} {
+	for _, endpoint := range []string{"CONSUMER.UNPIN.%s.>", "STREAM.MSG.GET.%s", jsapi.VirtualReset + ".%s.>"} {
 		endpoint = fmt.Sprintf(endpoint, name)
 		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return err

@@ -40,13 +40,21 @@ var Intercepted = []string{
 	"STREAM.INFO.>", "STREAM.LIST", "STREAM.NAMES",
 }
 
+// ConsumerEndpoints lists the endpoints at which the client's own broker answers for consumer groups and virtual streams. It
+// forwards the other requests to JetStream.
+var ConsumerEndpoints = []string{
+	"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
+}
+
 // VirtualReset replaces the verb CONSUMER.RESET in a client's request for a virtual stream. Clients may not publish with
 // that verb, and their permissions are checked after the mapping.
 const VirtualReset = "CONSUMER.REWIND"
 
 // IsIntercepted reports whether endpoint matches Intercepted.
-func IsIntercepted(endpoint string) bool {
-	for _, pattern := range Intercepted {
+func IsIntercepted(endpoint string) bool { return matchesAny(Intercepted, endpoint) }
+
+func matchesAny(patterns []string, endpoint string) bool {
+	for _, pattern := range patterns {
 		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {
 			return true
 		}

@@ -79,6 +79,9 @@ func (c *Client) LedEnds(isLog func(*server.StreamConfig) bool) map[string]geo.O
 	return ends
 }
 
+// CursorsStream holds the state of the cursors of all consumer groups in a region.
+const CursorsStream = "GEOMQ-CURSORS"
+
 // SealsPrefix starts the name of every seal stream.
 const SealsPrefix = "GEOMQ-SEALS-"
 

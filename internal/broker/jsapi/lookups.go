@@ -100,6 +100,18 @@ func (c *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 	return response.Message, err
 }
 
+// NextAt is like NewestAt for the first message from a sequence on.
+func (c *Client) NextAt(ctx context.Context, stream, subject string, from uint64) (*server.StoredMsg, error) {
+	if store := c.leaderStore(stream); store != nil {
+		if found, _, err := store.LoadNextMsg(subject, false, from, nil); err == nil { // otherwise the API reports the reason
+			return StoredMsg(found), nil
+		}
+	}
+	var response server.JSApiMsgGetResponse
+	err := c.Read(ctx, "STREAM.MSG.GET."+stream, server.JSApiMsgGetRequest{Seq: from, NextFor: subject}, &response)
+	return response.Message, err
+}
+
 // LastFor returns the newest message for a subject from the local store, or nil. sure is false if an API request is
 // needed.
 func (c *Client) LastFor(ctx context.Context, stream, subject string) (last *server.StoredMsg, sure bool) {

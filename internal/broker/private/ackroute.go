@@ -31,15 +31,21 @@ type publishedMessage struct{ subject, original, reply, delivered uintptr }
 // It must be called before the server starts, which must have neither routes nor leaf nodes: they would receive the mapped subject.
 // After an error, the server routes acknowledgements as usual.
 func ShortcutAcks(app *server.Account, subject string) error {
-	acks, err := AcksOf(app)
+	listeners, err := ListenersOf(app)
 	if err != nil {
 		return err
 	}
-	fields, err := publishedMessageOf(acks.clientType)
+	matches, _ := reflect.TypeFor[server.SublistResult]().FieldByName("psubs") // ListenersOf has checked it
+	subscriptionType := matches.Type.Elem().Elem()
+	owner, ok := subscriptionType.FieldByName("client")
+	if !ok || owner.Type.String() != "*server.client" {
+		return fmt.Errorf("%w: a subscription has no field client", ErrUnsupported)
+	}
+	fields, err := publishedMessageOf(owner.Type.Elem())
 	if err != nil {
 		return err
 	}
-	subscribers, err := ackSubscribersOf(acks.listeners.all)
+	subscribers, err := ackSubscribersOf(listeners.all)
 	if err != nil {
 		return err
 	}
@@ -58,7 +64,7 @@ func ShortcutAcks(app *server.Account, subject string) error {
 	}
 	// As for a service import, the server then takes the field "delivered" for the result, and reports "no responders".
 	var isImport *bool
-	if err := fieldPtr(reflect.NewAt(acks.subscriptionType, sub).Elem(), "si", &isImport); err != nil {
+	if err := fieldPtr(reflect.NewAt(subscriptionType, sub).Elem(), "si", &isImport); err != nil {
 		unsubscribeInternal(app, sub)
 		return err
 	}

@@ -1,9 +1,13 @@
 package private
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -49,4 +53,31 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	if _, err := witness.NextMsg(5 * time.Second); err != nil {
 		t.Errorf("the acknowledgement did not take the shortcut: %v", err)
 	}
+}
+
+// pendingMessages creates the consumer c, and returns the ack subjects of n messages that it has delivered.
+func pendingMessages(t *testing.T, s syncedStream, n int) (c jetstream.Consumer, replies []string) {
+	t.Helper()
+	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		if _, err := s.js.Publish(t.Context(), "events.a", nil); err != nil {
+			t.Fatal(err)
+		}
+		replies = append(replies, nextDelivery(t, c, 1).Reply())
+	}
+	return c, replies
+}
+
+func awaitAcks(t *testing.T, c jetstream.Consumer, floor uint64, pending int) {
+	t.Helper()
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
+		info, err := c.Info(ctx)
+		if err == nil && (info.AckFloor.Stream != floor || info.NumAckPending != pending) {
+			err = fmt.Errorf("the ack floor is %d with %d pending messages, want %d with %d", info.AckFloor.Stream, info.NumAckPending, floor, pending)
+		}
+		return err
+	})
 }

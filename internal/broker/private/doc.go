@@ -36,7 +36,7 @@
 //	the CAs of new routes               routes.go       TestServerFunctionSignatures, chaos.TestSlowCAReplacement
 //	delivering messages to clients      sender.go       TestServerFunctionSignatures
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
-//	queueing a consumer's acks          acks.go         TestAcksReachOnlyAnUnobservedConsumer
+//	the status of a replaced consumer   mask.go         broker.TestConversionKeepsMembersAndPendingMessages
 //	routing acks under one subject      ackroute.go     TestServerFunctionSignatures, TestShortcutAcksBehaveAsRoutedOnes
 //	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
 //	Raft groups and their heartbeats    raft.go         broker.TestCluster

@@ -138,7 +138,7 @@ func (r *returns) forget(offset uint64) {
 	}
 }
 
-// installCorrection makes the stream's outbound queue call correctCount. A Tap does so too.
+// installCorrection makes the stream's outbound queue call outboundQueue.correct. A Tap does so too.
 func installCorrection(s Stream) error {
 	mu, size, err := s.outboundHook()
 	if err != nil {
@@ -147,35 +147,45 @@ func installCorrection(s Stream) error {
 	mu.Lock()
 	defer mu.Unlock()
 	if *size == nil {
-		*size = correctCount
+		*size = outboundQueue{mu}.correct
 	}
 	return nil
 }
 
 // isTapped reports whether an outbound queue's size function is that of a Tap. The server sets none.
 func isTapped(size func(*outbound) uint64) bool {
-	return size != nil && reflect.ValueOf(size).Pointer() != reflect.ValueOf(correctCount).Pointer()
+	return size != nil && reflect.ValueOf(size).Pointer() != reflect.ValueOf(outboundQueue{}.correct).Pointer()
 }
 
-// correctCount turns the redelivery of a returned message into its first delivery, and enforces a Limit. It is a size
-// function of an outbound queue. A consumer holds its lock while it adds a delivery to that queue.
-func correctCount(m *outbound) (size uint64) {
+// outboundQueue identifies a stream's outbound queue by its lock.
+type outboundQueue struct{ mu *sync.Mutex }
+
+// correct is the size function of the queue.
+func (q outboundQueue) correct(m *outbound) (size uint64) {
 	if m.Consumer == nil {
-		return 0
+		q.maskDeletion(AsMessage(&m.Message))
+	} else {
+		correctCount(m)
 	}
+	return 0
+}
+
+// correctCount turns the redelivery of a returned message into its first delivery, and enforces a Limit. A consumer
+// holds its lock while it adds a delivery to the outbound queue.
+func correctCount(m *outbound) {
 	enforceLimit(m.Consumer)
 	value, ok := corrections.Load(m.Consumer)
 	if !ok {
-		return 0
+		return
 	}
 	r := value.(*returns)
 	offset := AsMessage(&m.Message).Sequence
 	if !r.offsets[offset] {
-		return 0
+		return
 	}
 	r.forget(offset)
 	if (*r.redeliveries)[offset] != 1 { // the consumer has been reset
-		return 0
+		return
 	}
 	delete(*r.redeliveries, offset)
 	m.Reply = asFirstDelivery(m.Reply)
@@ -183,7 +193,6 @@ func correctCount(m *outbound) (size uint64) {
 	if backoff := r.cfg.BackOff; len(backoff) > 0 && time.Until(*r.timerEnd) > backoff[0] {
 		resetAckTimer(r.at, backoff[0])
 	}
-	return 0
 }
 
 // asFirstDelivery sets the count in an ack subject, which ends with the count, two sequences, the time and the backlog.

@@ -96,7 +96,7 @@ func (t Tap) Install(s Stream) error {
 			t.hold(m, sender, geo.Offset(stored.hook.last.Load()))
 		}
 		sampler.replied(m.Destination)
-		return correctCount(m)
+		return outboundQueue{outMu}.correct(m)
 	}
 	return nil
 }

@@ -58,6 +58,8 @@ type Archives struct {
 	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
 	Secret  []byte
+	// Cursors returns the cursors of a stream on a standalone broker. It may be nil.
+	Cursors func(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error)
 	// Compressed, if not nil, reports whether a log or view is restored to compressed files.
 	Compressed func(geo.CommitLog) bool
 }
@@ -88,14 +90,15 @@ func (a *Archives) store(team, name string) (server.StreamStore, *server.StreamI
 	return store, storage.InfoOf(store), nil
 }
 
-// Streams lists the streams on this server, without Gaps and Consumers. It omits buckets that mirror a log, which nodes
-// recreate.
+// Streams lists the streams on this server, without Gaps and Consumers. It omits buckets that mirror a log and the
+// state of cursors, which nodes recreate.
 func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) {
 	for _, team := range append([]string{""}, a.Teams()...) {
 		names, err := a.api(team).Names(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("list the streams: %w", err)
 		}
+		names = slices.DeleteFunc(names, func(name string) bool { return name == jsapi.CursorsStream })
 		slices.Sort(names)
 		for _, name := range names {
 			s, err := a.summary(ctx, team, name)
@@ -216,7 +219,12 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 }
 
 // localStates returns the exact consumer states on a standalone server.
-func (a *Archives) localStates(_ context.Context, store server.StreamStore, _, _ string) (all []server.SnapshotConsumerState, err error) {
+func (a *Archives) localStates(ctx context.Context, store server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
+	if team == "" && a.Cursors != nil {
+		if all, err = a.Cursors(ctx, name); err != nil {
+			return nil, err
+		}
+	}
 	for c := range store.Consumers() {
 		state, err := c.State()
 		if err != nil {
@@ -228,7 +236,8 @@ func (a *Archives) localStates(_ context.Context, store server.StreamStore, _, _
 }
 
 // reportedStates returns the states that the consumers' leaders report. Messages acknowledged after the first
-// unacknowledged one will be redelivered.
+// unacknowledged one will be redelivered. It omits cursors, because a restore would need a Raft group for each. Their groups
+// continue at the positions in the backup.
 func (a *Archives) reportedStates(ctx context.Context, _ server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
 	for offset := 0; ; {
 		var page server.JSApiConsumerListResponse

@@ -13,8 +13,8 @@ import (
 	"geomq/internal/broker/jsapi"
 )
 
-// role is the jsapi.MetaRole of a journal's stream.
-const role = "journal"
+// JournalRole is the jsapi.MetaRole of a journal's stream.
+const JournalRole = "journal"
 
 const journalPrefix = "geomq.j."
 
@@ -75,7 +75,7 @@ func OpenJournal(ctx context.Context, home JournalHome, cfg JournalConfig) (*Jou
 	j.ingest = journalPrefix + home.Token(j.stream) + "."
 	var info *server.StreamInfo
 	err := home.API.Await(ctx, "journal "+cfg.Name, func() (err error) {
-		info, err = j.open(ctx, j.config(cfg.Replicas))
+		info, err = EnsureJournal(ctx, home.API, j.config(cfg.Replicas))
 		return err
 	})
 	if err != nil {
@@ -102,12 +102,12 @@ func checkName(name string) error {
 	return nil
 }
 
-// open creates or updates the stream. It returns jsapi.ErrNotYet until the stream matches want.
-func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.StreamInfo, error) {
-	info, err := j.home.API.StreamInfo(ctx, want.Name)
+// EnsureJournal creates or updates a journal's stream. It returns jsapi.ErrNotYet until the stream matches want.
+func EnsureJournal(ctx context.Context, api *jsapi.Client, want server.StreamConfig) (*server.StreamInfo, error) {
+	info, err := api.StreamInfo(ctx, want.Name)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		if err = j.home.API.Create(ctx, want); err == nil {
-			err = j.home.API.SyncConfiguration(want.Name)
+		if err = api.Create(ctx, want); err == nil {
+			err = api.SyncConfiguration(want.Name)
 		}
 		if err == nil {
 			err = jsapi.ErrNotYet // another broker may have created it first; check again
@@ -117,7 +117,7 @@ func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.S
 		return nil, err
 	}
 	have := info.Config
-	if have.Metadata[jsapi.MetaRole] != role {
+	if have.Metadata[jsapi.MetaRole] != JournalRole {
 		return nil, &jsapi.ConflictError{Stream: want.Name, Differences: []string{"it is not a journal"}}
 	}
 	if have.Replicas == want.Replicas && slices.Equal(have.Subjects, want.Subjects) {
@@ -127,10 +127,10 @@ func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.S
 	have.Subjects = want.Subjects
 	have.SubjectTransform = want.SubjectTransform
 	have.Replicas = want.Replicas
-	if err := j.home.API.UpdateStream(ctx, have); err != nil {
+	if err := api.UpdateStream(ctx, have); err != nil {
 		return nil, err
 	}
-	if err := j.home.API.SyncConfiguration(have.Name); err != nil {
+	if err := api.SyncConfiguration(have.Name); err != nil {
 		return nil, err
 	}
 	return nil, jsapi.ErrNotYet
@@ -146,7 +146,7 @@ func (j *Journal) config(replicas int) server.StreamConfig {
 		Discard: server.DiscardNew, DiscardNewPer: true, MaxMsgsPer: 1,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
 		Duplicates: jsapi.MinDuplicateWindow, AllowDirect: true,
-		Metadata: map[string]string{jsapi.MetaRole: role, jsapi.MetaVersion: jsapi.FormVersion},
+		Metadata: map[string]string{jsapi.MetaRole: JournalRole, jsapi.MetaVersion: jsapi.FormVersion},
 	}
 }
 

@@ -131,7 +131,7 @@ func (b *bulk) settle(ctx context.Context) error {
 	if _, expected := b.waiting[number]; err != nil || !expected {
 		return nil
 	}
-	if seq, err := sequenceOf(m.Data); err == nil {
+	if seq, err := AckedSequence(m.Data); err == nil {
 		b.done(number, seq)
 	} else if !slices.Contains(b.refused, number) {
 		b.refused = append(b.refused, number)

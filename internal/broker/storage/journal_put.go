@@ -107,10 +107,11 @@ func (j *Journal) publish(ctx context.Context, m *nats.Msg) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return sequenceOf(answer.Data)
+	return AckedSequence(answer.Data)
 }
 
-func sequenceOf(answer []byte) (uint64, error) {
+// AckedSequence returns the sequence in a publish acknowledgement, or its error.
+func AckedSequence(answer []byte) (uint64, error) {
 	var ack server.JSPubAckResponse
 	if err := json.Unmarshal(answer, &ack); err != nil {
 		return 0, err

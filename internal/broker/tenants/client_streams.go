@@ -125,8 +125,10 @@ func (s *ClientStreams) Serve() error {
 func (s *ClientStreams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, caller server.ClientInfo)) error {
 	for _, endpoint := range endpoints {
 		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", func(m *nats.Msg) {
+			// Clients and mirrors delete their consumers without waiting for a response.
+			wanted := m.Reply != "" || strings.HasPrefix(m.Subject, prefix+"CONSUMER.DELETE.")
 			var caller server.ClientInfo
-			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &caller) == nil && m.Reply != "" {
+			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &caller) == nil && wanted {
 				go answer(m, strings.TrimPrefix(m.Subject, prefix), caller) // creating a stream is slow in a cluster
 			}
 		})

@@ -9,17 +9,24 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 )
 
-// ServeGroups answers the requests below prefix, which concern a virtual stream or create or update a consumer. If isGroup
-// reports that the consumer belongs to a consumer group, the client gets the existing consumer
+// ServeGroups answers the requests below prefix, which concern a virtual stream or a consumer. A client that creates
+// or updates a consumer for which isGroup is true gets the existing one
 // unchanged: applications send this request whenever they start. Other requests go to JetStream.
-func (s *ClientStreams) ServeGroups(prefix string, isGroup func(stream, name string) bool) error {
+func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, isGroup func(stream, name string) bool) error {
 	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
 		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
+		}
+		if caller.Account == datadir.AppAccount {
+			if answer, ok := groups.Answer(endpoint, m.Data); ok {
+				_ = m.Respond(answer) // the client may be gone
+				return
+			}
 		}
 		_, names, _ := strings.Cut(endpoint, ".CREATE.")
 		stream, names, _ := strings.Cut(names, ".")
@@ -28,20 +35,20 @@ func (s *ClientStreams) ServeGroups(prefix string, isGroup func(stream, name str
 			s.forward(m, endpoint)
 			return
 		}
-		s.bind(m, stream, name)
+		s.bind(m, groups, stream, name)
 	})
 }
 
 // bind answers with the group's consumer if it delivers messages the way the request expects.
-func (s *ClientStreams) bind(m *nats.Msg, stream, name string) {
+func (s *ClientStreams) bind(m *nats.Msg, groups *consumers.Manager, stream, name string) {
 	var have server.JSApiConsumerInfoResponse
-	answer, err := s.Request(m.Header, "CONSUMER.INFO."+stream+"."+name, nil)
-	if err != nil || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
+	answer, ok := groups.Answer("CONSUMER.INFO."+stream+"."+name, nil)
+	if !ok || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
 		s.refuse(m, &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: "the consumer of group " + name + " on " + stream + " is not available yet: try again"})
 		return
 	}
 	var request server.CreateConsumerRequest
-	err = json.Unmarshal(m.Data, &request)
+	err := json.Unmarshal(m.Data, &request)
 	want, topics := request.Config, jsapi.Filters(have.Config)
 	otherFilter := len(jsapi.Filters(&want)) > 0 && !slices.Equal(jsapi.Filters(&want), topics)
 	if err != nil || otherFilter || want.DeliverSubject != "" || want.HeadersOnly || want.AckPolicy != server.AckExplicit {

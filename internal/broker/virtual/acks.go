@@ -8,20 +8,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo/group"
-	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/jsapi"
 )
 
 // batchedAcks serves group.AckBatchSubject. A batch has the same effect as one acknowledgement for each of its lines.
 type batchedAcks struct {
-	direct consumers.Acks
+	app    *server.Account
 	sender atomic.Pointer[Sender] // nil until the broker has one
 }
 
 // start serves the batches for a broker until unsubscribe is called.
 func (b *batchedAcks) start(app *server.Account, broker string) (unsubscribe func(), err error) {
-	b.direct, _ = consumers.AcksOf(app) // after an error, every acknowledgement is published
+	b.app = app
 	suffix := "batch." + broker
 	return embedded.Subscribe(app, group.AckBatchSubject("*", "*", broker), func(subject, _, _, body []byte) {
 		b.acknowledge(string(subject[:len(subject)-len(suffix)]), body)
@@ -38,14 +38,16 @@ func (b *batchedAcks) refresh(broker Broker) {
 // acknowledge applies a batch for the consumer whose ack subjects begin with prefix. It does not block.
 func (b *batchedAcks) acknowledge(prefix string, body []byte) {
 	subjects := ackSubjects(prefix, body)
-	if b.direct.Enqueue(prefix, subjects) {
-		return
-	}
-	// Another broker leads the consumer, or its acknowledgements are observed: during a handover they are forwarded to
-	// another region, and during a change of leader they are repeated.
 	sender := b.sender.Load()
-	if sender == nil {
+	if sender == nil || len(subjects) == 0 {
 		return // the messages are redelivered
+	}
+	// If the part's cursors are the only subscriber, they take the whole batch. Otherwise the group has a JetStream consumer, or
+	// its acknowledgements are observed, as during a handover.
+	whole := cursors.AckBatchPrefix + strings.Split(prefix, ".")[2]
+	if b.app.Interest(subjects[0]) == 1 && b.app.SubscriptionInterest(whole) {
+		(*sender).Send(whole, "", "", nil, []byte(strings.Join(subjects, "\n")))
+		return
 	}
 	for _, subject := range subjects {
 		(*sender).Send(subject, "", "", nil, nil)

@@ -184,7 +184,7 @@ func (s *Server) servePeers(conn *wire.Conn) error {
 	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
 		tokens := strings.Split(string(m.Subject), ".")
 		stream, _ := s.stream(tokens[len(tokens)-2])
-		if s.checkInbox(string(m.Reply)) != nil {
+		if s.CheckInbox(string(m.Reply)) != nil {
 			return
 		}
 		if one := s.session(&stream, tokens[len(tokens)-1]); one != nil && one.ephemeral != nil && one.pull(string(m.Reply), m.Body) {

@@ -7,6 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/sequence"
 	"geomq/internal/broker/wire"
@@ -168,6 +169,7 @@ type Broker interface {
 
 // Config configures a Server. All fields are required.
 type Config struct {
+	Consumers *consumers.Manager
 	// Name is the broker's name in its cluster.
 	Name       string
 	MaxPayload int64

@@ -267,7 +267,7 @@ func (s consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 		return server.NewJSConsumerDeliverToWildcardsError()
 	}
 	cfg.DeliverSubject = r.Caller.Inbox + cfg.DeliverSubject
-	return s.checkInbox(cfg.DeliverSubject)
+	return s.CheckInbox(cfg.DeliverSubject)
 }
 
 func (s consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {

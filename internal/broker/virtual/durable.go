@@ -16,6 +16,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
 )
 
@@ -264,7 +265,7 @@ func (s durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.De
 // of the same name.
 func (s durables) isOutdated(info *server.ConsumerInfo, g *group.Definition, part geo.CommitLog) bool {
 	parts := s.cfg.Catalog.Parts(part.Log)
-	return len(parts) > 0 && consumers.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
+	return len(parts) > 0 && driver.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
 }
 
 // minBackoff is the shortest redelivery delay of a group.

@@ -232,6 +232,11 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 	// The time makes the configuration unique, so that JetStream does not return an orphan, which has another position.
 	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
 	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
+	if s.groups.isKnown(cfg.Name) { // JetStream does not know the group's cursor
+		if err := s.deleteOrphan(ctx, part, cfg.Name, stream); err != nil {
+			return nil, err
+		}
+	}
 	var response server.JSApiConsumerCreateResponse
 	err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
 	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {

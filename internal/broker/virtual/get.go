@@ -217,7 +217,7 @@ func (a getAPI) subscribeDirect(name string) (unsubscribe func(), err error) {
 func (a getAPI) serveDirect(name, lastFor string, m *nats.Msg) {
 	stream, served := a.served(name)
 	sender, err := a.cfg.Broker.Sender()
-	if !served || err != nil || a.checkInbox(m.Reply) != nil {
+	if !served || err != nil || a.CheckInbox(m.Reply) != nil {
 		return
 	}
 	request, status := parseDirect(lastFor, m.Data)

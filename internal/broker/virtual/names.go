@@ -121,8 +121,8 @@ func (s *Server) watchNames(ctx context.Context) {
 // teamInboxes begins the subjects that lead into the accounts of teams.
 const teamInboxes = "geomq.to."
 
-// checkInbox returns an error if messages may not be delivered to a subject.
-func (s *Server) checkInbox(subject string) error {
+// CheckInbox returns an error if messages may not be delivered to a subject.
+func (s *Server) CheckInbox(subject string) error {
 	internal := len(subject) > 5 && strings.EqualFold(subject[:6], "geomq.") && !strings.HasPrefix(subject, teamInboxes)
 	reserved := internal || strings.HasPrefix(subject, "$")
 	if subject == "" || reserved {

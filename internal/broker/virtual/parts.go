@@ -2,7 +2,6 @@ package virtual
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -118,12 +117,11 @@ func published(offset geo.Offset, header, body []byte) ([]byte, []byte) {
 }
 
 func (r *partReader) backingInfo(ctx context.Context, part, name string) (*server.ConsumerInfo, error) {
-	var response server.JSApiConsumerInfoResponse
-	err := r.cfg.API.Read(ctx, "CONSUMER.INFO."+part+"."+name, nil, &response)
-	if err == nil && (response.ConsumerInfo == nil || response.Config == nil) {
-		err = fmt.Errorf("%s returned no consumer info", part)
+	id, err := geo.ParseCommitLog(part)
+	if err != nil {
+		return nil, err
 	}
-	return response.ConsumerInfo, err
+	return r.cfg.Consumers.Info(ctx, id, name)
 }
 
 // isBlocked reports whether a consumer on a part delivers nothing regardless of its backlog: it is paused, has reached

@@ -8,7 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/consumers/driver"
 )
 
 // resetConsumer serves CONSUMER.RESET. Without a sequence the consumer returns to its ack floor.
@@ -86,7 +86,7 @@ func (s durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *group
 	m := geo.Moment{Floors: map[string]geo.Floor{}}
 	for _, part := range parts {
 		info, err := s.backingInfo(ctx, part.Stream(), g.Name)
-		if err == nil && consumers.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
+		if err == nil && driver.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
 			m.Floors[part.Stream()] = geo.Floor{Offset: geo.Offset(info.AckFloor.Stream)}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/jsapi"
@@ -59,6 +60,9 @@ type returner struct{ *Server }
 // returnDeliveries makes messages available again, and takes back their deliveries. If it fails, they are redelivered
 // after the ack wait.
 func (r returner) returnDeliveries(b returnBatch) {
+	if r.returnToCursor(b) == nil {
+		return
+	}
 	g := r.cfg.Catalog.Group(b.consumer)
 	if g == nil || g.DeliveryLimit() != 1 {
 		if r.returnHere(b) == nil || r.returnAtLeader(b) == nil {
@@ -79,17 +83,37 @@ func (r returner) returnDeliveries(b returnBatch) {
 	}
 }
 
-// returnHere fails unless this broker leads the consumer.
+func (r returner) returnToCursor(b returnBatch) error {
+	id, err := geo.ParseCommitLog(b.stream)
+	if err != nil {
+		return err
+	}
+	acks := make([]group.Ack, len(b.deliveries))
+	for i, d := range b.deliveries {
+		acks[i] = group.Ack{Kind: group.AckReturn, Offset: geo.Offset(d.Offset), Deliveries: d.Count}
+	}
+	if err := r.cfg.Consumers.AcknowledgeAtCursor(context.Background(), id, b.consumer, acks); err != nil {
+		return err
+	}
+	r.announceReturn(b)
+	return nil
+}
+
+// returnHere fails unless this broker leads the JetStream consumer.
 func (r returner) returnHere(b returnBatch) error {
 	if err := consumers.Return(r.cfg.API.Server(), b.stream, b.consumer, b.deliveries); err != nil {
 		return err
 	}
-	// If the group has moved to another region, the messages are pending there.
+	r.announceReturn(b)
+	return nil
+}
+
+// announceReturn has a batch forwarded if its group has moved to another region, where the messages are then pending.
+func (r returner) announceReturn(b returnBatch) {
 	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
 		body := []byte(strings.Join(replies, "\n"))
 		_ = r.cfg.API.Conn.PublishRequest(consumers.ReturnedSubject(b.stream, b.consumer), jsapi.NewInbox(), body) // otherwise the ack wait ends
 	}
-	return nil
 }
 
 // returnAtLeader forwards a batch to the broker that leads the consumer.

@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/jsapi"
@@ -129,6 +130,9 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	if err := (advisoryRelay{s}).start(conn); err != nil {
 		return err
 	}
+	if _, err := conn.Subscribe(cursors.LeaderPrefix+"*", s.leaderChanged); err != nil {
+		return err
+	}
 	intercepted, groups := map[string]bool{}, groupMonitor{srv: s}
 	released := false
 	var acks batchedAcks
@@ -184,6 +188,16 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			timer.Reset(idleInterval)
 		}
 	}
+}
+
+// leaderChanged handles the announcement of a part's new leader.
+func (s *Server) leaderChanged(m *wire.Msg) {
+	stream := string(m.Subject[len(cursors.LeaderPrefix):])
+	go func() {
+		for _, one := range s.allSessions() {
+			one.probeAgain(stream)
+		}
+	}()
 }
 
 // wakeOnSubscribe starts delivery to a push consumer without waiting for the next tick. Many clients subscribe right
@@ -267,7 +281,7 @@ func (s *Server) pull(streamName, consumer, reply string, body []byte) {
 		s.forwardRequest(streamName, consumer, reply, body)
 		return
 	}
-	if s.checkInbox(reply) != nil {
+	if s.CheckInbox(reply) != nil {
 		return
 	}
 	for { // a session may close between the lookup and the call

@@ -245,6 +245,20 @@ func (s *session) fail(src *source, now time.Time) {
 	s.suspect = true
 }
 
+// probeAgain repeats the probes that the previous leader of a group's part has lost.
+func (s *session) probeAgain(stream string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.sources {
+		if src.stream == stream && s.group != nil {
+			src.watch = call{}
+			src.check = call{}
+			src.retryAt = time.Time{}
+			s.advance()
+		}
+	}
+}
+
 // expireCalls abandons the calls that have not been answered.
 func (s *session) expireCalls(src *source, now time.Time) {
 	for _, c := range []*call{&src.watch, &src.pull} {

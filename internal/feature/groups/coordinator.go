@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -60,8 +61,9 @@ type Coordinator struct {
 	known     chan struct{} // closed after the initial position sync with other regions
 	knownOnce sync.Once
 
-	durables durableCache
-	expiry   expiryState
+	downgrading atomic.Bool
+	durables    durableCache
+	expiry      expiryState
 	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu.
 	defining sync.Mutex
 
@@ -230,3 +232,6 @@ func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.D
 func noGroupError(name string) error {
 	return fmt.Errorf("%w: there is no group %s; see geomq group ls", api.ErrNotFound, name)
 }
+
+// Downgrading reports whether an operator has asked for JetStream consumers in place of cursors.
+func (c *Coordinator) Downgrading() bool { return c.downgrading.Load() }

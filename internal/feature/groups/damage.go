@@ -19,9 +19,9 @@ const damageQueryTimeout = 5 * time.Second
 // DamageReporter reports the groups that damaged files may have affected.
 type DamageReporter struct{ *Coordinator }
 
-// NoteDamage marks the groups that may have skipped offsets that were unreadable in this broker's copy of a log. The server skips
-// such entries without a trace, and the time of the damage is unknown, so every group that has passed them is marked. If they are
-// restored, groups whose topics they do not match are exempt.
+// NoteDamage marks the groups that may have skipped offsets that were unreadable in this broker's copy of a log. A JetStream consumer
+// skips such entries without a trace, and the time of the damage is unknown, so every group that has passed them with one is marked.
+// If they are restored, groups whose topics they do not match are exempt.
 func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool) {
 	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
 	defer cancel()
@@ -42,8 +42,8 @@ func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets g
 			continue // the group has never read this region's copy
 		}
 		passed := geo.Range{First: s.Began(start).Offset + 1, Last: s.Done.Last()}
-		if assigned && lookupErr == nil {
-			passed.Last = max(passed.Last, consumerPassed(ctx, held, g.Name))
+		if lookupErr == nil {
+			passed.Last = passedUnchecked(ctx, held, g.Name, passed.Last, assigned)
 		}
 		skipped := offsets.Intersect(passed)
 		if restored && lookupErr == nil {
@@ -61,17 +61,19 @@ func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets g
 	}
 }
 
-// consumerPassed returns the last offset that a group's consumer has passed, which may be ahead of the group's position. It
-// returns 0 if the consumer is unavailable.
-func consumerPassed(ctx context.Context, held logs.Stored, name string) geo.Offset {
+// passedUnchecked returns the last offset that a JetStream consumer of a group may have passed. In the assigned region, that may
+// be ahead of done, the last offset of the group's position.
+func passedUnchecked(ctx context.Context, held logs.Stored, name string, done geo.Offset, assigned bool) geo.Offset {
 	c, err := held.Consumer(ctx, name)
 	switch {
-	case err != nil:
-		return 0
+	case c.Cursor:
+		return c.Inherited
+	case err != nil || !assigned:
+		return done
 	case c.Pending == 0: // it may have skipped entries after its last delivery
 		return math.MaxInt64
 	}
-	return c.Delivered
+	return max(done, c.Delivered)
 }
 
 // fromFirstMatch trims each range to begin at its first entry that matches topics. A range that cannot be searched is kept.

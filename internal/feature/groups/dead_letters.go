@@ -64,7 +64,7 @@ const probeInterval = time.Second
 // probeExhausted lets a consumer without waiting members give up on the messages that have no deliveries left.
 func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c broker.Consumer) {
 	exhausted := g.DeliveryLimit() > 0 && len(state.acked.Open) > 0 && state.acked.Redeliveries+1 >= uint64(g.DeliveryLimit())
-	if !exhausted || c.Paused || c.Waiting > 0 {
+	if !exhausted || c.Cursor || c.Paused || c.Waiting > 0 {
 		state.probeErr = nil
 		return
 	}

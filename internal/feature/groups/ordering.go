@@ -111,7 +111,7 @@ func (s strict) limit(ctx context.Context, lines group.Lines, v *group.View) err
 	if err != nil {
 		return err
 	}
-	if through == 0 && !s.state.limited {
+	if through == 0 && !s.state.limited && !s.consumers[s.group.Name].Limited {
 		return nil
 	}
 	err = s.held.LimitConsumer(ctx, s.group.Name, through)

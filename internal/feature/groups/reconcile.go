@@ -191,7 +191,7 @@ func (r reconciler) completeView(ctx context.Context, share Share, view *group.V
 // consumerInfo returns the broker's state of the consumer.
 func (r reconciler) consumerInfo(ctx context.Context) (c broker.Consumer, exists bool, err error) {
 	name := r.g.Name
-	if r.state.moved {
+	if r.state.moved || (r.consumers[name].Cursor && !r.sweep) { // asking a cursor is cheap
 		c, err = r.held.Consumer(ctx, name)
 		switch {
 		case err == nil:

@@ -81,6 +81,9 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	} else if floor := v.Progress.Done.Floor(); floor > v.End {
 		blocked = fmt.Sprintf("the log ends before the group's position %d; move the group with geomq group reset", floor)
 	}
+	if c.Unreadable > 0 {
+		blocked = fmt.Sprintf("offset %d is missing or corrupt, and the group waits for its repair; see geomq status", c.Unreadable)
+	}
 	if g.IsRetry() && b.Lag > 0 && len(w.share(g).Members) == 0 {
 		blocked = "retried dead letters are waiting, but no member fetches from this stream"
 	}

@@ -235,7 +235,7 @@ func (w *logWorker) position(ctx context.Context, g *group.Definition, state *co
 		return 0, nil
 	}
 	extent, err := w.held.Extent(ctx)
-	if err == nil && !isNew && here.Life != p.Life {
+	if err == nil && !isNew && here.Life != p.Life && !w.consumers[g.Name].Cursor {
 		err = w.forget(ctx, g, p)
 	}
 	if err != nil {
@@ -254,7 +254,7 @@ func (w *logWorker) position(ctx context.Context, g *group.Definition, state *co
 	return w.held.PositionConsumer(ctx, g.Name, done, previous)
 }
 
-// forget discards the consumer's state from an earlier incarnation. It then waits, because the server may be writing the old
+// forget discards a JetStream consumer's state from an earlier incarnation. It then waits, because the server may be writing the old
 // state during the reset, which would remain on disk.
 func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
 	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())

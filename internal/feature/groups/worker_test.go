@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -97,7 +99,11 @@ func (w testWorker) publish(subject string) {
 func (w testWorker) process(name string, offset geo.Offset) {
 	w.t.Helper()
 	w.publish("orders.created")
-	conn := w.held.Store.Broker.Conn()
+	conn, err := nats.Connect(w.held.Store.Broker.URL(), nats.UseOldRequestStyle())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer conn.Close()
 	testkit.Await(w.t, time.Minute, func(context.Context) error {
 		m, err := conn.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east."+name, []byte(`{"batch":1,"no_wait":true}`), time.Second)
 		if err != nil {
@@ -164,7 +170,7 @@ func TestEventsWakeIdleGroups(t *testing.T) {
 			w.block()
 			w.process("archive", 1)
 		},
-		// In a cluster, JetStream moves a consumer past other topics only at its next pull request. The reset has the same effect.
+		// A consumer passes other topics some time later. The reset has the same effect.
 		"message of another topic": func(w testWorker) {
 			w.publish("orders.cancelled")
 			w.awaitIdle()

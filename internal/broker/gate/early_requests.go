@@ -10,20 +10,20 @@ import (
 	"geomq/internal/broker/private"
 )
 
-// maxEarlyPullSize limits the body of a held request. Pull requests have about a hundred bytes.
-const maxEarlyPullSize = 4 << 10
+// maxEarlySize limits the body of a held request.
+const maxEarlySize = 16 << 10
 
-// EarlyPulls holds the pull requests that arrive after a server has started, but before geomq has subscribed to them.
+// EarlyRequests holds the requests that arrive after a server has started, but before geomq has subscribed to them.
 // The server would answer "no responders", after which nats.go waits 30 s before it pulls again. The zero value is ready
 // for use.
-type EarlyPulls struct {
+type EarlyRequests struct {
 	mu          sync.Mutex // guards the fields below
 	requests    []*nats.Msg
 	unsubscribe []func()
 }
 
 // Hold starts to hold the requests on these subjects of a server that has not started yet.
-func (e *EarlyPulls) Hold(app *server.Account, subjects []string) error {
+func (e *EarlyRequests) Hold(app *server.Account, subjects []string) error {
 	e.take() // those of the previous server have lost their clients
 	for _, subject := range subjects {
 		unsubscribe, err := private.Subscribe(app, subject, e.add)
@@ -37,24 +37,28 @@ func (e *EarlyPulls) Hold(app *server.Account, subjects []string) error {
 	return nil
 }
 
-func (e *EarlyPulls) add(subject, reply, _, body []byte) {
+func (e *EarlyRequests) add(subject, reply, header, body []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.requests) < maxWaiting && len(body) <= maxEarlyPullSize {
-		e.requests = append(e.requests, &nats.Msg{Subject: string(subject), Reply: string(reply), Data: bytes.Clone(body)})
+	if len(e.requests) < maxWaiting && len(body) <= maxEarlySize {
+		m := &nats.Msg{Subject: string(subject), Reply: string(reply), Data: bytes.Clone(body)}
+		if len(header) > 0 {
+			m.Header, _ = nats.DecodeHeadersMsg(header) // an API request without its header is ignored
+		}
+		e.requests = append(e.requests, m)
 	}
 }
 
 // Release stops holding requests, and sends the held ones again. Their subscribers must exist by now. A request that has
 // arrived since they subscribed is served twice, so its client may receive a second batch.
-func (e *EarlyPulls) Release(conn *nats.Conn) {
+func (e *EarlyRequests) Release(conn *nats.Conn) {
 	for _, m := range e.take() {
 		_ = conn.PublishMsg(m) // on failure the client repeats the request
 	}
 }
 
 // take unsubscribes, and returns the held requests.
-func (e *EarlyPulls) take() []*nats.Msg {
+func (e *EarlyRequests) take() []*nats.Msg {
 	e.mu.Lock()
 	subscriptions := e.unsubscribe
 	e.unsubscribe = nil

@@ -1,4 +1,4 @@
-package consumers
+package driver
 
 import (
 	"errors"
@@ -7,13 +7,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
 )
 
 // Matching returns the first offsets in r whose subjects match topics, at most limit for each topic, and the offset through
 // which it has searched. It reads this server's copy of the log.
-func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+func Matching(api *jsapi.Client, id geo.CommitLog, topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
 	for _, topic := range topics {
-		some, end, err := l.matching(topic, r, limit)
+		some, end, err := matching(api, id, topic, r, limit)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -22,10 +23,10 @@ func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ran
 	return found.Intersect(r), r.Last, nil
 }
 
-func (l *Log) matching(topic geo.Topic, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
-	store, err := l.api.LocalStore(l.id.Stream())
+func matching(api *jsapi.Client, id geo.CommitLog, topic geo.Topic, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+	store, err := api.LocalStore(id.Stream())
 	if err != nil {
-		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
+		return nil, 0, fmt.Errorf("search %s for %s: %w", id, topic, err)
 	}
 	var offsets []geo.Offset
 	var m server.StoreMsg
@@ -37,9 +38,9 @@ func (l *Log) matching(topic geo.Topic, r geo.Range, limit int) (found geo.Range
 			return geo.RangesOf(offsets), r.Last, nil
 		}
 		if err != nil {
-			return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
+			return nil, 0, fmt.Errorf("search %s for %s: %w", id, topic, err)
 		}
-		l.api.Recent.Used(store, next)
+		api.Recent.Used(store, next)
 		through = geo.Offset(next)
 		offsets = append(offsets, through)
 	}

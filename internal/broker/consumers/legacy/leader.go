@@ -1,4 +1,4 @@
-package consumers
+package legacy
 
 import (
 	"context"
@@ -23,11 +23,12 @@ import (
 var errEarlierRelease = errors.New("the consumer's leader runs an earlier release")
 
 const (
-	verbSnapshot    = "snapshot"
-	verbRestore     = "restore"
-	verbAcknowledge = "acknowledge"
-	verbLimit       = "limit"
-	verbStopTimer   = "stop-timer"
+	verbSnapshot     = "snapshot"
+	verbRestore      = "restore"
+	verbAcknowledge  = "acknowledge"
+	verbLimit        = "limit"
+	verbStopTimer    = "stop-timer"
+	verbMaskDeletion = "mask-deletion"
 )
 
 type request struct {
@@ -92,6 +93,8 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 		err = consumer.Limit(req.Through)
 	case verbStopTimer:
 		err = consumer.StopPauseTimer()
+	case verbMaskDeletion:
+		err = consumer.MaskDeletion()
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
@@ -102,23 +105,27 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 }
 
 // atLeader executes a request at the broker that leads the consumer.
-func atLeader(ctx context.Context, l *Log, req request) (response, error) {
-	req.Stream = l.id.Stream()
-	result, err := execute(l.api, req)
-	if !errors.Is(err, private.ErrNotLeader) {
-		return result, err
+func atLeader(ctx context.Context, d Driver, req request) (response, error) {
+	req.Stream = d.id.Stream()
+	result, err := execute(d.api, req)
+	if err == nil {
+		return result, nil
 	}
+	localErr := err
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()
-	info, err := l.consumerInfo(ctx, req.Consumer)
+	info, err := d.Info(ctx, req.Consumer)
 	if err != nil {
 		return response{}, err
+	}
+	if !errors.Is(localErr, private.ErrNotLeader) {
+		return response{}, localErr
 	}
 	if info.Cluster == nil || info.Cluster.Leader == "" {
 		return response{}, private.ErrNotLeader
 	}
 	body, _ := json.Marshal(req) // cannot fail: only numbers and text
-	m, err := l.api.Conn.RequestWithContext(ctx, leaderSubject(info.Cluster.Leader), body)
+	m, err := d.api.Conn.RequestWithContext(ctx, leaderSubject(info.Cluster.Leader), body)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return response{}, errEarlierRelease
 	}

@@ -1,0 +1,36 @@
+package cluster
+
+// LocalCursors is what a broker reports about its cursors.
+type LocalCursors interface {
+	SupportsCursors() bool
+	CursorCounts() map[string]int
+}
+
+// CursorReports exchanges that with the other brokers.
+type CursorReports struct{ Reports *Reports }
+
+// Announce adds local to this broker's reports. It must be called before Reports.Exchange.
+func (c CursorReports) Announce(local LocalCursors) { c.Reports.cursors = local }
+
+// CursorSupport returns how many other brokers supported cursors in their last report, and how many did not.
+func (c CursorReports) CursorSupport() (with, without int) {
+	for _, m := range c.Reports.latest() {
+		if m.SupportsCursors {
+			with++
+		} else {
+			without++
+		}
+	}
+	return with, without
+}
+
+// Cursors returns the number of cursors on a stream in the newest report of a leader.
+func (c CursorReports) Cursors(stream string) int {
+	var newest message
+	for _, m := range c.Reports.latest() {
+		if _, leads := m.Ends[stream]; leads && m.at.After(newest.at) {
+			newest = m
+		}
+	}
+	return newest.Cursors[stream]
+}

@@ -1,0 +1,351 @@
+// Package machine is the state machine of a cursor: the position of one consumer group in one part of a log.
+//
+// A [Cursor] leases offsets to members, takes their acknowledgements, and times redeliveries. It performs no I/O and reads
+// no clock, and is not safe for concurrent use. Times are Unix nanoseconds.
+//
+// Every offset through [Cursor.Last] is either complete or has a [Lease]. [Cursor.AppendChanges] encodes what has changed
+// since its last call, and [Apply] replays that.
+package machine
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// Settings is the part of a cursor's state that members do not change.
+type Settings struct {
+	Created time.Time  `json:"created"`
+	Topics  geo.Topics `json:"topics,omitempty"`
+	// AckWait is the duration of a lease. Backoff replaces it with one for each delivery, and repeats its last value.
+	AckWait time.Duration   `json:"ack_wait"`
+	Backoff []time.Duration `json:"backoff,omitempty"`
+	// MaxDeliver and MaxAckPending are unlimited unless they are positive.
+	MaxDeliver    int `json:"max_deliver,omitempty"`
+	MaxAckPending int `json:"max_ack_pending,omitempty"`
+	MaxWaiting    int `json:"max_waiting,omitempty"`
+	// Life and Turn identify the incarnation and the assignment for which the cursor was positioned.
+	Life   uint64 `json:"life,omitempty"`
+	Turn   uint64 `json:"turn,omitempty"`
+	Paused bool   `json:"paused,omitempty"`
+	// Limit is the last offset that may be delivered for the first time, or 0.
+	Limit geo.Offset `json:"limit,omitempty"`
+	// Inherited is the last offset that a JetStream consumer had passed when the cursor replaced it.
+	Inherited geo.Offset `json:"inherited,omitempty"`
+}
+
+// State is the state of a lease. The values are stored.
+type State uint8
+
+const (
+	complete State = iota
+	// InFlight means that a member has the message, or has asked for a later redelivery.
+	InFlight
+	// Due means that the message awaits its next delivery.
+	Due
+	// Exhausted means that the message has no deliveries left, and awaits its dead letter.
+	Exhausted
+)
+
+// Lease is the state of a message that is not acknowledged.
+type Lease struct {
+	State      State
+	Deliveries uint64
+	// Sequence is the cursor's sequence at the first delivery.
+	Sequence uint64
+	// Since is when the ack wait began.
+	Since int64
+}
+
+// Cursor is the state of one group on one part.
+type Cursor struct {
+	settings Settings
+	last     geo.Offset
+	sequence uint64
+	leases   map[geo.Offset]Lease
+	waiters  []string
+
+	// These are derived from leases.
+	due       []geo.Offset // in the order of redelivery
+	exhausted int
+	deadline  int64 // no lease expires earlier; 0 if none is in flight
+
+	newlyExhausted []geo.Offset
+	version        uint64
+	changed        changes
+	changedLeases  []geo.Offset
+}
+
+// New returns a cursor at the beginning of its log.
+func New(settings Settings) *Cursor {
+	return &Cursor{settings: settings, changed: everything}
+}
+
+// Settings returns the cursor's settings, which must not be modified.
+func (c *Cursor) Settings() *Settings { return &c.settings }
+
+// Last returns the highest offset that the cursor has passed.
+func (c *Cursor) Last() geo.Offset { return c.last }
+
+// Sequence returns the number of deliveries, including repeated ones.
+func (c *Cursor) Sequence() uint64 { return c.sequence }
+
+// Version returns a number that grows with each change, except those of SetWaiters.
+func (c *Cursor) Version() uint64 { return c.version }
+
+// Leases returns the messages that are not acknowledged. The map must not be modified.
+func (c *Cursor) Leases() map[geo.Offset]Lease { return c.leases }
+
+// Open returns the number of leases that count against MaxAckPending.
+func (c *Cursor) Open() int { return len(c.leases) - c.exhausted }
+
+// Deadline returns when Expire must be called next, or 0.
+func (c *Cursor) Deadline() int64 { return c.deadline }
+
+// Waiters returns the argument of SetWaiters.
+func (c *Cursor) Waiters() []string { return c.waiters }
+
+// SetWaiters records the inboxes that the next leader must notify.
+func (c *Cursor) SetWaiters(inboxes []string) {
+	if !slices.Equal(inboxes, c.waiters) {
+		c.waiters = inboxes
+		c.changed |= waitersChanged
+	}
+}
+
+// Configure replaces the settings. They also apply to the existing leases.
+func (c *Cursor) Configure(settings Settings) {
+	c.settings = settings
+	c.note(settingsChanged)
+	for _, offset := range slices.Clone(c.due) {
+		c.release(offset, c.leases[offset])
+	}
+	c.findDeadline()
+}
+
+// NextDue returns the offset of the next redelivery, if there is one.
+func (c *Cursor) NextDue() (geo.Offset, bool) {
+	if len(c.due) == 0 || c.settings.Paused {
+		return 0, false
+	}
+	return c.due[0], true
+}
+
+// Admits reports whether an offset after Last may be delivered now.
+func (c *Cursor) Admits(offset geo.Offset) bool {
+	s := &c.settings
+	full := s.MaxAckPending > 0 && c.Open() >= s.MaxAckPending
+	beyondLimit := s.Limit > 0 && offset > s.Limit
+	return !s.Paused && !full && !beyondLimit
+}
+
+// Deliver leases the offset from NextDue, or one that Admits accepts. The offsets between Last and the latter are passed.
+func (c *Cursor) Deliver(offset geo.Offset, now int64) {
+	c.sequence++
+	lease, repeated := c.leases[offset]
+	if !repeated {
+		lease.Sequence = c.sequence
+		c.last = offset
+	}
+	lease.State = InFlight
+	lease.Deliveries++
+	lease.Since = now
+	c.set(offset, lease)
+}
+
+// Pass completes the offsets after Last up to through, which have no message for the group.
+func (c *Cursor) Pass(through geo.Offset) {
+	if through > c.last {
+		c.last = through
+		c.note(positionChanged)
+	}
+}
+
+// Ack completes a message, if it has a lease.
+func (c *Cursor) Ack(offset geo.Offset) {
+	if _, leased := c.leases[offset]; leased {
+		c.set(offset, Lease{})
+	}
+}
+
+// Nak ends a delivery as failed, and reports whether the message was open.
+//
+// As in JetStream, a delay moves the start of the lease so that AckWait ends after it. A backoff step that is longer than
+// AckWait therefore adds the difference, for which clients compensate.
+func (c *Cursor) Nak(offset geo.Offset, delay time.Duration, now int64) bool {
+	lease := c.leases[offset]
+	switch {
+	case lease.State != InFlight && lease.State != Due:
+		return false
+	case delay <= 0:
+		c.release(offset, lease)
+	default:
+		lease.State = InFlight
+		lease.Since = now - int64(c.settings.AckWait) + int64(min(delay, maxDelay))
+		c.set(offset, lease)
+	}
+	return true
+}
+
+// maxDelay keeps times from overflowing.
+const maxDelay = 100 * 365 * 24 * time.Hour
+
+// Extend restarts the ack wait of a message in flight.
+func (c *Cursor) Extend(offset geo.Offset, now int64) {
+	if lease := c.leases[offset]; lease.State == InFlight {
+		lease.Since = now
+		c.set(offset, lease)
+	}
+}
+
+// Return takes back a delivery that no application has received. It does nothing if the message has been delivered again.
+func (c *Cursor) Return(offset geo.Offset, deliveries uint64) {
+	lease := c.leases[offset]
+	open := lease.State == InFlight || lease.State == Due
+	if open && deliveries > 0 && lease.Deliveries == deliveries {
+		lease.Deliveries--
+		c.release(offset, lease)
+	}
+}
+
+// expiryResolution is the least time between two searches for expired leases, each of which examines all.
+const expiryResolution = 5 * time.Millisecond
+
+// Expire ends the deliveries whose ack wait has passed.
+func (c *Cursor) Expire(now int64) {
+	if c.deadline == 0 || now < c.deadline {
+		return
+	}
+	var expired []geo.Offset
+	for offset, lease := range c.leases {
+		if lease.State == InFlight && c.expiry(lease) <= now {
+			expired = append(expired, offset)
+		}
+	}
+	slices.Sort(expired)
+	for _, offset := range expired {
+		c.release(offset, c.leases[offset])
+	}
+	c.findDeadline()
+	if c.deadline != 0 {
+		c.deadline = max(c.deadline, now+int64(expiryResolution))
+	}
+}
+
+// TakeExhausted returns the messages that have used their last delivery since the previous call.
+func (c *Cursor) TakeExhausted() []geo.Offset {
+	offsets := c.newlyExhausted
+	c.newlyExhausted = nil
+	return offsets
+}
+
+// Snapshot returns the state that a handover passes to another region.
+func (c *Cursor) Snapshot() group.Snapshot {
+	s := group.Snapshot{Last: c.last, Sequence: c.sequence}
+	for _, offset := range slices.Sorted(maps.Keys(c.leases)) {
+		lease := c.leases[offset]
+		p := group.Pending{Offset: offset, Deliveries: lease.Deliveries}
+		if lease.State == InFlight {
+			p.Since = time.Unix(0, lease.Since)
+		}
+		s.Pending = append(s.Pending, p)
+	}
+	return s
+}
+
+// Restore replaces the position and the leases.
+func (c *Cursor) Restore(s group.Snapshot) {
+	*c = Cursor{settings: c.settings, waiters: c.waiters, version: c.version, last: s.Last}
+	c.note(everything)
+	pending := uint64(len(s.Pending))
+	c.sequence = max(s.Sequence, pending) - pending
+	for _, p := range s.Pending {
+		c.sequence++
+		lease := Lease{State: InFlight, Deliveries: p.Deliveries, Sequence: c.sequence}
+		if p.Since.IsZero() {
+			c.release(p.Offset, lease)
+			continue
+		}
+		lease.Since = p.Since.UnixNano()
+		c.set(p.Offset, lease)
+	}
+}
+
+// release makes a message due, unless it has no deliveries left.
+func (c *Cursor) release(offset geo.Offset, lease Lease) {
+	lease.State = Due
+	if limit := c.settings.MaxDeliver; limit > 0 && lease.Deliveries >= uint64(limit) {
+		lease.State = Exhausted
+		c.newlyExhausted = append(c.newlyExhausted, offset)
+	}
+	c.set(offset, lease)
+}
+
+// set replaces or removes a lease, and updates the derived fields.
+func (c *Cursor) set(offset geo.Offset, lease Lease) {
+	if before := c.leases[offset].State; before != lease.State {
+		c.leave(offset, before)
+		c.enter(offset, lease.State)
+	}
+	switch {
+	case lease.State == complete:
+		delete(c.leases, offset)
+	case c.leases == nil:
+		c.leases = map[geo.Offset]Lease{offset: lease}
+	default:
+		c.leases[offset] = lease
+	}
+	if len(c.leases) == 0 {
+		c.deadline = 0
+	}
+	c.lowerDeadline(lease)
+	c.noteLease(offset)
+}
+
+func (c *Cursor) leave(offset geo.Offset, state State) {
+	switch {
+	case state == Exhausted:
+		c.exhausted--
+	case state == Due && c.due[0] == offset:
+		c.due = c.due[1:]
+	case state == Due:
+		at := slices.Index(c.due, offset)
+		c.due = slices.Delete(c.due, at, at+1)
+	}
+}
+
+func (c *Cursor) enter(offset geo.Offset, state State) {
+	switch state {
+	case Exhausted:
+		c.exhausted++
+	case Due:
+		c.due = append(c.due, offset)
+	}
+}
+
+func (c *Cursor) expiry(lease Lease) int64 {
+	wait := c.settings.AckWait
+	if steps := uint64(len(c.settings.Backoff)); steps > 0 {
+		wait = c.settings.Backoff[min(max(lease.Deliveries, 1), steps)-1]
+	}
+	return lease.Since + int64(wait)
+}
+
+func (c *Cursor) findDeadline() {
+	c.deadline = 0
+	for _, lease := range c.leases {
+		c.lowerDeadline(lease)
+	}
+}
+
+func (c *Cursor) lowerDeadline(lease Lease) {
+	if lease.State != InFlight {
+		return
+	}
+	if expiry := c.expiry(lease); c.deadline == 0 || expiry < c.deadline {
+		c.deadline = expiry
+	}
+}
