@@ -292,7 +292,7 @@ func TestPositionConsumerRespectsLimits(t *testing.T) {
 		maxAckPending, maxDeliver int
 		last                      geo.Offset
 		again                     uint64
-	}{{2, 0, 8, 0}, {1, 0, 5, 2}, {2, 1, 2, 4}} {
+	}{{2, 0, 8, 0}, {1, 0, 5, 2}, {2, 1, 8, 0}} {
 		cfg := billing
 		cfg.MaxAckPending, cfg.MaxDeliver = c.maxAckPending, c.maxDeliver
 		if err := errOf(replica.MakeConsumer(deadline(t), cfg)); err != nil {
@@ -490,7 +490,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 // A power failure may leave the state file empty, truncated or zeroed.
 func TestCorruptConsumerStateIsReset(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t, "us-east")
+	cfg := withoutCursors(testConfig(t, "us-east"))
 	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
 	producer := connect(t, b)

@@ -151,5 +151,6 @@ func Refusal(reason error) error { return virtual.Refusal(reason) }
 type emptyCatalog struct{ Catalog }
 
 func (emptyCatalog) Streams() []VirtualStream       { return nil }
+func (emptyCatalog) Groups() []*group.Definition    { return nil }
 func (emptyCatalog) Leader() string                 { return "" }
 func (emptyCatalog) Group(string) *group.Definition { return nil }

@@ -81,9 +81,9 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 		t.Errorf("returning another group's messages had the answer %q", answer)
 	}
 
-	// The count cannot be corrected here, but the message must not become a dead letter.
+	// A message whose only delivery is returned must not become a dead letter.
 	returnMessages(t, b.conn, "ONCE", b.expectDeliveries("ONCE", all, 1, 1, 1))
-	b.expectDeliveries("ONCE", all, 2, 2, 2)
+	b.expectDeliveries("ONCE", all, 1, 1, 1)
 }
 
 // Any broker may receive the request, but only the consumer's leader can take a delivery back.

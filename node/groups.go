@@ -8,6 +8,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/failover"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service/lifecycle"
@@ -19,6 +20,7 @@ type groupOperations interface {
 	admin.GroupService
 	admin.GroupRecoverer
 	admin.GroupAdopter
+	api.GroupDowngrader
 }
 
 // groupNode implements groups.Node, and tells the broker which consumers belong to groups.

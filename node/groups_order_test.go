@@ -237,9 +237,9 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 	c.awaitInOrder(t, 10)
 	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
-	w.awaitPart("ap-south", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.awaitPart("ap-south", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	close(c.resume)
-	c.await(t, 29)
+	c.awaitInOrder(t, 29)
 }
 
 // Without a key, related messages would be spread over several queues.

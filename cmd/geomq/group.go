@@ -13,6 +13,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 )
 
 func newGroup(a *app) *cobra.Command {
@@ -26,7 +27,8 @@ messages of all regions, and acknowledges the messages that it has processed.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newGroupCreate(a), newGroupAdopt(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a))
+	cmd.AddCommand(newGroupCreate(a), newGroupAdopt(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a),
+		newGroupDowngrade(a))
 	return cmd
 }
 
@@ -125,6 +127,26 @@ block file. The group keeps its position, and a later loss is reported again.` +
 	}
 	f.flags(cmd)
 	a.completeGroup(cmd, &f.connectionFlags)
+	return cmd
+}
+
+func newGroupDowngrade(a *app) *cobra.Command {
+	var f operationFlags
+	cmd := &cobra.Command{
+		Use:   "downgrade REGION",
+		Short: "Prepare a region's groups for release 0.4.0",
+		Long: `downgrade converts the groups in REGION to the JetStream consumers that 0.4.0
+uses, with their delivery counts and retry times. Members keep running. Without
+this step, 0.4.0 delivers all unacknowledged messages as new ones.
+
+To undo it, restart the region's nodes with this release.` + operationHelp,
+		Example: "  geomq group downgrade us-east --dry-run",
+		Args:    arguments("REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.runOperation(cmd, &f, api.DowngradeGroupsRequest{Region: geo.Region(args[0])})
+		},
+	}
+	f.flags(cmd)
 	return cmd
 }
 

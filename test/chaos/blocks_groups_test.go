@@ -14,15 +14,21 @@ import (
 	"geomq/internal/testkit"
 )
 
-// The server's consumer skips an entry whose checksum is wrong. After the repair, status reports the group that has passed the
+// A cursor finds an entry whose checksum is wrong, and waits for its repair.
+func TestGroupWaitsForCorruptEntry(t *testing.T) {
+	t.Parallel()
+	groupReadsCorruptEntry(t, "us-east", 1, false, true)
+}
+
+// A JetStream consumer skips an entry whose checksum is wrong. After the repair, status reports the group that has passed the
 // entry, and the command that it prints delivers the entry. A group that has not reached the entry is not reported.
 func TestGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
 	t.Parallel()
-	groupSkipsCorruptEntry(t, "us-east", 1, false)
+	groupReadsCorruptEntry(t, "us-east", 1, false, false)
 }
 
-// groupSkipsCorruptEntry damages us-east's log in the region in which a group then consumes it.
-func groupSkipsCorruptEntry(t *testing.T, region string, brokers int, compressed bool) {
+// groupReadsCorruptEntry damages us-east's log in the region in which a group then consumes it.
+func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed, cursors bool) {
 	const entries = 200
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
 		c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
@@ -41,6 +47,9 @@ func groupSkipsCorruptEntry(t *testing.T, region string, brokers int, compressed
 		shutDown(t, r, node) // empties the server's cache
 		r.Restart(t, node)
 		blockDamages["flipped bit"](t, fullBlocks(t, r, node, "us-east")[1], 3_000_001)
+	}
+	if !cursors {
+		run("group", "downgrade", region)
 	}
 	run("group", "create", "PASSED", "--topic", "orders.>")
 	run("group", "create", "IDLE", "--topic", "orders.>")
@@ -67,6 +76,11 @@ func groupSkipsCorruptEntry(t *testing.T, region string, brokers int, compressed
 			}
 			return nil
 		})
+	}
+	if cursors {
+		consumeUntil(func() bool { return len(received) == entries })
+		awaitCommandText(t, r, node, "may have skipped", false, "status")
+		return
 	}
 	consumeUntil(func() bool { return received[entries] || compressed && len(received) > 0 }) // it may wait at an unreadable file
 	out, _ := testkit.Run(t, "verify", "--admin", site.Admin)                                 // finds the damage

@@ -1,5 +1,7 @@
 package cluster
 
+import "slices"
+
 // LocalCursors is what a broker reports about its cursors.
 type LocalCursors interface {
 	SupportsCursors() bool
@@ -13,8 +15,10 @@ type CursorReports struct{ Reports *Reports }
 func (c CursorReports) Announce(local LocalCursors) { c.Reports.cursors = local }
 
 // CursorSupport returns how many other brokers supported cursors in their last report, and how many did not.
-func (c CursorReports) CursorSupport() (with, without int) {
-	for _, m := range c.Reports.latest() {
+func (c CursorReports) CursorSupport(others int) (with, without int) {
+	reports := c.Reports.latest()
+	slices.SortFunc(reports, func(a, b message) int { return b.at.Compare(a.at) })
+	for _, m := range reports[:min(others, len(reports))] { // any further ones have been replaced
 		if m.SupportsCursors {
 			with++
 		} else {

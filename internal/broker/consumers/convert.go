@@ -58,6 +58,14 @@ func (c *converter) run(ctx context.Context) error {
 		names = all
 		step = c.toJetStream
 	}
+	if len(names) == 0 {
+		return nil
+	}
+	if support == unanimous { // no consumer is paused unless its cursor can be stored
+		if err := c.prepare(ctx); err != nil {
+			return err
+		}
+	}
 	var failed error
 	for batch := range slices.Chunk(names, conversionBatch) {
 		if c.manager.support() != support || ctx.Err() != nil {
@@ -65,10 +73,24 @@ func (c *converter) run(ctx context.Context) error {
 		}
 		failed = cmp.Or(c.convert(ctx, batch, step), failed)
 	}
-	if failed == nil && len(names) > 0 {
+	if failed == nil {
 		c.manager.cfg.Log.Info("converted the consumers of groups", "log", c.id.String(), "groups", len(names), "cursors", support == unanimous)
 	}
 	return failed
+}
+
+func (c *converter) prepare(ctx context.Context) error {
+	if err := c.manager.service.Prepare(ctx); err != nil {
+		return err
+	}
+	return c.cursors.Commit(ctx)
+}
+
+// limitOf returns the limit that a group's worker has last set, or 0.
+func (c *converter) limitOf(name string) geo.Offset {
+	value, _ := c.converting.limits.Load(name)
+	limit, _ := value.(geo.Offset)
+	return limit
 }
 
 func (c *converter) convert(ctx context.Context, names []string, step func(context.Context, string) error) error {
@@ -100,10 +122,7 @@ func (c *converter) toCursor(ctx context.Context, name string) error {
 	case c.manager.support() != unanimous || !OfGroup(info.Config):
 		return c.cursors.Discard(ctx, name)
 	}
-	if err := c.manager.service.Prepare(ctx); err != nil {
-		return err
-	}
-	if _, _, err := c.cursors.Suspend(ctx, name); err != nil {
+	if _, _, err := c.cursors.Suspend(ctx, name, false); err != nil {
 		return err
 	}
 	if err := c.replaceConsumer(ctx, info); err != nil {
@@ -125,7 +144,7 @@ func (c *converter) replaceConsumer(ctx context.Context, info *server.ConsumerIn
 	if err != nil {
 		return err
 	}
-	if err := c.cursors.Import(ctx, info, state); err != nil {
+	if err := c.cursors.Import(ctx, info, state, c.limitOf(info.Name)); err != nil {
 		return err
 	}
 	return c.legacy.RemoveReplaced(ctx, info.Name)
@@ -135,22 +154,26 @@ func (c *converter) replaceConsumer(ctx context.Context, info *server.ConsumerIn
 // those messages are delivered again.
 const commitDelay = 50 * time.Millisecond
 
-// toJetStream replaces a cursor with a JetStream consumer. If that is interrupted before the consumer has its marks, the group's
-// worker positions it anew, without delivery counts.
+// toJetStream replaces a cursor with a JetStream consumer. The consumer gets its marks last.
 func (c *converter) toJetStream(ctx context.Context, name string) error {
-	_, err := c.legacy.Info(ctx, name)
-	if err == nil {
+	existing, err := c.legacy.Info(ctx, name)
+	if err == nil && (!OfGroup(existing.Config) || driver.LifeOf(existing.Config) > 0) {
 		return c.cursors.Discard(ctx, name)
 	}
-	if !errors.Is(err, ErrNoConsumer) {
+	if err != nil && !errors.Is(err, ErrNoConsumer) {
 		return err
 	}
-	info, state, err := c.cursors.Suspend(ctx, name)
+	info, state, err := c.cursors.Suspend(ctx, name, true)
 	if err != nil {
 		return err
 	}
 	if info == nil { // it has been removed
 		return c.cursors.Discard(ctx, name)
+	}
+	if existing == nil {
+		if _, err := c.legacy.Create(ctx, driver.ConfigOf(info.Config)); err != nil {
+			return errors.Join(err, c.cursors.Activate(ctx, name)) // if the consumer was created after all, it is paused
+		}
 	}
 	if err := c.restoreConsumer(ctx, info, state); err != nil {
 		return err
@@ -166,13 +189,15 @@ func (c *converter) restoreConsumer(ctx context.Context, info *server.ConsumerIn
 	if err != nil {
 		return err
 	}
-	if _, err := c.legacy.Create(ctx, driver.ConfigOf(info.Config)); err != nil {
-		return err
-	}
 	end := geo.Offset(stream.State.LastSeq)
 	target := driver.Target{Done: geo.Ranges(state.Done().Within(end)), Previous: state, End: end}
 	if state.Last > 0 {
 		if _, err := c.legacy.Position(ctx, info.Name, target); err != nil {
+			return err
+		}
+	}
+	if limit := c.limitOf(info.Name); limit > 0 {
+		if err := c.legacy.Limit(ctx, info.Name, limit); err != nil {
 			return err
 		}
 	}

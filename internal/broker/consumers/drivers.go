@@ -8,6 +8,8 @@ import (
 
 	"geomq/internal/broker/consumers/driver"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers/cursors"
@@ -16,26 +18,40 @@ import (
 
 // drivers finds the driver that has a consumer on one part.
 type drivers struct {
-	id      geo.CommitLog
-	manager *Manager
-	cursors cursors.Driver
-	legacy  legacy.Driver
-	// converting is held for writing while consumers change their driver, and for reading while legacy is used.
-	converting *sync.RWMutex
+	id         geo.CommitLog
+	manager    *Manager
+	cursors    cursors.Driver
+	legacy     legacy.Driver
+	converting *conversionState
+}
+
+// conversionState is locked for writing while consumers of a part change their driver, and for reading while legacy is used.
+type conversionState struct {
+	sync.RWMutex
+	limits sync.Map // has the limit of each consumer that has one, which JetStream does not report
 }
 
 func (m *Manager) driversOf(id geo.CommitLog) drivers {
 	lock, known := m.locks.Load(id)
 	if !known {
-		lock, _ = m.locks.LoadOrStore(id, new(sync.RWMutex))
+		lock, _ = m.locks.LoadOrStore(id, new(conversionState))
 	}
-	return drivers{id: id, manager: m, cursors: m.service.Driver(id), legacy: legacy.New(id, m.api), converting: lock.(*sync.RWMutex)}
+	return drivers{id: id, manager: m, cursors: m.service.Driver(id), legacy: legacy.New(id, m.api), converting: lock.(*conversionState)}
 }
 
 // isAbsent reports whether an error of the cursors means that the cursor does not exist. A leader that runs an earlier release
 // does not respond to them.
 func (d *drivers) isAbsent(err error) bool {
-	return errors.Is(err, ErrNoConsumer) || (errors.Is(err, cursors.ErrNoLeader) && !d.manager.usesCursors())
+	m := d.manager
+	switch {
+	case !errors.Is(err, cursors.ErrNoLeader):
+		return errors.Is(err, ErrNoConsumer)
+	case m.usesCursors():
+		return false
+	case !m.service.HasStateStream():
+		return true
+	}
+	return errors.Is(err, nats.ErrNoResponders) && m.Count(d.id.Stream()) == 0 // otherwise the part has an election
 }
 
 // isUndecided reports whether the cursors could not tell if they have a consumer.
@@ -77,6 +93,12 @@ func whileUndecided(ctx context.Context, attempt func() error) error {
 // electionTimeout limits the wait for a part's leader. Clients wait 5 s for a response.
 const electionTimeout = 3 * time.Second
 
+// isConverted reports, without a request, that no group has a JetStream consumer. Each copy of the part would have that.
+func (d *drivers) isConverted() bool {
+	store, err := d.manager.api.LocalStore(d.id.Stream())
+	return err == nil && d.manager.usesCursors() && len(driver.JetStreamGroups(store)) == 0
+}
+
 // create creates a consumer that neither driver has.
 func (d *drivers) create(ctx context.Context, cfg Config) (c Consumer, err error) {
 	d.converting.RLock()
@@ -94,6 +116,9 @@ func (d *drivers) create(ctx context.Context, cfg Config) (c Consumer, err error
 
 // list returns the consumers of both drivers.
 func (d *drivers) list(ctx context.Context) (all []Consumer, err error) {
+	if d.id.Log.Internal() {
+		return nil, nil
+	}
 	d.converting.RLock()
 	defer d.converting.RUnlock()
 	err = d.queryCursors(ctx, func() (err error) {
@@ -103,7 +128,7 @@ func (d *drivers) list(ctx context.Context) (all []Consumer, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.manager.usesCursors() && len(d.legacy.LocalNames()) == 0 {
+	if d.isConverted() {
 		return all, nil
 	}
 	others, err := d.legacy.Consumers(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/consumers/driver"
+	"geomq/internal/broker/consumers/legacy"
 	"geomq/internal/broker/gate"
 	"geomq/internal/broker/jsapi"
 )
@@ -67,6 +68,7 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	}
 	found := make(map[string]Consumer, len(all))
 	for _, c := range all {
+		c.Cursor = c.Cursor || found[c.Name].Cursor // during a conversion, the JetStream consumer has the state
 		found[c.Name] = l.withHeldPulls(c)
 	}
 	return found, nil
@@ -75,6 +77,9 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 // Consumer returns the named group consumer, or ErrNoConsumer.
 func (l *Log) Consumer(ctx context.Context, name string) (c Consumer, err error) {
 	err = l.do(ctx, func(d driver.Driver) (err error) {
+		if _, isLegacy := d.(legacy.Driver); isLegacy && l.isConverted() {
+			return ErrNoConsumer
+		}
 		c, err = d.Consumer(ctx, name)
 		return err
 	})
@@ -146,6 +151,11 @@ func (l *Log) MarkConsumer(ctx context.Context, name string, marks Marks) error 
 // LimitConsumer keeps a consumer from delivering messages after an offset, or removes that limit if the offset is 0. Unless the
 // consumer is a cursor, a limit must be renewed at least once a second.
 func (l *Log) LimitConsumer(ctx context.Context, name string, through geo.Offset) error {
+	if through > 0 {
+		l.converting.limits.Store(name, through)
+	} else {
+		l.converting.limits.Delete(name)
+	}
 	err := l.do(ctx, func(d driver.Driver) error { return d.Limit(ctx, name, through) })
 	return l.wrap("limit", name, err)
 }

@@ -25,7 +25,7 @@ type Node interface {
 // Cluster reports on the other brokers of a region.
 type Cluster interface {
 	// CursorSupport returns how many of them have announced that they support cursors, and how many that they do not.
-	CursorSupport() (with, without int)
+	CursorSupport(others int) (with, without int)
 	// Cursors returns the number of cursors on a stream that one of them leads.
 	Cursors(stream string) int
 }
@@ -96,11 +96,12 @@ const (
 )
 
 func (m *Manager) support() support {
-	with, without := m.cfg.Cluster.CursorSupport()
+	others := max(m.cfg.Brokers-1, 0)
+	with, without := m.cfg.Cluster.CursorSupport(others)
 	switch {
 	case without > 0 || !m.SupportsCursors():
 		return refused
-	case with >= m.cfg.Brokers-1:
+	case with == others:
 		return unanimous
 	}
 	return unknown
@@ -132,4 +133,9 @@ func (m *Manager) AcknowledgeAtCursor(ctx context.Context, id geo.CommitLog, nam
 		}
 		return err
 	})
+}
+
+// JetStreamInfo is like Info, but ignores cursors.
+func (m *Manager) JetStreamInfo(ctx context.Context, id geo.CommitLog, name string) (*server.ConsumerInfo, error) {
+	return legacy.New(id, m.api).Info(ctx, name)
 }

@@ -36,6 +36,8 @@ type Acked struct {
 	Deliveries uint64
 	// Redeliveries is the highest number of repeated deliveries of an entry in Open.
 	Redeliveries uint64
+	// Stored is the extent of the log at the time of this state. Only a cursor reports it.
+	Stored geo.Range
 }
 
 // Undone returns the sorted union of Open and GivenUp.

@@ -469,7 +469,7 @@ func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.
 	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
 	err = errors.Join(parallel(len(parts), func(i int) error {
-		if info, err := s.backingInfo(short, parts[i].Stream(), cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
+		if info, err := s.cfg.Consumers.JetStreamInfo(short, parts[i], cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
 			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
 		}
 		return nil

@@ -34,6 +34,7 @@ func (s *session) tick() {
 		s.sender = sender
 	}
 	now := time.Now()
+	s.tickedAt = now
 	s.dropAbandoned()
 	for _, src := range s.sources {
 		s.returnSurplus(src, now.Add(-surplusTimeout))
@@ -44,6 +45,18 @@ func (s *session) tick() {
 		s.tickDurable(now)
 	}
 	s.advance()
+}
+
+// quietGroup returns the session's group if its pull requests only wait for messages, and it has had a tick after a time. Its own
+// timer then serves all deadlines.
+func (s *session) quietGroup(after time.Time) *group.Definition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	onlyPulls := len(s.waiting) > 0 && s.cfg.DeliverSubject == "" && !s.servesFetches()
+	if onlyPulls && s.buffered == 0 && s.tickedAt.After(after) {
+		return s.group
+	}
+	return nil
 }
 
 func (s *session) tickDurable(now time.Time) {

@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -15,21 +16,38 @@ type groupMonitor struct {
 	srv     *Server
 	configs map[*group.Client]*server.ConsumerConfig // decoded once
 	active  map[*group.Definition]time.Time          // when a group last had members
+
+	// watched are those of all that had a deliver subject or an inactive threshold at selectedAt.
+	all, watched []*group.Definition
+	selectedAt   time.Time
 }
+
+// selectInterval is how soon a deliver subject is noticed that only a superseded definition has.
+const selectInterval = 2 * time.Second
 
 // tick reports whether there are push consumers to watch.
 func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 	catalog := m.srv.cfg.Catalog
-	// The maps are rebuilt on every tick, which drops the entries of deleted groups.
-	configs, active := m.configs, m.active
-	m.configs, m.active = map[*group.Client]*server.ConsumerConfig{}, map[*group.Definition]time.Time{}
 	if !m.srv.groups.isLeader() {
+		*m = groupMonitor{srv: m.srv}
 		return false
 	}
-	for _, g := range catalog.Groups() {
+	// The maps are rebuilt, which drops the entries of deleted groups.
+	configs, active := m.configs, m.active
+	m.active = map[*group.Definition]time.Time{}
+	groups := m.watched
+	if all := catalog.Groups(); !slices.Equal(all, m.all) || time.Since(m.selectedAt) > selectInterval {
+		groups = all
+		m.all = all
+		m.selectedAt = time.Now()
+		m.configs = make(map[*group.Client]*server.ConsumerConfig, len(configs))
+	}
+	m.watched = nil
+	for _, g := range groups {
 		if g.Deleted || g.Client == nil {
 			continue
 		}
+		watched := false
 		for _, client := range catalog.Clients(g) {
 			cfg := configs[client]
 			if cfg == nil {
@@ -39,10 +57,15 @@ func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 			if cfg.DeliverSubject != "" {
 				m.bind(client, cfg)
 				busy = true
+				watched = true
 			}
 		}
 		if threshold := m.configs[g.Client].InactiveThreshold; threshold > 0 && !g.Managed() {
 			m.expire(ctx, g, active[g], threshold)
+			watched = true
+		}
+		if watched {
+			m.watched = append(m.watched, g)
 		}
 	}
 	return busy
@@ -87,3 +110,30 @@ func (m *groupMonitor) expire(ctx context.Context, g *group.Definition, active t
 
 // membershipDelay covers the time until all regions know of a new member.
 const membershipDelay = 10 * time.Second
+
+// sweptSessions is the average number of quiet sessions that one tick maintains. That finds new parts, retried dead letters, and
+// clients that have unsubscribed without disconnecting.
+const sweptSessions = 32
+
+// sessionMonitor maintains the sessions. It belongs to the goroutine that runs Server.serve.
+type sessionMonitor struct {
+	srv    *Server
+	groups []*group.Definition // as of the last tick
+}
+
+// tick reports whether there are sessions.
+func (m *sessionMonitor) tick() (busy bool) {
+	catalog := m.srv.cfg.Catalog
+	groups := catalog.Groups()
+	redefined := !slices.Equal(groups, m.groups)
+	m.groups = groups
+	sessions := m.srv.allSessions()
+	due := time.Now().Add(-time.Duration(len(sessions)/sweptSessions) * tickInterval)
+	for _, one := range sessions {
+		g := one.quietGroup(due)
+		if g == nil || (redefined && catalog.Group(g.Name) != g) {
+			one.tick()
+		}
+	}
+	return len(sessions) > 0
+}

@@ -134,6 +134,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 		return err
 	}
 	intercepted, groups := map[string]bool{}, groupMonitor{srv: s}
+	sessions := sessionMonitor{srv: s}
 	released := false
 	var acks batchedAcks
 	app, err := s.cfg.API.Server().LookupAccount(datadir.AppAccount)
@@ -178,10 +179,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 		s.members.removeExpired(time.Now())
 		s.members.announceDepartures(s)
 		busy := groups.tick(ctx) || !released
-		for _, one := range s.allSessions() {
-			one.tick()
-			busy = true
-		}
+		busy = sessions.tick() || busy
 		if busy {
 			timer.Reset(tickInterval)
 		} else {

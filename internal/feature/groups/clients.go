@@ -74,7 +74,7 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, start g
 	}
 	// A replica that does not exist yet gets its consumer later.
 	stored := slices.DeleteFunc(on, func(log *logs.Log) bool {
-		_, err := log.Lookup(ctx)
+		_, err := a.of(log).recentLookup(ctx)
 		return err != nil
 	})
 	if !g.Ephemeral() {

@@ -40,7 +40,7 @@ type consumer struct {
 	order         orderState
 	stall         stallMonitor
 	adoption      adoptionState
-	watchdog      ackWatchdog
+	watchdog      watchedAcks
 	events        idleState
 	// reportedMembers is set if the latest report said that this region has members.
 	reportedMembers bool

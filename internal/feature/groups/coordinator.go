@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -87,7 +88,8 @@ func New(deps Deps) *Coordinator {
 type groupLog struct {
 	*logs.Log
 	coord   *Coordinator
-	arrival arrival // replicas only
+	arrival arrival                  // replicas only
+	found   atomic.Pointer[foundLog] // a cache for recentLookup
 
 	mu             sync.Mutex                  // guards the maps below, which are keyed by group
 	problems       map[string]string           // why reconciliation fails
@@ -108,6 +110,32 @@ func (c *Coordinator) of(log *logs.Log) *groupLog {
 		c.logs[log.ID] = s
 	}
 	return s
+}
+
+type foundLog struct {
+	logs.Stored
+	at time.Time
+}
+
+// recentLookup is like Lookup, but may return a result of the last second. A lookup is a request in a cluster, and applications
+// create their groups by the hundred.
+func (l *groupLog) recentLookup(ctx context.Context) (logs.Stored, error) {
+	if found := l.found.Load(); found != nil && time.Since(found.at) < time.Second {
+		return found.Stored, nil
+	}
+	held, err := l.Lookup(ctx)
+	if err == nil {
+		l.found.Store(&foundLog{held, time.Now()})
+	}
+	return held, err
+}
+
+func (l *groupLog) hasConsumer(ctx context.Context, name string) bool {
+	held, err := l.recentLookup(ctx)
+	if err == nil {
+		_, err = held.Consumer(ctx, name)
+	}
+	return err == nil
 }
 
 // ForgetLog drops the state of a log that was removed from this node.

@@ -41,6 +41,9 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 		return false, true, nil
 	}
 	if q := w.duplicates.queries[g]; q == nil || q.life != p.Life || w.arrivedSince(w.duplicates.began) {
+		if len(w.duplicateQuery(g, *p).processed) == 0 {
+			return false, true, nil
+		}
 		if ready, err := w.searchDuplicates(ctx, g, state, *p); !ready {
 			return false, false, err
 		}
@@ -94,7 +97,10 @@ func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, s
 	}
 	for _, other := range w.on {
 		// An ordered group must search after it has finished the earlier logs.
-		if share := w.share(other); other != g && other.Scope == group.Once && !other.Ordered && w.consumers[other.Name].Paused && share.Turn.Region == w.Region {
+		if other == g || other.Scope != group.Once || other.Ordered || !w.consumers[other.Name].Paused {
+			continue
+		}
+		if share := w.share(other); share.Turn.Region == w.Region {
 			queries[other] = w.duplicateQuery(other, share.Progress)
 		}
 	}

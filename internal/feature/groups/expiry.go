@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
@@ -57,7 +58,8 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	if !state.informed && e.Version > 0 { // until other regions have been queried, only the first sample is taken
 		return e, nil
 	}
-	extent, err := w.held.Extent(ctx)
+	c := w.consumers[g.Name]
+	extent, err := offsetsSince(ctx, w, c, &state.acked)
 	if err != nil {
 		return e, err
 	}
@@ -74,13 +76,16 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
 	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
 		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
+		if c.Cursor && c.Pending == 0 {
+			ahead.Last = 0
+		}
 		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
 			return before.Expiry, err
 		}
 		s.Pending = m.matching
 	}
 	if e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed {
-		if err := verifySample(ctx, w, g.Name, &s, extent.Epochs, here.Life == before.Life); err != nil {
+		if err := verifySample(ctx, w, g.Name, &s, here.Life == before.Life); err != nil {
 			return before.Expiry, err
 		}
 	}
@@ -94,6 +99,15 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		e.Version++
 	}
 	return e, nil
+}
+
+// offsetsSince returns the log's offsets as of a time that is not before acked.
+func offsetsSince(ctx context.Context, w *logWorker, c broker.Consumer, acked *broker.Acked) (geo.Range, error) {
+	if c.Cursor && w.log.known {
+		return geo.Range{First: max(acked.Stored.First, w.log.offsets.First), Last: max(acked.Stored.Last, w.log.offsets.Last)}, nil
+	}
+	extent, err := w.held.Extent(ctx)
+	return geo.Range{First: extent.First, Last: extent.Last}, err
 }
 
 // track updates the matching offsets among pending, and returns their first range within ahead.
@@ -113,8 +127,12 @@ func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, 
 }
 
 // verifySample removes everything from s that could cause a false alarm.
-func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample, epochs geo.Epochs, active bool) error {
-	explained, err := w.held.Explained(ctx, epochs)
+func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample, active bool) error {
+	extent, err := w.held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	explained, err := w.held.Explained(ctx, extent.Epochs)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/broker"
@@ -16,19 +17,23 @@ import (
 //
 //   - Its definition or its shared state changes.
 //   - A member joins, leaves or cancels a delivery.
-//   - The logState changes, for example because a message was stored.
+//   - The logState changes. A new message is an event only for the cursors whose filters it matches.
 //
-// JetStream does not announce that a pull request has arrived or expired, so the worker still lists the consumers every few
-// seconds. That sweep reconciles the idle ones too, and logs a warning if it finds work that an event should have started.
+// Nothing announces that a pull request has arrived or expired, so the worker still lists the consumers every few seconds. It
+// then also sweeps some idle ones: it reconciles them, and logs a warning if it finds work that an event should have started.
 
-// idleAfter is how long after its last event a consumer must have been listed to become idle. It covers the delay of the
+// sweptCursors is the number of idle cursors that are swept after each listing.
+const sweptCursors = 32
+
+// idleAfter is how long after its last event a JetStream consumer must have been listed to become idle. It covers the delay of the
 // consumer's state file, and the timeouts that follow a pause.
 const idleAfter = finishTimeout
 
 // idleState tracks the events of one consumer.
 type idleState struct {
-	eventAt time.Time
-	version uint64 // of the shared state, as of the last round
+	eventAt        time.Time
+	version        uint64 // of the shared state, as of the last round
+	mayHaveChanged bool   // version must be read again
 
 	idle bool
 	// While the consumer is idle, info is its state in the listing of that time.
@@ -47,7 +52,6 @@ func (c *consumer) leaveIdle() {
 		c.members = time.Now() // as in each of the skipped rounds
 	}
 	c.events.idle = false
-	c.watchdog.endSuspension()
 }
 
 // logState has the inputs of a reconciliation that all groups of a log share, so that a round reads them only once.
@@ -57,7 +61,6 @@ type logState struct {
 	holders, consumers, silent []geo.Region
 	linkPaused                 bool
 
-	shares     uint64 // see Positions.changeCount
 	offsets    geo.Range
 	incomplete string // why the local copy may lack messages
 }
@@ -70,35 +73,60 @@ func readLogState(ctx context.Context, w *logWorker) logState {
 	table, _ := w.coord.Regions.States()
 	return logState{
 		known: err == nil, states: table, holders: w.Regions(), consumers: w.ConsumerRegions(), silent: w.coord.Regions.Silent(),
-		linkPaused: w.coord.Workers.LinkPaused(w.Log), shares: w.coord.Positions.changeCount(),
-		offsets: geo.Range{First: extent.First, Last: extent.Last}, incomplete: whyIncomplete(w),
+		linkPaused: w.coord.Workers.LinkPaused(w.Log),
+		offsets:    geo.Range{First: extent.First, Last: extent.Last}, incomplete: whyIncomplete(w),
 	}
 }
 
 // logChanges are the differences between two logStates.
 type logChanges struct {
-	regions  bool // an input of the assignments
-	messages bool
-	shares   bool // the shared state of some group
+	regions    bool // an input of the assignments
+	messages   bool
+	incomplete bool
 }
 
 func (s *logState) since(before *logState) logChanges {
 	if !s.known || !before.known {
-		return logChanges{regions: true, messages: true, shares: true}
+		return logChanges{regions: true, messages: true, incomplete: true}
 	}
 	sameHolders := slices.Equal(s.holders, before.holders) && slices.Equal(s.consumers, before.consumers)
 	sameHealth := maps.Equal(s.states, before.states) && slices.Equal(s.silent, before.silent)
 	return logChanges{
-		regions:  !sameHolders || !sameHealth || s.linkPaused != before.linkPaused,
-		messages: s.offsets != before.offsets || s.incomplete != before.incomplete,
-		shares:   s.shares != before.shares,
+		regions:    !sameHolders || !sameHealth || s.linkPaused != before.linkPaused,
+		messages:   s.offsets != before.offsets,
+		incomplete: s.incomplete != before.incomplete,
 	}
 }
 
-// affect reports whether the changes to the log are an event for a consumer.
-func (c logChanges) affect(state *consumer) bool {
+// concern reports whether the changes to the log may be an event for a consumer.
+func (c logChanges) concern(state *consumer) bool {
 	running := state.pausedSince.IsZero()
-	return c.regions || (c.messages && running)
+	return c.regions || (running && (c.messages || c.incomplete))
+}
+
+// isAffected is like concern, but asks an idle cursor whether it has new messages.
+func (r reconciler) isAffected(c logChanges) bool {
+	if !c.concern(r.state) {
+		return false
+	}
+	asks := r.state.events.idle && r.state.events.info.Cursor && !c.regions && !c.incomplete && r.held.CommitLog != nil
+	return !asks || r.held.AckedStamp(r.g.Name) != r.state.stamp
+}
+
+// noteSharedChanges marks the consumers whose shared state may have changed since the previous round.
+func noteSharedChanges(w *logWorker) {
+	stream := w.ID.Stream()
+	selected := func(k PositionKey) bool { return w.hasOrdered || strings.HasPrefix(string(k.Part), stream) }
+	names, version, complete := w.coord.Positions.changedSince(w.sharesVersion, selected)
+	w.sharesVersion = version
+	if !complete {
+		names = slices.Collect(maps.Keys(w.known))
+	}
+	for _, name := range names {
+		if state := w.known[name]; state != nil {
+			state.events.mayHaveChanged = true
+		}
+	}
 }
 
 // version returns a number that changes with the shared state on which the consumer depends.
@@ -109,30 +137,59 @@ func (r reconciler) version() uint64 {
 	return r.coord.Positions.version(PositionKey{Group: r.g.Name, Part: r.g.PartOf(r.ID, r.Region)})
 }
 
-// staysIdle records the consumer's events since the previous round, and reports whether this round can skip it.
-func (r reconciler) staysIdle(changes logChanges) bool {
+// noteEvents wakes the consumer if it has had an event since the previous round.
+func (r reconciler) noteEvents(changes logChanges) {
 	events := &r.state.events
 	version := events.version
-	if changes.shares {
+	if events.mayHaveChanged {
+		events.mayHaveChanged = false
 		version = r.version()
 	}
-	if version != events.version || r.state.revision != r.g.Revision || changes.affect(r.state) {
+	if version != events.version || r.state.revision != r.g.Revision || r.isAffected(changes) {
 		events.version = version
 		r.state.wake()
 	}
-	return events.idle && events.listed.Equal(r.listed) && !r.listingDue() && !r.state.watchdog.resumed()
+}
+
+// staysIdle reports whether a full round can skip an idle consumer. index is its place among the groups of the log.
+func (r reconciler) staysIdle(ctx context.Context, index int) bool {
+	events := &r.state.events
+	if events.listed.Equal(r.listed) {
+		return true
+	}
+	swept := (index+r.listings)%((len(r.on)+sweptCursors-1)/sweptCursors) == 0
+	if swept || !events.info.Cursor || r.held.CommitLog == nil {
+		return false
+	}
+	now, err := r.held.Consumer(ctx, r.g.Name)
+	if err != nil || forReconciling(now) != forReconciling(events.info) {
+		return false
+	}
+	events.listed = r.listed
+	return true
+}
+
+// forReconciling removes the details of a consumer's state that do not affect its next step or its report.
+func forReconciling(c broker.Consumer) broker.Consumer {
+	c.Inside = 0
+	c.Waiting = min(c.Waiting, 1)
+	if c.Paused {
+		c.Pending = 0
+	}
+	return c
 }
 
 // maybeIdle makes the consumer idle if only an event can give it more work. c and v are the inputs of its latest step.
 func (r reconciler) maybeIdle(c broker.Consumer, v *group.View) {
 	state := r.state
-	if r.listed.Sub(state.events.eventAt) < idleAfter || !state.atRest(c, v) || state.awaitsTimeout(c, r.began) {
+	recent := !c.Cursor && r.listed.Sub(state.events.eventAt) < idleAfter
+	starting := r.began.Sub(r.started) <= membershipDelay && v.Progress.Turn.Region != v.Self
+	if recent || starting || !state.atRest(c, v) || state.awaitsTimeout(r.g, c, r.began) {
 		return
 	}
 	state.events.idle = true
 	state.events.info = c
 	state.events.listed = r.listed
-	state.watchdog.suspend(r.rounds.overdue)
 }
 
 // atRest reports whether the consumer is paused for another region, or has finished all its messages.
@@ -145,13 +202,13 @@ func (c *consumer) atRest(info broker.Consumer, v *group.View) bool {
 	case v.Progress.Turn.Region != v.Self:
 		return info.Paused
 	}
-	return !info.Paused && info.Pending == 0 && info.Deliveries == c.acked.Deliveries
+	return !info.Paused && info.Pending == 0 && c.stamp.Backlog == 0 && info.Deliveries == c.acked.Deliveries
 }
 
 // awaitsTimeout reports whether the consumer's next step or report can change just because time passes.
-func (c *consumer) awaitsTimeout(info broker.Consumer, reconciled time.Time) bool {
+func (c *consumer) awaitsTimeout(g *group.Definition, info broker.Consumer, reconciled time.Time) bool {
 	membersMayExpire := info.Waiting == 0 && c.reportedMembers
-	newlyAssigned := reconciled.Sub(c.since) < memberTimeout
+	newlyAssigned := g.Client == nil && reconciled.Sub(c.since) < memberTimeout
 	return membersMayExpire || newlyAssigned || !c.stall.since.IsZero() || !c.expiry.suspectedAt.IsZero()
 }
 
@@ -160,13 +217,13 @@ func (r reconciler) checkSweep(ctx context.Context, c broker.Consumer, v *group.
 	step := group.Next(*v)
 	was := r.state.events.info
 	if step == group.Rest && c.Deliveries <= was.Deliveries {
-		return // the position may still have passed other topics, which JetStream does at the next pull request
+		return // the position may still have passed other topics, which is not an event
 	}
 	// An event may have happened since the round began, and only the listing shows that another node has changed the consumer.
 	now := readLogState(ctx, r.logWorker)
 	switch {
 	case !v.Here.Exists || c.Paused != was.Paused || c.Marks != was.Marks || c.Delivered < was.Delivered:
-	case r.version() != r.state.events.version || now.since(&r.log).affect(r.state):
+	case r.version() != r.state.events.version || now.since(&r.log).concern(r.state):
 	default:
 		r.Logger.Warn("an idle consumer group was updated late", "group", r.g.Name, "step", step, "missed_event", true)
 	}

@@ -200,8 +200,7 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 	name := "create its consumers in " + string(o.Config.Region)
 	return s.Do(ctx, name, uint64(len(on)), "other regions create theirs when they receive the definition", func(ctx context.Context, done func(uint64)) error {
 		for i, log := range on {
-			exists := func() bool { return o.hasConsumer(ctx, log, g.Name) }
-			if !sys.Poll(ctx, o.consumerPollInterval(), exists) {
+			if !o.awaitConsumer(ctx, log, g.Name) {
 				return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", api.ErrNotReady, log.ID, g.Name)
 			}
 			done(uint64(i + 1))
@@ -210,25 +209,18 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 	})
 }
 
-// consumerPollInterval is longer in a cluster, where each poll is a broker request: hundreds of polling operations
-// would starve consumer creation.
-func (o Operations) consumerPollInterval() time.Duration {
-	if o.Role.SharesStreams() {
-		return 4 * createPollInterval
+// awaitConsumer reports whether the consumer exists before ctx ends. In a cluster it queries the broker, because another node may
+// create it. It backs off, because hundreds of polling operations would starve that.
+func (o Operations) awaitConsumer(ctx context.Context, log *logs.Log, name string) bool {
+	l := o.of(log)
+	backoff := sys.Backoff{Min: createPollInterval / 5, Max: 2 * createPollInterval}
+	for !l.isCreated(name) {
+		if o.Role.SharesStreams() && l.hasConsumer(ctx, name) {
+			return true
+		}
+		if !sys.Sleep(ctx, backoff.Next()) {
+			return false
+		}
 	}
-	return createPollInterval / 10
-}
-
-// hasConsumer reports whether the consumer exists. In a cluster it queries the broker, because another node may have
-// created it.
-func (o Operations) hasConsumer(ctx context.Context, log *logs.Log, name string) bool {
-	if made := o.of(log).isCreated(name); made || !o.Role.SharesStreams() {
-		return made
-	}
-	held, err := log.Lookup(ctx)
-	if err != nil {
-		return false
-	}
-	_, err = held.Consumer(ctx, name)
-	return err == nil
+	return true
 }

@@ -70,8 +70,9 @@ type Positions struct {
 	byName      []*group.Definition                       // sorted by name; copy on write
 	shares      map[string]map[group.Part]*versionedShare // keyed by group
 	changes     uint64
-	changed     sys.Notifier // notified when a definition or an assignment changes
-	dirty       sys.Signal   // signals changes to send
+	recent      [recentChanges]*versionedShare // a ring of the parts that changes has counted
+	changed     sys.Notifier                   // notified when a definition or an assignment changes
+	dirty       sys.Signal                     // signals changes to send
 
 	carriers map[geo.Region]bool // the Carries of each region's latest update
 
@@ -175,13 +176,14 @@ func (pos *Positions) Shares(name string) []Share {
 }
 
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
-// region.
-func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) {
+// region. It returns the part's versions before and after that.
+func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) (before, after uint64) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	backlog.Current = p.Turn.Region == pos.self
 	s := Share{PositionKey: k, Progress: p, Backlog: backlog}
 	if known := pos.shares[k.Group][k.Part]; known != nil {
+		before = known.any
 		s.Members = known.Members
 		if p.Turn.Region != pos.self {
 			s.Backlog = known.backlogFor(p)
@@ -189,6 +191,10 @@ func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, back
 	}
 	s.Members = with(s.Members, pos.self, members)
 	pos.merge(s, true)
+	if known := pos.shares[k.Group][k.Part]; known != nil {
+		after = known.any
+	}
+	return before, after
 }
 
 // AddProgress merges p into a part, and leaves its members and backlog unchanged.
@@ -220,6 +226,7 @@ func (pos *Positions) merge(s Share, own bool) {
 	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
 	}
+	pos.recent[pos.changes%recentChanges] = known
 	pos.changes++
 	known.any = pos.changes
 	if own {

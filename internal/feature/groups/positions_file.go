@@ -120,7 +120,7 @@ func (pos *Positions) takeUnsaved(whole bool) (s stored, isWhole bool) {
 // collect returns the named definitions, and the shares that changed after a sequence number. mu must be held.
 func (pos *Positions) collect(names []string, after uint64) stored {
 	s := stored{Sources: map[string]control.Source{}, Revision: pos.horizon.Revision}
-	s.Shares = pos.sorted(func(share *versionedShare) bool { return share.any > after })
+	s.Shares = pos.sortedSince(after, func(share *versionedShare) bool { return share.any > after })
 	for _, name := range names {
 		d := pos.definitions[name]
 		if d == nil {

@@ -30,11 +30,23 @@ type Update struct {
 // Cursor marks the changes that have been sent to a region.
 type Cursor struct{ own, any uint64 }
 
-// changeCount returns a number that grows with each change to any part.
-func (pos *Positions) changeCount() uint64 {
+// recentChanges is the number of changes that changedSince can list.
+const recentChanges = 8192
+
+// changedSince returns the groups whose state has changed after a version, and the current version. If there were too many
+// changes, complete is false.
+func (pos *Positions) changedSince(version uint64, selected func(PositionKey) bool) (groups []string, current uint64, complete bool) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	return pos.changes
+	if pos.changes-version > recentChanges {
+		return nil, pos.changes, false
+	}
+	for ; version < pos.changes; version++ {
+		if key := pos.recent[version%recentChanges].PositionKey; selected(key) {
+			groups = append(groups, key.Group)
+		}
+	}
+	return groups, pos.changes, true
 }
 
 // version returns a number that grows with each change to a part.
@@ -66,16 +78,33 @@ func (pos *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	next = Cursor{own: pos.changes, any: c.any}
+	since := c.own
 	if all {
+		since = c.any
 		next.any = pos.changes
 	}
-	fresh := pos.sorted(func(s *versionedShare) bool { return s.own > c.own || (all && s.any > c.any) })
+	fresh := pos.sortedSince(since, func(s *versionedShare) bool { return s.own > c.own || (all && s.any > c.any) })
 	for len(fresh) > 0 {
 		page := pos.page(fresh)
 		messages = append(messages, encode(page))
 		fresh = fresh[len(page.Shares):]
 	}
 	return messages, next
+}
+
+// sortedSince is like sorted for a condition that only holds for parts that have changed after a version.
+func (pos *Positions) sortedSince(version uint64, which func(*versionedShare) bool) (found []Share) {
+	if version == 0 || pos.changes-version > recentChanges {
+		return pos.sorted(which)
+	}
+	for ; version < pos.changes; version++ {
+		s := pos.recent[version%recentChanges]
+		if s.any == version+1 && which(s) && pos.shares[s.Group][s.Part] == s {
+			found = append(found, s.Share)
+		}
+	}
+	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
+	return found
 }
 
 // sorted requires mu to be held.

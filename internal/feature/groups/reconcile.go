@@ -34,9 +34,9 @@ func (r reconciler) update(ctx context.Context) error {
 		return err
 	}
 	err := r.reconcile(ctx)
-	// The client of a new ephemeral group may fetch only once, as soon as the consumer is reported. So the consumer is
-	// also started before that.
-	if err == nil && r.g.Ephemeral() && !r.isCreated(r.g.Name) {
+	// The client of a new group waits until it delivers, and may fetch only once. So the consumer is also started before it is
+	// reported.
+	if err == nil && !r.g.Deleted && !r.isCreated(r.g.Name) && (r.g.Ephemeral() || r.state.step == group.Make) {
 		err = r.reconcile(ctx)
 	}
 	if _, exists := r.consumers[r.g.Name]; exists && !r.g.Deleted {
@@ -144,7 +144,7 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	}
 	state.informed = r.hasSynced(g)
 	share, view := r.view(g, state, c, exists)
-	state.watchdog.start(r.held, r.coord.Positions, share.PositionKey, &view)
+	state.watchdog.start(r.held, share.PositionKey, &view)
 	if err := r.completeView(ctx, share, &view); err != nil {
 		return err
 	}
@@ -159,7 +159,11 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	backlog, blocked := countBacklog(r.logWorker, g, state, c, view)
 	backlog.Stuck = r.reportStuck(blocked)
 	state.reportedMembers = time.Since(state.members) < memberTimeout
-	r.coord.Positions.Report(share.PositionKey, next, state.reportedMembers, backlog)
+	before, after := r.coord.Positions.Report(share.PositionKey, next, state.reportedMembers, backlog)
+	sameMembers := slices.Contains(share.Members, r.Region) == state.reportedMembers
+	if before == state.events.version && sameMembers && !g.Ordered { // the report has changed no input of the next step
+		state.events.version = after
+	}
 	r.maybeIdle(c, &view)
 	return nil
 }
@@ -191,7 +195,7 @@ func (r reconciler) completeView(ctx context.Context, share Share, view *group.V
 // consumerInfo returns the broker's state of the consumer.
 func (r reconciler) consumerInfo(ctx context.Context) (c broker.Consumer, exists bool, err error) {
 	name := r.g.Name
-	if r.state.moved || (r.consumers[name].Cursor && !r.sweep) { // asking a cursor is cheap
+	if r.state.moved || r.consumers[name].Cursor { // asking a cursor is cheap
 		c, err = r.held.Consumer(ctx, name)
 		switch {
 		case err == nil:

@@ -33,19 +33,23 @@ const (
 // logWorker reconciles the groups' consumers on one log. It runs on the log's leader.
 type logWorker struct {
 	*groupLog
-	all, on    []*group.Definition // all known groups, and those that consume the log
-	started    time.Time
-	held       logs.Stored
-	end        geo.Offset
-	ended      time.Time // when end was last refreshed without a listing
-	listed     time.Time // when consumers was listed; zero forces a refresh
-	activeAt   time.Time // last member activity
-	log        logState  // as of the latest full round
-	rounds     roundMonitor
-	duplicates roundSearch
-	acks       *ackRouter
-	consumers  map[string]broker.Consumer
-	known      map[string]*consumer
+	all, on       []*group.Definition // all known groups, and those that consume the log
+	states        []*consumer         // for each group in on
+	hasOrdered    bool                // on has an ordered group
+	sharesVersion uint64              // of Positions, as of the latest round
+	listings      int
+	started       time.Time
+	held          logs.Stored
+	end           geo.Offset
+	ended         time.Time // when end was last refreshed without a listing
+	listed        time.Time // when consumers was listed; zero forces a refresh
+	activeAt      time.Time // last member activity
+	log           logState  // as of the latest full round
+	watchdog      *ackWatchdog
+	duplicates    roundSearch
+	acks          *ackRouter
+	consumers     map[string]broker.Consumer
+	known         map[string]*consumer
 }
 
 // Work reconciles the groups of a log that this node leads, until ctx is cancelled.
@@ -59,11 +63,12 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	defer w.pauseOnExit()
 	defer l.clearReports()
 	defer w.stopWatching()
-	w.rounds.progress()
+	w.watchdog = newAckWatchdog(c.Positions)
 	w.acks = newAckRouter(l)
 	var routing sync.WaitGroup
 	defer routing.Wait()
 	routing.Go(func() { w.acks.run(ctx) })
+	routing.Go(func() { w.watchdog.run(ctx) })
 	left := w.subscribe(ctx, func(_, name string) string { return group.Left(name) })
 	cancelled := w.subscribe(ctx, group.CancelSubject)
 	deadLetter := w.subscribe(ctx, group.DeadLetterSubject)
@@ -79,7 +84,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		}
 		all = false
 		var quick <-chan time.Time
-		if slices.ContainsFunc(w.on, w.inTransition) {
+		if w.inTransition() {
 			quick = time.After(quickInterval)
 		}
 		w.acks.wake.Notify() // an assignment may have changed
@@ -112,7 +117,14 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-func (w *logWorker) inTransition(g *group.Definition) bool { return w.known[g.Name].inTransition(g) }
+func (w *logWorker) inTransition() bool {
+	for i, state := range w.states {
+		if !state.events.idle && state.inTransition(w.on[i]) {
+			return true
+		}
+	}
+	return false
+}
 
 func (w *logWorker) stopWatching() {
 	for name, state := range w.known {
@@ -134,7 +146,7 @@ func (w *logWorker) pauseOnExit() {
 	defer cancel()
 	var running []string
 	for name, c := range w.consumers {
-		if !c.Paused {
+		if !c.Paused || w.known[name].moved {
 			running = append(running, name)
 		}
 	}
@@ -144,48 +156,77 @@ func (w *logWorker) pauseOnExit() {
 // round reconciles all groups that are not idle, or only those that have changed, and reports whether any group needs further rounds.
 func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (active bool) {
 	if !slices.Equal(definitions, w.all) {
-		w.all, w.on = definitions, nil
-		for _, g := range definitions {
-			if settings := w.coord.consumes(w.Log, g); settings != nil {
-				w.on = append(w.on, settings)
-			}
-		}
-		w.forgetOthers()
+		w.setDefinitions(definitions)
 	}
 	w.duplicates = roundSearch{}
 	before := w.log
 	if all && len(w.on) > 0 {
-		w.rounds.progress()
-		defer w.rounds.progress()
 		w.log = readLogState(ctx, w)
 	}
 	changes := w.log.since(&before)
-	changes.shares = changes.shares || !all // a new assignment may have started this round
+	noteSharedChanges(w)
+	if all && w.log.known && w.listingDue() {
+		w.listed = time.Time{}
+		_ = w.list(ctx) // each reconciliation repeats it, and reports the error
+	}
 	var probeErr error
-	for _, g := range w.on {
-		state := w.known[g.Name]
-		if state == nil {
-			state = &consumer{moved: w.coord.Role.SharesStreams()}
-			w.known[g.Name] = state
-		}
+	complete := all
+	for i, g := range w.on {
+		state := w.states[i]
 		if g.Deleted && state.revision == g.Revision {
 			continue
 		}
 		active = true
 		probeErr = cmp.Or(probeErr, state.probeErr)
 		r := reconciler{logWorker: w, g: g, state: state}
-		if r.staysIdle(changes) {
+		r.noteEvents(changes)
+		if state.events.idle && (!all || r.staysIdle(ctx, i)) {
 			continue
 		}
-		changed := state.revision != g.Revision || w.share(g).Turn != state.turn
-		due := all || changed || state.inTransition(g)
-		if !due || time.Now().Before(state.retry) {
-			continue
+		due := all || state.revision != g.Revision || state.inTransition(g) || w.share(g).Turn != state.turn
+		if due && !time.Now().Before(state.retry) && ctx.Err() == nil {
+			r.reportProblem(ctx, r.update(ctx))
 		}
-		r.reportProblem(ctx, r.update(ctx))
+		complete = complete && state.refused == ""
+	}
+	if complete {
+		w.watchdog.postpone()
 	}
 	w.Task("check for messages without deliveries left").Report(ctx, probeErr)
 	return active
+}
+
+// setDefinitions selects the groups that consume the log. Both the old and the new definitions are sorted by name.
+func (w *logWorker) setDefinitions(definitions []*group.Definition) {
+	previous, states := w.on, w.states
+	w.all = definitions
+	w.on = make([]*group.Definition, 0, len(previous)+1)
+	w.states = make([]*consumer, 0, len(previous)+1)
+	w.hasOrdered = false
+	at := 0
+	for _, g := range definitions {
+		for at < len(previous) && previous[at] != g && previous[at].Name < g.Name {
+			at++
+		}
+		var state *consumer
+		if at < len(previous) && previous[at] == g {
+			state = states[at]
+			at++
+		} else if g = w.coord.consumes(w.Log, g); g != nil {
+			state = cmp.Or(w.known[g.Name], &consumer{moved: true})
+			state.events.mayHaveChanged = true
+			w.known[g.Name] = state
+		} else {
+			continue
+		}
+		w.on = append(w.on, g)
+		w.states = append(w.states, state)
+		w.hasOrdered = w.hasOrdered || g.Ordered
+	}
+	w.watchdog.watch(w.states)
+	if len(w.known) > len(w.on) {
+		w.forgetOthers()
+	}
 }
 
 // forgetOthers drops the state of the groups that are no longer in w.on.
@@ -235,20 +276,15 @@ func (w *logWorker) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	consumers := w.consumers
-	if w.coord.Role.SharesStreams() {
-		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So
-		// consumerInfo looks up each group's consumer by name.
-		for _, state := range w.known {
-			state.moved = true
-		}
-	} else if consumers, err = held.Consumers(ctx); err != nil {
-		return err
+	// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So consumerInfo
+	// looks up each group's consumer by name.
+	for _, state := range w.states {
+		state.moved = true
 	}
 	w.held = held
 	w.end = extent.Last
-	w.consumers = consumers
 	w.listed = time.Now()
+	w.listings++
 	return nil
 }
 

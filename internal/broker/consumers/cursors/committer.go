@@ -21,7 +21,7 @@ const (
 	singleInterval     = 100 * time.Millisecond
 	// maxHeldBytes limits the deliveries that wait for one batch.
 	maxHeldBytes = 4 << 20
-	// stallTimeout is the duration of a write after which no more messages are leased. Their ack waits would pass unused.
+	// stallTimeout is the duration of a write after which no more messages are leased, because their requests may end first.
 	stallTimeout = 100 * time.Millisecond
 )
 
@@ -38,9 +38,10 @@ type output struct {
 
 // batch collects what depends on one write.
 type batch struct {
-	outputs []output
-	buffer  []byte // backs the headers and bodies of outputs
-	acks    []input
+	outputs  []output
+	buffer   []byte // backs the headers and bodies of outputs
+	acks     []input
+	leasedAt time.Time // of the first delivery in outputs, or zero
 	// urgent is set if a member or an operation waits for the write.
 	urgent bool
 	// done is closed once the batch is committed. It is nil unless an operation waits.
@@ -140,6 +141,23 @@ func (c *committer) send(o output) {
 	o.body = b.keep(o.body)
 	b.outputs = append(b.outputs, o)
 	b.urgent = true
+}
+
+// deliver is send for a message that was leased at that time.
+func (c *committer) deliver(now time.Time, o output) {
+	if c.holds() && c.next.leasedAt.IsZero() {
+		c.next.leasedAt = now
+	}
+	c.send(o)
+}
+
+// leaseClock returns the time by which leases expire. It stands still while a delivery is held back, because a message could
+// otherwise use up its deliveries during an election, without ever being sent.
+func (c *committer) leaseClock(now time.Time) time.Time {
+	if c.writing != nil {
+		now = earlier(now, c.writing.leasedAt)
+	}
+	return earlier(now, c.next.leasedAt)
 }
 
 func (b *batch) keep(data []byte) []byte {
@@ -300,6 +318,8 @@ func (c *committer) release() {
 		return
 	}
 	c.writing = nil
+	now := time.Now()
+	late := now.Sub(b.leasedAt) > stallTimeout
 	inbox, subscribed := "", false
 	for i := range b.outputs {
 		o := &b.outputs[i]
@@ -311,6 +331,10 @@ func (c *committer) release() {
 			o.consumer.cursor.Return(o.offset, o.deliveries)
 			o.consumer.schedule()
 			continue
+		}
+		if o.consumer != nil && late {
+			o.consumer.cursor.Extend(o.offset, now.UnixNano())
+			o.consumer.schedule()
 		}
 		c.sender.Send(o.inbox, o.subject, o.reply, o.header, o.body)
 	}

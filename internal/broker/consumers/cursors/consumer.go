@@ -45,6 +45,9 @@ type consumer struct {
 	suspended bool
 	deferred  []input
 
+	// settled is closed once the last operation on the cursor is stored. It is nil before the first.
+	settled <-chan struct{}
+
 	deliveredAt, ackedAt time.Time
 	blockedAt            geo.Offset // the unreadable offset at which it waits, or 0
 	removals             uint64     // of the source, when the leases were last checked
@@ -116,11 +119,12 @@ func (c *consumer) serve(now time.Time) {
 	if c.closed || c.suspended {
 		return
 	}
-	c.cursor.Expire(now.UnixNano())
+	clock := c.part.out.leaseClock(now).UnixNano()
+	c.cursor.Expire(clock)
 	supply := c.deliver(now)
 	next := c.pulls.serveDeadlines(c.cursor, supply, now)
 	if deadline := c.cursor.Deadline(); deadline != 0 {
-		next = earlier(next, now.Add(time.Duration(deadline-now.UnixNano())))
+		next = earlier(next, now.Add(max(time.Duration(deadline-clock), time.Millisecond)))
 	}
 	if c.blockedAt != 0 {
 		next = earlier(next, now.Add(unreadableInterval))
@@ -202,13 +206,15 @@ func (c *consumer) peek(budget *int) (*private.Message, supply) {
 		case m == nil && removedThrough == 0:
 			c.blockedAt = offset
 			return nil, unreadable
-		case m == nil && due:
+		case m != nil && c.reader.topics.Matches(m.Subject):
+			return m, available
+		case m != nil && due && c.cursor.Leases()[offset].Deliveries > 0: // it has matched an earlier filter
+			return m, available
+		case due:
 			c.cursor.Ack(offset)
 		case m == nil:
 			c.cursor.Pass(removedThrough)
 			c.reader.counted = false
-		case due || c.reader.topics.Matches(m.Subject):
-			return m, available
 		default:
 			c.cursor.Pass(offset)
 		}
@@ -241,7 +247,7 @@ func (c *consumer) offer(r *pull, m *private.Message, now time.Time) {
 	c.cursor.Deliver(offset, now.UnixNano())
 	c.reader.backlog = backlog
 	c.deliveredAt = now
-	c.part.out.send(output{
+	c.part.out.deliver(now, output{
 		inbox: r.inbox, subject: m.Subject, reply: string(reply), header: m.Header, body: m.Body,
 		consumer: c, offset: offset, deliveries: deliveries,
 	})

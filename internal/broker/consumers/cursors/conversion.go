@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers/cursors/machine"
 	"geomq/internal/broker/consumers/driver"
@@ -42,12 +43,17 @@ func (d Driver) LocalNames(ctx context.Context) (all, suspended []string) {
 }
 
 // Suspend queues the requests for a cursor until Activate or Discard, and returns its state. If there is no such cursor yet, the
-// info is nil. A suspension is not stored: the next leader suspends the cursors that also have a JetStream consumer.
-func (d Driver) Suspend(ctx context.Context, name string) (info *server.ConsumerInfo, state group.Snapshot, err error) {
+// info is nil. keepQueued keeps the requests of an earlier suspension.
+//
+// A suspension is not stored: the next leader suspends the cursors that also have a JetStream consumer.
+func (d Driver) Suspend(ctx context.Context, name string, keepQueued bool) (info *server.ConsumerInfo, state group.Snapshot, err error) {
 	err = d.local(ctx, func(p *part) error {
 		c := p.consumers[name]
 		if c == nil {
 			c = p.add(name)
+		}
+		if !keepQueued {
+			c.deferred = nil
 		}
 		c.suspended = true
 		if c.cursor != nil {
@@ -59,11 +65,20 @@ func (d Driver) Suspend(ctx context.Context, name string) (info *server.Consumer
 	return info, state, err
 }
 
+// Commit writes a batch, even if nothing has changed.
+func (d Driver) Commit(ctx context.Context) error {
+	return d.local(ctx, func(p *part) error {
+		p.mustCommit = true
+		return nil
+	})
+}
+
 // Import stores the state of a JetStream consumer in its suspended cursor.
-func (d Driver) Import(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot) error {
+func (d Driver) Import(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot, limit geo.Offset) error {
 	marks := driver.MarksOf(info.Config)
 	settings := machine.Settings{
-		Created: info.Created, MaxWaiting: info.Config.MaxWaiting, Life: marks.Life, Turn: marks.Turn, Paused: info.Paused, Inherited: state.Last,
+		Created: info.Created, MaxWaiting: info.Config.MaxWaiting, Life: marks.Life, Turn: marks.Turn, Paused: info.Paused,
+		Limit: limit, Inherited: state.Last,
 	}
 	settings, err := withConfig(settings, driver.ConfigOf(info.Config))
 	if err != nil {

@@ -84,7 +84,7 @@ func (d Driver) Consumer(ctx context.Context, name string) (driver.Consumer, err
 	return result.State, err
 }
 
-// Consumers is like Consumer for all cursors that are not suspended.
+// Consumers is like Consumer for all cursors.
 func (d Driver) Consumers(ctx context.Context) ([]driver.Consumer, error) {
 	result, err := d.call(ctx, request{Verb: verbStates})
 	return result.States, err

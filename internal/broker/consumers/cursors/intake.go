@@ -39,6 +39,14 @@ type input struct {
 
 func (in *input) isPull() bool { return in.delivery.Stream == 0 }
 
+// isHarmless reports whether a JetStream consumer that has received the input too is unaffected if it is forwarded.
+func (in *input) isHarmless() bool {
+	if in.isPull() {
+		return !jsapi.FromBroker(in.reply)
+	}
+	return in.body != replyNak && !strings.HasPrefix(in.body, replyNext)
+}
+
 // intake receives the messages for a part on the server's goroutines.
 //
 // It has one wildcard subscription for the pull requests to all cursors, and one for their acknowledgements. Those for each cursor

@@ -176,6 +176,9 @@ func (p *part) execute(req *request, result *response) error {
 	case c.suspended:
 		return ErrConverting
 	}
+	// An operation that has timed out may still be lost with this leader. The group's worker must not act on its effect yet.
+	unsettled := c.settled != nil && !isClosed(c.settled)
+	p.mustCommit = unsettled && p.out.replicated && req.Verb != verbStamp && req.Verb != verbAcked
 	c.dropRemoved()
 	if c.query(req.Verb, result, now) {
 		return nil
@@ -185,13 +188,13 @@ func (p *part) execute(req *request, result *response) error {
 
 func (p *part) list(v verb, result *response, now time.Time) {
 	for _, c := range p.consumers {
-		if c.suspended {
+		if c.cursor == nil {
 			continue
 		}
 		c.dropRemoved()
 		if v == verbStates {
 			result.States = append(result.States, c.state(now))
-		} else {
+		} else if !c.suspended {
 			result.Infos = append(result.Infos, c.info(now))
 		}
 	}
@@ -231,6 +234,7 @@ func (c *consumer) change(req *request, result *response, now time.Time) (err er
 		if c.configure(settings) {
 			c.advisePause()
 		}
+		commit = c.part.out.replicated // a single broker pauses its groups at every start, and must resume them on a full disk
 	case verbMark:
 		settings.Life = req.Marks.Life
 		settings.Turn = req.Marks.Turn
@@ -255,7 +259,10 @@ func (c *consumer) change(req *request, result *response, now time.Time) (err er
 		return fmt.Errorf("unknown request %q", req.Verb)
 	}
 	result.Last = c.cursor.Last()
-	c.part.mustCommit = commit
+	if commit {
+		c.part.mustCommit = true
+		c.settled = c.part.out.committed()
+	}
 	c.record()
 	c.schedule()
 	return nil

@@ -28,8 +28,9 @@ const (
 )
 
 var (
-	errDeposed = errors.New("this broker no longer leads the log")
-	errStopped = errors.New("the log's stream has stopped")
+	errDeposed  = errors.New("this broker no longer leads the log")
+	errNoQuorum = errors.New("the log has no quorum")
+	errStopped  = errors.New("the log's stream has stopped")
 )
 
 // part serves the cursors of one stream for one period of this broker's leadership.
@@ -145,18 +146,32 @@ func (p *part) load() error {
 		p.stop(errDeposed)
 		return errDeposed
 	}
+	if !p.service.api.Leads(p.name) { // it may have been deposed without knowing, and would fence its successor
+		return errNoQuorum
+	}
 	out, stored, err := openCommitter(p)
 	if err != nil {
 		return err
 	}
 	p.out = out
 	p.source = newSource(p.id, p.copy.Store, &p.service.cfg)
+	var running []*reader
+	oldest := p.source.end
 	for name, cursor := range stored {
 		for _, inbox := range cursor.Waiters() {
 			p.out.sendStatus(inbox, statusLeadershipChange, false)
 		}
-		p.add(name).setCursor(cursor)
+		if !out.replicated { // the only copy has lost its newest entries, and may reuse their offsets
+			cursor.Truncate(p.source.end)
+		}
+		c := p.add(name)
+		c.setCursor(cursor)
+		if !cursor.Settings().Paused {
+			running = append(running, &c.reader)
+			oldest = min(oldest, cursor.Last())
+		}
 	}
+	p.source.scanSince(oldest, running)
 	for _, name := range driver.JetStreamGroups(p.copy.Store) {
 		if c := p.consumers[name]; c != nil {
 			c.suspended = true
@@ -315,7 +330,8 @@ func (p *part) forward(inputs []input) {
 	}
 	for _, in := range inputs {
 		switch {
-		case p.consumers[in.consumer] == nil: // it is for a client's own consumer
+		case isClosed(p.loaded) && p.consumers[in.consumer] == nil: // it is for a client's own consumer
+		case !isClosed(p.loaded) && !in.isHarmless(): // it may be
 		case !in.isPull():
 			sender.Send(in.subject, "", in.reply, nil, []byte(in.body))
 		case jsapi.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:

@@ -185,7 +185,7 @@ func (q *pullQueue) serveDeadlines(cursor *machine.Cursor, supply supply, now ti
 			next = earlier(next, now.Add(interestInterval))
 		case r.subscribedAt.IsZero(), hasPassed(r.heartbeatAt, now) && q.isAbandoned(r, now):
 			q.finish(r, "")
-		case supply == drained && (immediate || (r.noWait && r.served)), supply == withheld && immediate:
+		case supply != available && immediate, supply == drained && r.noWait && r.served:
 			q.finish(r, statusNoMessages)
 		default:
 			q.sendHeartbeat(r, cursor, now)

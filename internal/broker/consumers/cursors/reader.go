@@ -8,6 +8,9 @@ import (
 // maxMatches limits the ranges of matching offsets that a reader remembers.
 const maxMatches = 64
 
+// positionBudget limits the entries that are examined to position a cursor, during which the part serves no members.
+const positionBudget = 500_000
+
 // reader finds the messages of one cursor. Its methods take the last offset that the cursor has passed, which must not
 // decrease without a call of reset.
 type reader struct {
@@ -70,7 +73,10 @@ func (r *reader) distrust(through geo.Offset) {
 // next returns the first offset after last that may have a message for the cursor, or false if there is none.
 func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 	if !r.source.readers[r] {
-		r.unknown = r.source.candidates(r.topics, last)
+		r.unknown = geo.Range{First: r.source.end + 1}
+		if r.source.mayMatch(r.topics, last) {
+			r.unknown = geo.Range{First: 1, Last: r.source.end}
+		}
 		r.matches = nil
 		r.counted = false
 		r.source.register(r)
@@ -111,14 +117,16 @@ func (r *reader) pending(last geo.Offset) uint64 {
 	return r.backlog
 }
 
-// undelivered returns the first offsets in gaps that match the filter or cannot be read, at most limit.
+// undelivered returns the first offsets in gaps that may have a message for the cursor, at most limit.
 func (r *reader) undelivered(gaps group.Position, limit int) (offsets []geo.Offset, _ error) {
+	budget := positionBudget
 	for _, gap := range gaps {
 		for offset := gap.First; offset <= gap.Last && len(offsets) < limit; offset++ {
+			budget--
 			m, removedThrough := r.source.load(offset)
 			if removedThrough > 0 {
 				offset = removedThrough
-			} else if m == nil || r.topics.Matches(m.Subject) {
+			} else if m == nil || budget < 0 || r.topics.Matches(m.Subject) {
 				offsets = append(offsets, offset)
 			}
 		}

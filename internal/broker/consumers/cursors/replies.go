@@ -71,6 +71,7 @@ func (c *consumer) apply(d jsapi.Delivery, body string, now time.Time) {
 	case body == "" || body == replyAck || body == replyOK || strings.HasPrefix(body, replyNext):
 		c.cursor.Ack(offset)
 		c.ackedAt = now
+	case !isFinal(body) && d.Count < c.cursor.Leases()[offset].Deliveries: // it has been redelivered since
 	case body == replyProgress:
 		c.cursor.Extend(offset, now.UnixNano())
 	case strings.HasPrefix(body, replyNak):
@@ -95,15 +96,13 @@ func nakDelay(argument string) time.Duration {
 	return delay
 }
 
-// applyForwarded applies a reply that another consumer of the group has received. It ignores a NAK or an in-progress ack if
-// the message has been redelivered since.
+// applyForwarded applies a reply that another consumer of the group has received.
 func (c *consumer) applyForwarded(ack group.Ack, now time.Time) {
 	lease, leased := c.cursor.Leases()[ack.Offset]
 	switch {
 	case ack.Kind == group.AckReturn:
 		c.cursor.Return(ack.Offset, ack.Deliveries)
-	case ack.Kind != group.AckReply || !leased:
-	case isFinal(ack.Body) || ack.Deliveries >= lease.Deliveries:
-		c.apply(jsapi.Delivery{Stream: uint64(ack.Offset), Consumer: lease.Sequence, Count: lease.Deliveries}, ack.Body, now)
+	case ack.Kind == group.AckReply && leased:
+		c.apply(jsapi.Delivery{Stream: uint64(ack.Offset), Consumer: lease.Sequence, Count: ack.Deliveries}, ack.Body, now)
 	}
 }

@@ -215,10 +215,9 @@ func (s *Service) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	for _, id := range s.Parts() {
-		_ = s.Driver(id).local(ctx, func(p *part) error { // otherwise the last acknowledged messages are redelivered
-			p.mustCommit = p.count.Load() > 0
-			return nil
-		})
+		if n, _ := s.Count(id.Stream()); n > 0 {
+			_ = s.Driver(id).Commit(ctx) // otherwise the last acknowledged messages are redelivered
+		}
 	}
 }
 

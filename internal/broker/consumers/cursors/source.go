@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// scanPerReader is the number of new messages for each reader up to which reading their subjects is cheaper than asking the
-	// store's index again.
+	// scanPerReader is the number of new messages for each reader up to which reading their subjects for all readers at
+	// once is worthwhile.
 	scanPerReader = 512
 	// explainInterval is the least time between two queries for the reasons of absent entries, and explainTimeout limits one.
 	explainInterval = 100 * time.Millisecond
@@ -42,9 +42,9 @@ type source struct {
 	readers map[*reader]bool // those that are told of new messages
 	filters *gsl.GenericSublist[*reader]
 
-	explained   geo.Ranges
-	explainedAt time.Time
-	loaded      server.StoreMsg
+	explained geo.Ranges
+	explainAt time.Time // when explained may be queried again
+	loaded    server.StoreMsg
 }
 
 func newSource(id geo.CommitLog, store server.StreamStore, cfg *Config) *source {
@@ -70,14 +70,32 @@ func (s *source) refresh() {
 	}
 	for offset := scanned + 1; offset <= s.end; offset++ {
 		subject, err := s.store.SubjectForSeq(uint64(offset))
-		if err != nil { // each reader must find out whether it may pass this offset
-			for r := range s.readers {
-				r.distrust(s.end)
-			}
+		if err == nil {
+			s.filters.Match(subject, func(r *reader) { r.add(offset) })
+		} else if _, removedThrough := s.load(offset); removedThrough > 0 {
+			offset = removedThrough
+		} else {
+			s.distrust()
 			return
 		}
-		s.filters.Match(subject, func(r *reader) { r.add(offset) })
 	}
+}
+
+// distrust makes each reader find out for itself whether it may pass an unreadable entry.
+func (s *source) distrust() {
+	for r := range s.readers {
+		r.distrust(s.end)
+	}
+}
+
+// scanSince registers the first readers, and reads the recent subjects after an offset once for all of them.
+func (s *source) scanSince(after geo.Offset, readers []*reader) {
+	s.end -= min(s.end-after, geo.Offset(scanPerReader*len(readers)/2))
+	for _, r := range readers {
+		s.register(r)
+		r.distrust(s.end)
+	}
+	s.refresh()
 }
 
 func (s *source) resetReaders() {
@@ -113,6 +131,9 @@ func (s *source) load(offset geo.Offset) (m *private.Message, removedThrough geo
 		return private.AsMessage(found), 0
 	case private.IsCorrupt(err):
 		s.damage.Suspect(s.id.Stream(), offset)
+		if s.reasons != nil && !s.id.Compacted() && s.explainedThrough(offset) > 0 {
+			return nil, offset
+		}
 		return nil, 0
 	case errors.Is(err, server.ErrStoreClosed) || errors.Is(err, server.ErrStoreEOF):
 		return nil, 0
@@ -127,6 +148,8 @@ func (s *source) load(offset geo.Offset) (m *private.Message, removedThrough geo
 	if through > offset { // a reason may also cover entries that exist
 		if _, next, err := s.store.LoadNextMsg("", false, uint64(offset), &s.loaded); err == nil {
 			through = min(through, geo.Offset(next)-1)
+		} else if !errors.Is(err, server.ErrStoreEOF) {
+			through = offset
 		}
 	}
 	if through < offset {
@@ -151,13 +174,14 @@ func (s *source) explainedThrough(offset geo.Offset) geo.Offset {
 	if s.reasons == nil || s.id.Compacted() {
 		return s.end
 	}
-	if !s.explained.Contains(offset) && time.Since(s.explainedAt) > explainInterval {
+	if !s.explained.Contains(offset) && time.Now().After(s.explainAt) {
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
 		defer cancel()
 		if explained, err := s.reasons.Explained(ctx, s.id); err == nil { // otherwise the cursor waits, which its group reports
 			s.explained = explained
 		}
-		s.explainedAt = time.Now()
+		s.explainAt = time.Now().Add(max(explainInterval, 10*time.Since(began))) // the query blocks all cursors of the part
 	}
 	at := sort.Search(len(s.explained), func(i int) bool { return s.explained[i].Last >= offset })
 	if at == len(s.explained) || s.explained[at].First > offset {
@@ -166,27 +190,18 @@ func (s *source) explainedThrough(offset geo.Offset) geo.Offset {
 	return min(s.explained[at].Last, s.end)
 }
 
-// candidates returns a range outside of which the log has no message for topics after an offset.
-func (s *source) candidates(topics geo.Topics, after geo.Offset) geo.Range {
-	everything := geo.Range{First: 1, Last: s.end}
-	if after+scanPerReader >= s.end {
-		return everything
+// mayMatch reports whether the log may have a message for topics after an offset. The store's index also has a subject's first
+// and last offset, but derives them from entries whose checksums it has not verified.
+func (s *source) mayMatch(topics geo.Topics, after geo.Offset) bool {
+	if after+scanPerReader >= s.end || s.hasHoleAfter(after) { // the index does not know the subjects of lost entries
+		return true
 	}
-	found := geo.Range{First: s.end + 1}
 	for _, topic := range topics {
-		state, err := s.store.FilteredState(0, string(topic))
-		if err != nil || (state.Msgs > 0 && state.Last == 0) {
-			return everything
-		}
-		if state.Msgs > 0 {
-			found.First = min(found.First, geo.Offset(state.First))
-			found.Last = max(found.Last, min(geo.Offset(state.Last), s.end))
+		if state, err := s.store.FilteredState(0, string(topic)); err != nil || state.Msgs > 0 {
+			return true
 		}
 	}
-	if s.hasHoleAfter(after) { // the index does not know the subjects of lost entries
-		return everything
-	}
-	return found
+	return s.hasHoleAfter(after) // a repair may have begun meanwhile
 }
 
 func (s *source) hasHoleAfter(after geo.Offset) bool {

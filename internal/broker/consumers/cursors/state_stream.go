@@ -135,7 +135,7 @@ func (r *records) record(m *server.StoredMsg, err error) (statelog.Record, error
 	return statelog.Record{Sequence: m.Sequence, Data: m.Data}, nil
 }
 
-// Trim removes all records if before is 0.
+// Trim removes the records before a sequence, or all if that is 0.
 func (r *records) Trim(ctx context.Context, before uint64) error {
 	if before == 1 { // the server takes that for 0
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/geo"
 	"geomq/internal/broker/consumers/cursors/machine"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
@@ -46,6 +47,7 @@ func (c *consumer) stamp() driver.Stamp {
 
 func (c *consumer) acked(now time.Time) driver.Acked {
 	acked := driver.Acked{Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
+	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
 	var held int64
 	for offset, lease := range c.cursor.Leases() {
 		if lease.State == machine.Exhausted {

@@ -164,6 +164,17 @@ func (c *Cursor) Pass(through geo.Offset) {
 	}
 }
 
+// Truncate forgets the offsets after end.
+func (c *Cursor) Truncate(end geo.Offset) {
+	if c.last <= end {
+		return
+	}
+	s := c.Snapshot()
+	s.Last = end
+	s.Pending = slices.DeleteFunc(s.Pending, func(p group.Pending) bool { return p.Offset > end })
+	c.Restore(s)
+}
+
 // Ack completes a message, if it has a lease.
 func (c *Cursor) Ack(offset geo.Offset) {
 	if _, leased := c.leases[offset]; leased {
@@ -180,11 +191,11 @@ func (c *Cursor) Nak(offset geo.Offset, delay time.Duration, now int64) bool {
 	switch {
 	case lease.State != InFlight && lease.State != Due:
 		return false
-	case delay <= 0:
+	case delay == 0:
 		c.release(offset, lease)
 	default:
 		lease.State = InFlight
-		lease.Since = now - int64(c.settings.AckWait) + int64(min(delay, maxDelay))
+		lease.Since = now - int64(c.settings.AckWait) + int64(min(max(delay, -maxDelay), maxDelay))
 		c.set(offset, lease)
 	}
 	return true

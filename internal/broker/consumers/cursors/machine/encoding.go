@@ -159,7 +159,11 @@ func (d *decoder) update(c *Cursor, what changes) {
 			c.waiters = append(c.waiters, string(d.text()))
 		}
 	}
-	c.last = geo.Offset(d.number())
+	last := geo.Offset(d.number())
+	if last < c.last { // only a replacement moves a cursor back
+		d.fail()
+	}
+	c.last = last
 	c.sequence = d.number()
 	d.leases(c)
 	c.changed = 0

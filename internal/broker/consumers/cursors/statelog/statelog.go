@@ -49,8 +49,6 @@ type Stream interface {
 	Last(ctx context.Context) (Record, error)
 	// Next returns the first record after a sequence.
 	Next(ctx context.Context, after uint64) (Record, error)
-	// Trim removes the records before a sequence.
-	Trim(ctx context.Context, before uint64) error
 }
 
 // Config describes a Log.

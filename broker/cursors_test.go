@@ -1,0 +1,363 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers/legacy"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/testkit"
+)
+
+// testNode implements consumers.Node.
+type testNode struct {
+	emptyCatalog
+	downgrading atomic.Bool
+	deleted     atomic.Uint64 // the offset that has a reason for being absent
+}
+
+func (n *testNode) Downgrading() bool { return n.downgrading.Load() }
+
+func (n *testNode) Explained(context.Context, geo.CommitLog) (geo.Ranges, error) {
+	return geo.RangesOf([]geo.Offset{geo.Offset(n.deleted.Load())}), nil
+}
+
+// withoutCursors makes a broker serve groups as a cluster does before its conversion.
+func withoutCursors(cfg Config) Config {
+	node := &testNode{}
+	node.downgrading.Store(true)
+	cfg.Catalog = node
+	return cfg
+}
+
+// groupRegion is a region with the log ORDERS and the running cursor BILLING.
+type groupRegion struct {
+	t       *testing.T
+	node    *testNode
+	brokers []*Broker
+	log     *CommitLog
+	js      jetstream.JetStream // at the first broker
+}
+
+func openGroupRegion(t *testing.T, clustered bool) *groupRegion {
+	r := &groupRegion{t: t, node: &testNode{}}
+	cfgs := []Config{testConfig(t, "us-east")}
+	if clustered {
+		cfgs = clusterConfigs(t)
+	}
+	for i := range cfgs {
+		cfgs[i].Catalog = r.node
+	}
+	r.brokers = openBrokers(t, cfgs)
+	var err error
+	for _, b := range slices.Backward(r.brokers) {
+		r.log, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
+		r.must(err)
+	}
+	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))
+	r.must(err)
+	cfg := billing
+	cfg.AckWait = time.Hour
+	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), cfg)) == nil })
+	r.await(func(c Consumer) bool { return c.Cursor })
+	await(t, func() bool {
+		return errors.Join(r.log.MarkConsumer(deadline(t), cfg.Name, Marks{Life: 3, Turn: 4}), r.log.ResumeConsumer(deadline(t), cfg.Name)) == nil
+	})
+	return r
+}
+
+func (r *groupRegion) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *groupRegion) await(condition func(Consumer) bool) {
+	r.t.Helper()
+	testkit.Await(r.t, time.Minute, func(ctx context.Context) error {
+		if c, err := r.log.Consumer(ctx, billing.Name); err != nil || !condition(c) {
+			return fmt.Errorf("the consumer is %+v: %v", c, err)
+		}
+		return nil
+	})
+}
+
+func (r *groupRegion) publish(offsets ...uint64) {
+	for _, offset := range offsets {
+		await(r.t, func() bool {
+			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Second)
+			defer cancel()
+			_, err := r.js.Publish(ctx, "orders.a", nil, jetstream.WithMsgID(fmt.Sprint(offset)))
+			return err == nil
+		})
+	}
+}
+
+// consume starts a member that misses a heartbeat, and pulls again by itself, only after a minute.
+func (r *groupRegion) consume() <-chan jetstream.Msg {
+	c, err := r.js.Consumer(deadline(r.t), orders.Stream(), billing.Name)
+	r.must(err)
+	messages := make(chan jetstream.Msg, 100)
+	consuming, err := c.Consume(func(m jetstream.Msg) { messages <- m }, jetstream.PullExpiry(time.Hour), jetstream.PullHeartbeat(30*time.Second))
+	r.must(err)
+	r.t.Cleanup(consuming.Stop)
+	return messages
+}
+
+func (r *groupRegion) expect(messages <-chan jetstream.Msg, offset, deliveries uint64) jetstream.Msg {
+	r.t.Helper()
+	select {
+	case m := <-messages:
+		if meta, _ := m.Metadata(); meta.Sequence.Stream != offset || meta.NumDelivered != deliveries {
+			r.t.Fatalf("received %+v, want delivery %d of offset %d", meta, deliveries, offset)
+		}
+		return m
+	case <-time.After(testkit.RequestTimeout):
+		r.t.Fatalf("delivery %d of offset %d has not arrived", deliveries, offset)
+		return nil
+	}
+}
+
+// leavePending has the member acknowledge offset 2, and hold offset 1 in its second delivery.
+func (r *groupRegion) leavePending(messages <-chan jetstream.Msg) (jetstream.Msg, group.Pending) {
+	r.publish(1)
+	r.must(r.expect(messages, 1, 1).Nak())
+	held := r.expect(messages, 1, 2)
+	r.publish(2)
+	r.must(r.expect(messages, 2, 1).DoubleAck(deadline(r.t)))
+	return held, r.onlyPending()
+}
+
+func (r *groupRegion) onlyPending() group.Pending {
+	r.t.Helper()
+	var state group.Snapshot
+	testkit.Await(r.t, time.Minute, func(ctx context.Context) (err error) {
+		state, err = r.log.SnapshotConsumer(ctx, billing.Name)
+		return err
+	})
+	if len(state.Pending) != 1 {
+		r.t.Fatalf("the state is %+v", state)
+	}
+	return state.Pending[0]
+}
+
+func (r *groupRegion) checkPending(want group.Pending) {
+	r.t.Helper()
+	if got := r.onlyPending(); got.Deliveries != want.Deliveries || got.Since.Sub(want.Since).Abs() > time.Millisecond {
+		r.t.Errorf("the pending message is %+v, want %+v", got, want)
+	}
+}
+
+func TestConversionKeepsMembersAndPendingMessages(t *testing.T) {
+	t.Parallel()
+	for name, clustered := range map[string]bool{"one broker": false, "cluster": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := openGroupRegion(t, clustered)
+			messages := r.consume()
+			held, pending := r.leavePending(messages)
+			for i, cursor := range []bool{false, true} {
+				r.node.downgrading.Store(!cursor)
+				r.await(func(c Consumer) bool { return c.Cursor == cursor && !c.Paused && c.Marks == Marks{Life: 3, Turn: 4} })
+				r.checkPending(pending)
+				r.publish(uint64(3 + i))
+				r.must(r.expect(messages, uint64(3+i), 1).DoubleAck(deadline(t)))
+			}
+			r.must(held.Nak())
+			r.expect(messages, 1, 3)
+			if _, err := r.brokers[0].consumers.JetStreamInfo(deadline(t), orders, billing.Name); !errors.Is(err, ErrNoConsumer) {
+				t.Errorf("looking up the JetStream consumer: %v", err)
+			}
+		})
+	}
+}
+
+// An interrupted conversion leaves both, and so does an earlier release that has run on the data.
+func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	r.publish(1, 2, 3)
+	r.must(r.log.ResetConsumer(deadline(t), billing.Name, 3))
+	cfg := r.brokers[0].cfg
+	r.brokers[0].Close()
+
+	bare := cfg
+	bare.Catalog = nil
+	b := openBroker(t, bare)
+	old := legacy.New(orders, b.api)
+	r.must(errOf(old.Create(deadline(t), billing)))
+	r.must(old.Mark(deadline(t), billing.Name, Marks{Life: 9}))
+	b.Close()
+
+	r.log = openOrigin(t, openBroker(t, cfg))
+	r.await(func(c Consumer) bool {
+		if c.Delivered > 0 {
+			t.Errorf("the stale cursor is in use: %+v", c)
+		}
+		return c.Cursor && c.Marks.Life == 9
+	})
+}
+
+func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, true)
+	leader := r.brokers[1]
+	await(t, func() bool {
+		_, serves := leader.consumers.Cursors().Count(orders.Stream())
+		if !serves && !leader.api.Leads(orders.Stream()) {
+			_ = leader.TakeLead(deadline(t), orders) // it is retried
+		}
+		return serves
+	})
+	messages := r.consume()
+	held, pending := r.leavePending(messages)
+	leader.server().Shutdown() // the cursors cannot write any more
+	r.publish(3)
+	r.must(r.expect(messages, 3, 1).DoubleAck(deadline(t)))
+	r.checkPending(pending)
+	r.must(held.Nak())
+	r.expect(messages, 1, 3)
+}
+
+// A record that the leader has not written fences it, as that of a successor does.
+func TestFencedLeaderDeliversOnlyAfterLoadingAgain(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, true)
+	messages := r.consume()
+	held, _ := r.leavePending(messages)
+	before := r.log.AckedStamp(billing.Name)
+	_, err := r.brokers[0].Conn().Request("geomq.j."+access.Token(secret, jsapi.CursorsStream)+"."+orders.Stream(), nil, testkit.RequestTimeout)
+	r.must(err)
+	r.must(held.Nak())
+	r.expect(messages, 1, 3)
+	if r.log.AckedStamp(billing.Name).Load == before.Load {
+		t.Error("the leader has delivered without loading the state again")
+	}
+}
+
+func TestHandOverKeepsAcknowledgementsOfCursors(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, true)
+	messages := r.consume()
+	var inFlight []jetstream.Msg
+	for offset := uint64(1); offset <= 300; offset++ {
+		r.publish(offset)
+		inFlight = append(inFlight, r.expect(messages, offset, 1))
+	}
+	var acking sync.WaitGroup
+	acking.Go(func() {
+		for _, m := range inFlight {
+			_ = m.Ack() // a lost one fails the test
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+	for _, b := range slices.Concat(r.brokers, r.brokers) {
+		await(t, func() bool {
+			return b.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {}) == nil
+		})
+	}
+	acking.Wait()
+	r.await(func(c Consumer) bool { return c.Open == 0 && c.Deliveries == 300 })
+}
+
+func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	r.publish(1, 2, 3)
+	r.must(r.log.DeleteEntries(deadline(t), []geo.Offset{2}))
+	messages := r.consume()
+	r.expect(messages, 1, 1)
+	r.await(func(c Consumer) bool { return c.Unreadable == 2 && c.Delivered == 1 })
+	r.node.deleted.Store(2)
+	r.expect(messages, 3, 1)
+}
+
+func TestMessageChangesOnlyMatchingCursors(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	r.must(errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "REFUNDS", Topic: "orders.refunded"})))
+	r.must(r.log.ResumeConsumer(deadline(t), "REFUNDS"))
+	matching, other := r.log.AckedStamp(billing.Name), r.log.AckedStamp("REFUNDS")
+	r.publish(1)
+	if r.log.AckedStamp(billing.Name) == matching || r.log.AckedStamp("REFUNDS") != other {
+		t.Error("the message must change the stamp of BILLING, and not that of REFUNDS")
+	}
+}
+
+func TestSnapshotsBoundTheStateStream(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	const writes = 1000
+	for turn := range uint64(writes) {
+		r.must(r.log.MarkConsumer(deadline(t), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+	}
+	await(t, func() bool {
+		info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
+		return err == nil && info.State.Msgs < writes/3
+	})
+	r.must(r.brokers[0].Restart(deadline(t)))
+	r.await(func(c Consumer) bool { return c.Marks.Turn == writes })
+}
+
+func TestNewLogDoesNotInheritCursors(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	cfg := r.brokers[0].cfg
+	r.brokers[0].Close()
+	r.must(Discard(cfg.Data, orders))
+	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, ErrNoConsumer) {
+		t.Errorf("the new log has %+v: %v", c, err)
+	}
+}
+
+func TestClientsSeeCursorsBesideTheirOwnConsumers(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, true)
+	_, err := r.js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})
+	r.must(err)
+	for _, b := range r.brokers {
+		js, err := testkit.JetStream(connect(t, b))
+		r.must(err)
+		testkit.Await(t, time.Minute, func(ctx context.Context) error {
+			stream, err := js.Stream(ctx, orders.Stream())
+			if err != nil {
+				return err
+			}
+			var names []string
+			for name := range stream.ConsumerNames(ctx).Name() {
+				names = append(names, name)
+			}
+			for info := range stream.ListConsumers(ctx).Info() {
+				names = append(names, info.Name)
+			}
+			if n := stream.CachedInfo().State.Consumers; n != 2 || fmt.Sprint(names) != "[BILLING own BILLING own]" {
+				return fmt.Errorf("%s counts %d consumers, and lists %v", b.Name(), n, names)
+			}
+			page := httptest.NewRecorder()
+			b.Monitoring().ServeHTTP(page, httptest.NewRequest("GET", "/jsz?consumers=true", nil))
+			if !strings.Contains(page.Body.String(), `"name": "BILLING"`) {
+				return fmt.Errorf("/jsz of %s is %s", b.Name(), page.Body)
+			}
+			return nil
+		})
+		_, err = js.Conn().Request(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".absent", nil, testkit.RequestTimeout)
+		if !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("pulling from a consumer that does not exist: %v", err)
+		}
+	}
+}
