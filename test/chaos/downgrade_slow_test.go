@@ -20,6 +20,10 @@ func rollingDowngrade(t *testing.T, brokers int) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)
+	// eu-west is downgraded without this step, and must skip nothing either.
+	if out, code := testkit.Run(t, "group", "downgrade", "us-east", "--yes", "--admin", r.sites[0].Admin); code != 0 {
+		t.Fatal(out)
+	}
 	var away []outage
 	for _, run := range []program{oldProgram(old, before.newerOptions), testkit.Start} {
 		for _, s := range r.sites {

@@ -83,14 +83,10 @@
 //     13 %, the listener's producer 12 %.
 //   - Batches: the listener 22 %, the server's parser and routing 19 %, group commit 15 %, the listener's producer 11
 //     %, acknowledgements 9 %, sealing 7 %.
-//   - Push consumer: the JetStream consumer 19 %, routing its deliveries 15 %, encoding responses 13 %, unpacking
-//     deliveries 9 %, the search for expiring messages 7 %.
 //   - Publishing until replicated: the replica 23 %, and at the origin the parser and routing 21 %, reading and
 //     compressing 20 %, acknowledgements 13 %, group commit 9 %.
 //   - Catching up: compressing 27 %, writing 18 %, reading 11 %, digests 11 %, decompressing 9 %. Over the WAN, 54
 //     bytes per event allow at most 231,000 per second.
-//   - Fetch(100): reading and routing the client's acknowledgements and requests 29 %, the JetStream consumer 25 %,
-//     routing its deliveries 19 %.
 //
 // # Optimizations that were tried
 //

@@ -60,8 +60,8 @@
 //
 // # Relaying
 //
-// Each message passes the broker twice, and an idle consumer renews one probe per part every 16 s (source.go). A probe
-// moves the first message that awaits redelivery behind the others. Consuming the merged view instead would double the
+// Each message passes the broker twice, and an idle consumer renews one probe per part every 16 s (source.go).
+// Consuming the merged view instead would double the
 // disk usage, and its positions are valid in one region only. If a pull request were forwarded to every part, the
 // client would receive several times its batch.
 //
@@ -79,8 +79,8 @@
 // A pack has up to 60 KiB of deliveries. It is sent when it is full, when a pull from a part ends, or after 1 ms.
 // Ordered groups get no packs, because the messages of a client that leaves would reach another client after later
 // messages. The broker that sent a pack accepts a list of acknowledgements. One acknowledgement for everything below an
-// offset would not work, because other members' messages lie in between. If another broker leads the consumer, or its
-// acknowledgements are observed for a handover, the broker publishes each one, so other brokers and regions need not
+// offset would not work, because other members' messages lie in between. If the consumer is not a cursor, or its
+// acknowledgements are observed for a handover, the broker publishes each one, so older brokers and other regions need not
 // know about batches. packed.go in package group has the format.
 //
 // # Returning messages
@@ -90,13 +90,8 @@
 // keep the message, because members at other brokers would not receive it. Nor can it rewrite the count, because
 // max_deliver and the backoff use that of the server.
 //
-// A member can return messages too, at group.ReturnSubject. A returned delivery still counts in these cases:
-//
-//   - If the group has max_deliver 1, or the consumer's leader runs an earlier release, the message gets a NAK. The
-//     group then raises its limit until the message is acknowledged.
-//   - If the broker restarts or the consumer's leader changes before the message is acknowledged, the count is one too
-//     high.
-//   - If the request is lost, the message is redelivered after the ack wait.
+// A member can return messages too, at group.ReturnSubject. If that request is lost, they are redelivered after the ack
+// wait. A JetStream consumer, unlike a cursor, still counts the delivery if it has max_deliver 1 or changes its leader.
 //
 // # Ephemeral groups
 //

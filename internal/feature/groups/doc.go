@@ -1,4 +1,4 @@
-// Package groups runs consumer groups: their JetStream consumers on this node's logs, the assignment of each log to a
+// Package groups runs consumer groups: their consumers on this node's logs, the assignment of each log to a
 // region, dead-lettering, and the admin operations on groups.
 //
 //	c := groups.New(groups.Deps{…})
@@ -27,10 +27,6 @@
 // again.
 //
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
-//
-// Acknowledgements are read from the server's consumer file. Storing them in a log, as Kafka does, would need support
-// in clients and a write per batch and region. Subscribing to $JS.ACK.> would cost a message per acknowledgement, and
-// would include some that JetStream ignores.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
 // when the journal has become as large. Earlier releases read only groups.json, and get the rest from the control logs,
@@ -91,8 +87,8 @@
 //
 // # Damaged files
 //
-// When a broker restores entries, a DamageReporter marks each group that has passed them and may have read this region's
-// copy. The mark is replicated with the position. The time of the damage is unknown, so a group is also marked if it
+// When a broker restores entries, a DamageReporter marks each group that has passed them with a JetStream consumer,
+// before its conversion to a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group is also marked if it
 // received the entries before the damage, from another broker, or just after the repair. It is not rewound
 // automatically, because an old damaged file would make it process most of the log again.
 //

@@ -36,6 +36,8 @@ type idleState struct {
 	mayHaveChanged bool   // version must be read again
 
 	idle bool
+	// incomplete is logState.incomplete as of the last report.
+	incomplete string
 	// While the consumer is idle, info is its state in the listing of that time.
 	info   broker.Consumer
 	listed time.Time
@@ -80,28 +82,26 @@ func readLogState(ctx context.Context, w *logWorker) logState {
 
 // logChanges are the differences between two logStates.
 type logChanges struct {
-	regions    bool // an input of the assignments
-	messages   bool
-	incomplete bool
+	regions  bool // an input of the assignments
+	messages bool
 }
 
 func (s *logState) since(before *logState) logChanges {
 	if !s.known || !before.known {
-		return logChanges{regions: true, messages: true, incomplete: true}
+		return logChanges{regions: true, messages: true}
 	}
 	sameHolders := slices.Equal(s.holders, before.holders) && slices.Equal(s.consumers, before.consumers)
 	sameHealth := maps.Equal(s.states, before.states) && slices.Equal(s.silent, before.silent)
 	return logChanges{
-		regions:    !sameHolders || !sameHealth || s.linkPaused != before.linkPaused,
-		messages:   s.offsets != before.offsets,
-		incomplete: s.incomplete != before.incomplete,
+		regions:  !sameHolders || !sameHealth || s.linkPaused != before.linkPaused,
+		messages: s.offsets != before.offsets,
 	}
 }
 
 // concern reports whether the changes to the log may be an event for a consumer.
 func (c logChanges) concern(state *consumer) bool {
 	running := state.pausedSince.IsZero()
-	return c.regions || (running && (c.messages || c.incomplete))
+	return c.regions || (running && c.messages)
 }
 
 // isAffected is like concern, but asks an idle cursor whether it has new messages.
@@ -109,8 +109,35 @@ func (r reconciler) isAffected(c logChanges) bool {
 	if !c.concern(r.state) {
 		return false
 	}
-	asks := r.state.events.idle && r.state.events.info.Cursor && !c.regions && !c.incomplete && r.held.CommitLog != nil
+	asks := r.state.events.idle && r.state.events.info.Cursor && !c.regions && r.held.CommitLog != nil
 	return !asks || r.held.AckedStamp(r.g.Name) != r.state.stamp
+}
+
+// incompleteDelay is how long a change of logState.incomplete must last before it is reported for many groups.
+const incompleteDelay = 3 * time.Second
+
+// hasOutdatedReport reports whether an idle consumer must now report that its replica has begun or ceased to lag.
+//
+// On an overloaded node that changes every second. If each change were sent to all regions for a thousand groups, it would
+// sustain the overload. Many groups therefore report only a lasting change, and few of them in each round.
+func (r reconciler) hasOutdatedReport() bool {
+	events := &r.state.events
+	if !events.idle || events.info.Paused || events.incomplete == r.log.incomplete || r.reportBudget == 0 {
+		return false
+	}
+	r.reportBudget--
+	return true
+}
+
+// resetReportBudget is called at the start of a full round.
+func resetReportBudget(w *logWorker, before *logState) {
+	if w.log.incomplete != before.incomplete {
+		w.incompleteSince = time.Now()
+	}
+	w.reportBudget = 0
+	if len(w.on) <= sweptCursors || time.Since(w.incompleteSince) > incompleteDelay {
+		w.reportBudget = sweptCursors
+	}
 }
 
 // noteSharedChanges marks the consumers whose shared state may have changed since the previous round.
@@ -145,7 +172,7 @@ func (r reconciler) noteEvents(changes logChanges) {
 		events.mayHaveChanged = false
 		version = r.version()
 	}
-	if version != events.version || r.state.revision != r.g.Revision || r.isAffected(changes) {
+	if version != events.version || r.state.revision != r.g.Revision || r.isAffected(changes) || r.hasOutdatedReport() {
 		events.version = version
 		r.state.wake()
 	}

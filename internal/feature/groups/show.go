@@ -160,7 +160,7 @@ func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part
 	if !known || oldest.after != floor {
 		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
-		held, err := l.Lookup(ctx)
+		held, err := l.recentLookup(ctx)
 		if err != nil {
 			return 0
 		}

@@ -72,8 +72,9 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	if v.Here.Life != v.Progress.Life || v.Here.Turn != v.Progress.Turn.Number {
 		b.Unknown = fmt.Sprintf("%s has not started on this log yet", v.Self)
 	}
+	state.events.incomplete = whyIncomplete(w)
 	if !w.IsOrigin() {
-		b.Unknown = cmp.Or(whyIncomplete(w), b.Unknown)
+		b.Unknown = cmp.Or(state.events.incomplete, b.Unknown)
 		// Without newer messages elsewhere, as after the loss of the origin, nothing is held up.
 		if floor := v.Progress.Done.Floor(); floor > v.End && w.Link.Status().Head.Last > floor {
 			blocked = fmt.Sprintf("the replica ends before the group's position %d; see geomq link ls", floor)

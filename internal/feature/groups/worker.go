@@ -50,6 +50,10 @@ type logWorker struct {
 	acks          *ackRouter
 	consumers     map[string]broker.Consumer
 	known         map[string]*consumer
+
+	// See hasOutdatedReport.
+	incompleteSince time.Time
+	reportBudget    int
 }
 
 // Work reconciles the groups of a log that this node leads, until ctx is cancelled.
@@ -162,6 +166,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 	before := w.log
 	if all && len(w.on) > 0 {
 		w.log = readLogState(ctx, w)
+		resetReportBudget(w, &before)
 	}
 	changes := w.log.since(&before)
 	noteSharedChanges(w)

@@ -182,9 +182,8 @@ func (q *intake) take(spare []input) ([]input, []*consumer) {
 	return inputs, timers
 }
 
-// hasOtherSubscriber reports whether a message has also reached a JetStream consumer, or another subscriber.
-func (q *intake) hasOtherSubscriber(subject string) bool {
-	q.subscribing.Lock()
-	defer q.subscribing.Unlock()
-	return q.app.Interest(subject) > min(len(q.members), 1)
+// hasConsumer reports whether an input has also reached a JetStream consumer. It discounts the subscriptions that match any name.
+func (q *intake) hasConsumer(in *input) bool {
+	unnamed := strings.Replace(in.subject, q.stream+"."+in.consumer, q.stream+"."+q.id, 1)
+	return q.app.Interest(in.subject) > q.app.Interest(unnamed)
 }

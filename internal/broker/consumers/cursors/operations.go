@@ -130,6 +130,9 @@ func (p *part) do(ctx context.Context, operation func(*part) error) error {
 
 // acquire takes the lock once the part is loaded.
 func (p *part) acquire(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	loaded := p.loaded
 	if isClosed(loaded) {
 		select {

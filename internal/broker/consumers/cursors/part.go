@@ -262,7 +262,7 @@ func (p *part) receive(now time.Time) {
 		}
 		if c := p.consumers[in.consumer]; c != nil {
 			c.receive(in, now)
-		} else if in.reply != "" && !p.intake.hasOtherSubscriber(in.subject) { // the wildcard has hidden that from the server
+		} else if in.reply != "" && !p.intake.hasConsumer(in) { // the wildcard has hidden that from the server
 			p.out.sendStatus(in.reply, statusNoResponders, false)
 		}
 	}
