@@ -54,6 +54,7 @@ type Broker struct {
 	members       *gate.HeldPulls       // holds back the requests of group members
 	consumers     *consumers.Manager
 	earlyAPI      gate.EarlyRequests // requests to jsapi.ConsumerEndpoints
+	serveAPI      nats.MsgHandler    // serves those; set when the first server starts
 	earlyPulls    gate.EarlyRequests
 	teams         *tenants.Teams
 	own           *tenants.ClientStreams // clients' streams; set when the first server starts
@@ -168,10 +169,12 @@ func (b *Broker) start(ctx context.Context) error {
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	b.bucketStreams = bucketStreams{tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}, b.own, b.engine}
-	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
+	var err error
+	b.serveAPI, err = b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup)
+	if err := errors.Join(err, b.gate.Serve(b.api.Conn), b.own.Serve(), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
-	b.earlyAPI.Release(b.api.System)
+	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
 		if err := b.leads().ServeEchoes(); err != nil {

@@ -355,9 +355,29 @@ func TestClientsSeeCursorsBesideTheirOwnConsumers(t *testing.T) {
 			}
 			return nil
 		})
+		m, err := js.Conn().Request(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".own", []byte(`{"expires":200000000}`), testkit.RequestTimeout)
+		if err != nil || m.Header.Get("Status") != "408" {
+			t.Errorf("pulling from the client's consumer: %v, %v", m, err)
+		}
 		_, err = js.Conn().Request(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".absent", nil, testkit.RequestTimeout)
 		if !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("pulling from a consumer that does not exist: %v", err)
 		}
+	}
+}
+
+// A client reconnects before geomq has subscribed to the requests that it redirects.
+func TestStartingBrokerHoldsConsumerRequests(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	results := make(chan error, 10)
+	lookUp := func(nc *nats.Conn) {
+		_, err := nc.Request(jsapi.Prefix+"CONSUMER.INFO."+orders.Stream()+"."+billing.Name, nil, testkit.RequestTimeout)
+		results <- err
+	}
+	connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectHandler(lookUp))
+	for range 3 {
+		r.must(r.brokers[0].Restart(deadline(t)))
+		r.must(<-results)
 	}
 }

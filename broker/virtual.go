@@ -116,17 +116,19 @@ func (v virtualBroker) holdPulls(s *server.Server) error {
 }
 
 func (v virtualBroker) ReleasePulls() error {
-	return errors.Join(release(&v.b.earlyAPI, v.b.api.System), release(&v.b.earlyPulls, v.b.api.Conn))
+	api := v.b.api
+	repeat := func(m *nats.Msg) { _ = api.Conn.PublishMsg(m) } // on failure the client repeats the request
+	return errors.Join(release(&v.b.earlyAPI, api.System, v.b.serveAPI), release(&v.b.earlyPulls, api.Conn, repeat))
 }
 
-func release(held *gate.EarlyRequests, conn *nats.Conn) error {
+func release(held *gate.EarlyRequests, conn *nats.Conn, serve nats.MsgHandler) error {
 	if !conn.IsConnected() { // after a restart, it has yet to subscribe again
 		return nats.ErrConnectionReconnecting
 	}
 	if err := conn.Flush(); err != nil {
 		return err
 	}
-	held.Release(conn)
+	held.Release(serve)
 	return nil
 }
 

@@ -139,7 +139,7 @@ func newGroupDowngrade(a *app) *cobra.Command {
 uses, with their delivery counts and retry times. Members keep running. Without
 this step, 0.4.0 delivers all unacknowledged messages as new ones.
 
-To undo it, restart the region's nodes with this release.` + operationHelp,
+To undo it, restart the node that it names with this release.` + operationHelp,
 		Example: "  geomq group downgrade us-east --dry-run",
 		Args:    arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {

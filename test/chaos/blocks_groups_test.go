@@ -51,7 +51,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	if !cursors {
 		run("group", "downgrade", region)
 	}
-	run("group", "create", "PASSED", "--topic", "orders.>")
+	run("group", "create", "PASSED", "--topic", "orders.>", "--ack-wait", "5s") // a fetch may end before its large messages arrive
 	run("group", "create", "IDLE", "--topic", "orders.>")
 
 	js, received := connect(t, site.Region), map[uint64]bool{}

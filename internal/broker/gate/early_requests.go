@@ -49,11 +49,11 @@ func (e *EarlyRequests) add(subject, reply, header, body []byte) {
 	}
 }
 
-// Release stops holding requests, and sends the held ones again. Their subscribers must exist by now. A request that has
+// Release stops holding requests, and passes the held ones to serve. Their subscribers must exist by now. A request that has
 // arrived since they subscribed is served twice, so its client may receive a second batch.
-func (e *EarlyRequests) Release(conn *nats.Conn) {
+func (e *EarlyRequests) Release(serve func(*nats.Msg)) {
 	for _, m := range e.take() {
-		_ = conn.PublishMsg(m) // on failure the client repeats the request
+		serve(m)
 	}
 }
 

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -63,7 +64,7 @@ func (g *Gate) redirectConsumerAPI(s *server.Server) error {
 		return err
 	}
 	for _, endpoint := range jsapi.ConsumerEndpoints {
-		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
+		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+strings.Replace(endpoint, "*", "{{wildcard(1)}}", 1)); err != nil {
 			return fmt.Errorf("redirect the requests for consumers: %w", err)
 		}
 	}
@@ -108,7 +109,7 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, endpoint := range []string{"CONSUMER.UNPIN.%s.>", "STREAM.MSG.GET.%s", jsapi.VirtualReset + ".%s.>"} {
+	for _, endpoint := range []string{"CONSUMER.CREATE.%s", "CONSUMER.UNPIN.%s.>", "STREAM.MSG.GET.%s", jsapi.VirtualReset + ".%s.>"} {
 		endpoint = fmt.Sprintf(endpoint, name)
 		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return err

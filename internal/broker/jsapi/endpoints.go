@@ -41,9 +41,9 @@ var Intercepted = []string{
 }
 
 // ConsumerEndpoints lists the endpoints at which the client's own broker answers for consumer groups and virtual streams. It
-// forwards the other requests to JetStream.
+// forwards the other requests to JetStream. Those that name no consumer, as from the mirror of a bucket, go there directly.
 var ConsumerEndpoints = []string{
-	"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
+	"CONSUMER.CREATE.*.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
 }
 
 // VirtualReset replaces the verb CONSUMER.RESET in a client's request for a virtual stream. Clients may not publish with
@@ -55,7 +55,7 @@ func IsIntercepted(endpoint string) bool { return matchesAny(Intercepted, endpoi
 
 func matchesAny(patterns []string, endpoint string) bool {
 	for _, pattern := range patterns {
-		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {
+		if strings.HasPrefix(endpoint, strings.TrimSuffix(strings.TrimSuffix(pattern, ">"), "*.")) {
 			return true
 		}
 	}

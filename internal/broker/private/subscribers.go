@@ -44,3 +44,10 @@ func (s *Subscribers) Match(subject []byte) bool {
 	}
 	return len(*(*[][]unsafe.Pointer)(unsafe.Add(match, s.queued))) > 0
 }
+
+// Count returns the number of subscriptions and queue groups that match subject, including the server's own. Account.Interest
+// stops counting at the first matching pattern.
+func (s *Subscribers) Count(subject string) int {
+	match := unsafe.Pointer(s.list.MatchBytes(bytesOf(subject)))
+	return len(*(*[]unsafe.Pointer)(unsafe.Add(match, s.plain))) + len(*(*[][]unsafe.Pointer)(unsafe.Add(match, s.queued)))
+}

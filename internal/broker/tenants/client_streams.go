@@ -124,19 +124,23 @@ func (s *ClientStreams) Serve() error {
 // prefix.
 func (s *ClientStreams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, caller server.ClientInfo)) error {
 	for _, endpoint := range endpoints {
-		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", func(m *nats.Msg) {
-			// Clients and mirrors delete their consumers without waiting for a response.
-			wanted := m.Reply != "" || strings.HasPrefix(m.Subject, prefix+"CONSUMER.DELETE.")
-			var caller server.ClientInfo
-			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &caller) == nil && wanted {
-				go answer(m, strings.TrimPrefix(m.Subject, prefix), caller) // creating a stream is slow in a cluster
-			}
-		})
+		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", dispatch(prefix, answer))
 		if err != nil {
 			return err
 		}
 	}
 	return s.api.System.Flush()
+}
+
+func dispatch(prefix string, answer func(m *nats.Msg, endpoint string, caller server.ClientInfo)) nats.MsgHandler {
+	return func(m *nats.Msg) {
+		// Clients and mirrors delete their consumers without waiting for a response.
+		wanted := m.Reply != "" || strings.HasPrefix(m.Subject, prefix+"CONSUMER.DELETE.")
+		var caller server.ClientInfo
+		if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &caller) == nil && wanted {
+			go answer(m, strings.TrimPrefix(m.Subject, prefix), caller) // creating a stream is slow in a cluster
+		}
+	}
 }
 
 // Reserve prevents clients' streams from capturing topics.

@@ -17,8 +17,10 @@ import (
 // ServeGroups answers the requests below prefix, which concern a virtual stream or a consumer. A client that creates
 // or updates a consumer for which isGroup is true gets the existing one
 // unchanged: applications send this request whenever they start. Other requests go to JetStream.
-func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, isGroup func(stream, name string) bool) error {
-	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+//
+// The result serves a request that arrived earlier. It cannot be published again, because its reply subject is reserved.
+func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, isGroup func(stream, name string) bool) (nats.MsgHandler, error) {
+	handle := dispatch(prefix, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
 		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
 		}
@@ -37,6 +39,14 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		}
 		s.bind(m, groups, stream, name)
 	})
+	sub, err := s.api.System.Subscribe(prefix+">", handle)
+	if err != nil {
+		return nil, err
+	}
+	return func(m *nats.Msg) {
+		m.Sub = sub
+		handle(m)
+	}, s.api.System.Flush()
 }
 
 // bind answers with the group's consumer if it delivers messages the way the request expects.

@@ -15,13 +15,12 @@ import (
 
 // batchedAcks serves group.AckBatchSubject. A batch has the same effect as one acknowledgement for each of its lines.
 type batchedAcks struct {
-	app    *server.Account
-	sender atomic.Pointer[Sender] // nil until the broker has one
+	subscribers *embedded.Subscribers
+	sender      atomic.Pointer[Sender] // nil until the broker has one
 }
 
 // start serves the batches for a broker until unsubscribe is called.
 func (b *batchedAcks) start(app *server.Account, broker string) (unsubscribe func(), err error) {
-	b.app = app
 	suffix := "batch." + broker
 	return embedded.Subscribe(app, group.AckBatchSubject("*", "*", broker), func(subject, _, _, body []byte) {
 		b.acknowledge(string(subject[:len(subject)-len(suffix)]), body)
@@ -45,7 +44,7 @@ func (b *batchedAcks) acknowledge(prefix string, body []byte) {
 	// If the part's cursors are the only subscriber, they take the whole batch. Otherwise the group has a JetStream consumer, or
 	// its acknowledgements are observed, as during a handover.
 	whole := cursors.AckBatchPrefix + strings.Split(prefix, ".")[2]
-	if b.app.Interest(subjects[0]) == 1 && b.app.SubscriptionInterest(whole) {
+	if b.subscribers.Count(subjects[0]) == 1 && (*sender).HasInterest(whole) {
 		(*sender).Send(whole, "", "", nil, []byte(strings.Join(subjects, "\n")))
 		return
 	}

@@ -141,6 +141,9 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
+	if acks.subscribers, err = embedded.SubscribersOf(s.cfg.API.Server()); err != nil {
+		return err
+	}
 	stopAcks, err := acks.start(app, s.id)
 	if err != nil {
 		return err

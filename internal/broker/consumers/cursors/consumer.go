@@ -173,6 +173,9 @@ func (c *consumer) deliver(now time.Time) supply {
 		if m == nil {
 			return supply
 		}
+		if time.Since(now) > time.Millisecond { // the disk is slow, and requests may have ended meanwhile
+			now = time.Now()
+		}
 		r := c.pulls.first(now)
 		if r == nil || !c.part.out.admits(c, now) {
 			break

@@ -53,6 +53,7 @@ func (in *input) isHarmless() bool {
 // would have to be announced to all brokers at every change of leader.
 type intake struct {
 	app                   *server.Account
+	subscribers           *embedded.Subscribers
 	stream                string
 	pullPrefix, ackPrefix string
 	onRequest             func(reply string, body []byte)
@@ -185,5 +186,5 @@ func (q *intake) take(spare []input) ([]input, []*consumer) {
 // hasConsumer reports whether an input has also reached a JetStream consumer. It discounts the subscriptions that match any name.
 func (q *intake) hasConsumer(in *input) bool {
 	unnamed := strings.Replace(in.subject, q.stream+"."+in.consumer, q.stream+"."+q.id, 1)
-	return q.app.Interest(in.subject) > q.app.Interest(unnamed)
+	return q.subscribers.Count(in.subject) > q.subscribers.Count(unnamed)
 }

@@ -70,9 +70,13 @@ func newPart(s *Service, id geo.CommitLog) (*part, error) {
 	if p.copy, err = p.stream.Copy(); err != nil {
 		return nil, err
 	}
+	subscribers, err := embedded.SubscribersOf(running)
+	if err != nil {
+		return nil, err
+	}
 	p.ctx, p.stop = context.WithCancelCause(s.ctx)
 	p.intake = intake{
-		app: app, stream: p.name, id: rand.Text(), wake: sys.NewSignal(), superseded: sys.NewSignal(),
+		app: app, subscribers: subscribers, stream: p.name, id: rand.Text(), wake: sys.NewSignal(), superseded: sys.NewSignal(),
 		pullPrefix: jsapi.Prefix + jsapi.NextEndpoint + p.name + ".", ackPrefix: "$JS.ACK." + p.name + ".",
 		onRequest: p.answer, onError: p.stop,
 	}
