@@ -125,3 +125,22 @@ func TestPendingCountIncludesPartsThatHaveNotDelivered(t *testing.T) {
 		}
 	}
 }
+
+// A broker that forwards these requests to its leader still has the session of the deleted group.
+func TestRecreatedConsumerServesItsFirstPullAtEveryBroker(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t)
+	w.publishRange(brokers[0], "orders.created.1", 1, 1)
+	for _, at := range brokers {
+		js := w.client(at)
+		for range 3 {
+			var c jetstream.Consumer
+			testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
+				c, err = js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "reader"})
+				return err
+			})
+			need(c.Next(jetstream.FetchMaxWait(startTimeout)))(t)
+			need(0, js.DeleteConsumer(t.Context(), "ORDERS", "reader"))(t)
+		}
+	}
+}

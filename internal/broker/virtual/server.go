@@ -241,6 +241,10 @@ func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.M
 		sub, err := conn.Subscribe(subject, handler)
 		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
 	}
+	return s.subscribeInProcess(subject, handler)
+}
+
+func (s *Server) subscribeInProcess(subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
 	app, err := s.cfg.API.Server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err

@@ -96,23 +96,34 @@ func checkEphemeralLimits(groups []*group.Definition) error {
 // the definition, because the client's next requests arrive here.
 func (s durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error) {
 	response, err := s.toLeader(ctx, r)
-	if err != nil || !isGroupInfo(response) {
+	info := groupInfoIn(response)
+	if err != nil || info == nil {
 		return response, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	sys.Poll(ctx, applyInterval, func() bool { return s.groupOf(&r.Stream, r.Caller.stored(r.Consumer)) != nil })
+	name := r.Caller.stored(r.Consumer)
+	sys.Poll(ctx, applyInterval, func() bool {
+		g := s.groupOf(&r.Stream, name)
+		return g != nil && (g.Client == nil || info.Created.Equal(time.Unix(0, g.Client.Created)))
+	})
+	if one := s.session(&r.Stream, name); one != nil { // if it belongs to a deleted group, it would end the client's first request
+		one.tick()
+	}
 	return response, nil
 }
 
-// isGroupInfo reports whether another broker's response has the info of a group.
-func isGroupInfo(response any) bool {
+// groupInfoIn returns the info of a group in another broker's response, or nil.
+func groupInfoIn(response any) *server.ConsumerInfo {
 	var decoded server.JSApiConsumerCreateResponse
 	data, _ := response.(json.RawMessage)
 	if json.Unmarshal(data, &decoded) != nil || decoded.ConsumerInfo == nil || decoded.Config == nil {
-		return false
+		return nil
 	}
-	return decoded.Config.Metadata[serverMetadata+metaGroup] != ""
+	if decoded.Config.Metadata[serverMetadata+metaGroup] == "" {
+		return nil
+	}
+	return decoded.ConsumerInfo
 }
 
 // checkEphemeralGroupRead returns an error if a consumer's ephemeral group exists on a part, but another broker of the

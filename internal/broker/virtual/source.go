@@ -39,6 +39,7 @@ type source struct {
 	part             geo.CommitLog
 	stream, consumer string
 	inbox            string   // prefix of the reply subjects
+	backlogInbox     string   // see inboxFor; empty until it is needed
 	subscriptions    []func() // each ends one subscription
 
 	ready    bool   // the consumer probably has a message
@@ -96,12 +97,33 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	*c = call{id: s.lastID, sent: now, deadline: now.Add(timeout), messages: request.Batch, bytes: request.MaxBytes}
 	src.usedAt = now
 	body, _ := json.Marshal(request) // numbers only
-	subject, reply := jsapi.Prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, src.inbox+strconv.FormatUint(c.id, 10)
+	subject, reply := jsapi.Prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, s.inboxFor(src, &request)+strconv.FormatUint(c.id, 10)
 	if s.srv.cfg.API.Standalone && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
 		s.sender.Send(subject, "", reply, nil, body) // in process, and past the mapping to gate.HeldPulls
 	} else {
 		_ = s.conn.Publish(subject, reply, nil, body)
 	}
+}
+
+// minBacklog is the backlog from which a group's pulls in a cluster are answered in process.
+const minBacklog = 32
+
+// inboxFor returns the prefix of a request's reply subject. A backlog bypasses the connection, at the price that its pull times
+// out if the part has no leader.
+func (s *session) inboxFor(src *source, request *server.JSApiConsumerGetNextRequest) string {
+	if s.srv.cfg.API.Standalone || s.group == nil || request.MaxBytes == 1 || src.pending < minBacklog {
+		return src.inbox
+	}
+	if src.backlogInbox == "" {
+		inbox := jsapi.NewInbox() + "."
+		unsubscribe, err := s.srv.subscribeInProcess(inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
+		if err != nil {
+			return src.inbox
+		}
+		src.backlogInbox = inbox
+		src.subscriptions = append(src.subscriptions, unsubscribe)
+	}
+	return src.backlogInbox
 }
 
 func (s *session) sendWatch(src *source, now time.Time) {
