@@ -209,6 +209,8 @@ type (
 	DurableName            = api.DurableName
 	DurableQuery           = api.DurableQuery
 	Group                  = api.Group
+	DowngradeGroupsRequest = api.DowngradeGroupsRequest
+	GroupDowngrader        = api.GroupDowngrader
 	GroupAdopter           = api.GroupAdopter
 	GroupPart              = api.GroupPart
 	GroupRecoverer         = api.GroupRecoverer

@@ -8,7 +8,6 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/admin/api"
 	"geomq/internal/feature/failover"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service/lifecycle"
@@ -20,7 +19,7 @@ type groupOperations interface {
 	admin.GroupService
 	admin.GroupRecoverer
 	admin.GroupAdopter
-	api.GroupDowngrader
+	admin.GroupDowngrader
 }
 
 // groupNode implements groups.Node, and tells the broker which consumers belong to groups.

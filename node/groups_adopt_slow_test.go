@@ -20,7 +20,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups"
 	"geomq/internal/testkit"
 )
@@ -207,7 +206,7 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
 	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
-	w.mustExecute("us-east", api.DowngradeGroupsRequest{Region: "us-east"}) // the group's state is then in one directory
+	w.mustExecute("us-east", admin.DowngradeGroupsRequest{Region: "us-east"}) // the group's state is then in one directory
 	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))

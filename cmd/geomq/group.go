@@ -13,7 +13,6 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/admin/api"
 )
 
 func newGroup(a *app) *cobra.Command {
@@ -143,7 +142,7 @@ To undo it, restart the node that it names with this release.` + operationHelp,
 		Example: "  geomq group downgrade us-east --dry-run",
 		Args:    arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runOperation(cmd, &f, api.DowngradeGroupsRequest{Region: geo.Region(args[0])})
+			return a.runOperation(cmd, &f, admin.DowngradeGroupsRequest{Region: geo.Region(args[0])})
 		},
 	}
 	f.flags(cmd)

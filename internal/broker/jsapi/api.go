@@ -125,7 +125,7 @@ func (c *Client) Call(ctx context.Context, endpoint string, request, response an
 }
 
 func (c *Client) send(ctx context.Context, endpoint string, body []byte) (*nats.Msg, error) {
-	if !IsIntercepted(endpoint) && !matchesAny(ConsumerEndpoints, endpoint) && c.account == "" {
+	if !IsIntercepted(endpoint) && !isConsumerEndpoint(endpoint) && c.account == "" {
 		return c.Conn.RequestWithContext(ctx, EndpointSubject(endpoint), body)
 	}
 	return c.System.RequestMsgWithContext(ctx, c.systemRequest(endpoint, body))

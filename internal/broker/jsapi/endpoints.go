@@ -2,7 +2,10 @@ package jsapi
 
 import (
 	"crypto/rand"
+	"slices"
 	"strings"
+
+	"geomq/geo"
 )
 
 const (
@@ -46,16 +49,18 @@ var ConsumerEndpoints = []string{
 	"CONSUMER.CREATE.*.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
 }
 
+func isConsumerEndpoint(endpoint string) bool {
+	return slices.ContainsFunc(ConsumerEndpoints, func(pattern string) bool { return geo.Topic(pattern).Matches(endpoint) })
+}
+
 // VirtualReset replaces the verb CONSUMER.RESET in a client's request for a virtual stream. Clients may not publish with
 // that verb, and their permissions are checked after the mapping.
 const VirtualReset = "CONSUMER.REWIND"
 
 // IsIntercepted reports whether endpoint matches Intercepted.
-func IsIntercepted(endpoint string) bool { return matchesAny(Intercepted, endpoint) }
-
-func matchesAny(patterns []string, endpoint string) bool {
-	for _, pattern := range patterns {
-		if strings.HasPrefix(endpoint, strings.TrimSuffix(strings.TrimSuffix(pattern, ">"), "*.")) {
+func IsIntercepted(endpoint string) bool {
+	for _, pattern := range Intercepted {
+		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {
 			return true
 		}
 	}

@@ -46,7 +46,7 @@ func logOf(t *testing.T, maxPayload int32, entries []entry.Entry) ReadSource {
 	}
 	l := ReadSource{
 		ID: id, Replica: true, MaxMessage: int(maxPayload) + 1<<10,
-		API: jsapi.New(jsapi.Config{Conn: conn, Standalone: true, Server: func() *server.Server { return nil }}),
+		API: jsapi.New(jsapi.Config{Conn: conn, System: conn, Standalone: true, Server: func() *server.Server { return nil }}),
 		Dial: func(ctx context.Context, name string) (*wire.Conn, error) {
 			return wire.Dial(ctx, wire.Config{Name: name, Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() }})
 		},
