@@ -52,7 +52,7 @@
 //	the timer of a paused consumer      pause.go        TestDeletedConsumerIsFreedAfterStopPauseTimer
 //	taking deliveries back              return.go       TestServerFunctionSignatures, TestReturnedDeliveryIsNotCounted
 //	stepping down without losses        stepdown.go     TestServerFunctionSignatures, broker.TestHandOverAnswersEveryPublishAndAck
-//	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestPositionConsumerKeepsPendingMessages
+//	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestConversionKeepsMembersAndPendingMessages
 //	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	loading without the cache           fileloader.go   TestFileLoaderMatchesServer

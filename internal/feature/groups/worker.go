@@ -24,7 +24,7 @@ const (
 	// several steps, and its members receive nothing until the last one.
 	quickInterval  = 60 * time.Millisecond
 	transitionTime = 3 * time.Second
-	// listInterval is the interval between consumer listings. In between, the state on disk is sufficient.
+	// listInterval is the interval between consumer listings. In between, events are sufficient.
 	listInterval = 2 * time.Second
 	// idleInterval replaces listInterval once members have been idle for that long.
 	idleInterval = 5 * time.Second
@@ -265,7 +265,7 @@ func (w *logWorker) listingDue() bool {
 	return time.Since(w.listed) >= pause || w.arrivedSince(w.listed)
 }
 
-// list refreshes the log's extent and consumers, unless that was done recently.
+// list refreshes the log's extent and has its consumers looked up again, unless that was done recently.
 func (w *logWorker) list(ctx context.Context) error {
 	if !w.listingDue() {
 		return nil
