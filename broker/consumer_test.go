@@ -61,7 +61,7 @@ func offsetsOf(t *testing.T, all []jetstream.Msg) []geo.Offset {
 }
 
 // errOf returns only the error of a call that returns a Consumer.
-func errOf(_ Consumer, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }
 
 func TestGroupConsumerLifecycle(t *testing.T) {
 	t.Parallel()

@@ -18,6 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/consumers/legacy"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/testkit"
@@ -379,5 +380,36 @@ func TestStartingBrokerHoldsConsumerRequests(t *testing.T) {
 	for range 3 {
 		r.must(r.brokers[0].Restart(deadline(t)))
 		r.must(<-results)
+	}
+}
+
+// A part that is loading its cursors also receives the requests for clients' own consumers.
+func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
+	t.Parallel()
+	r := &groupRegion{t: t}
+	b := openBroker(t, testConfig(t, "us-east"))
+	openOrigin(t, b)
+	nc := connect(t, b)
+	js, err := testkit.JetStream(nc)
+	r.must(err)
+	r.must(errOf(js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})))
+	loading := cursors.NewService(t.Context(), cursors.Config{
+		Token: "token", MaxPayload: 1 << 20, Server: b.server, CheckInbox: func(string) error { return nil }, Damage: b.blocks, Log: b.cfg.Log,
+	})
+	defer loading.Close()
+	loading.Discover()
+
+	replies, err := nc.SubscribeSync("inbox")
+	r.must(err)
+	r.must(nc.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".own", "inbox", []byte(`{"no_wait":true}`)))
+	r.must(errOf(replies.NextMsg(testkit.RequestTimeout)))
+	r.must(js.DeleteConsumer(deadline(t), orders.Stream(), "own"))
+	loading.Start(b.api)
+	await(t, func() bool { return errOf(loading.Driver(orders).Consumers(deadline(t))) == nil })
+	sender, err := virtualBroker{b}.Sender()
+	r.must(err)
+	sender.Send("inbox", "", "", nil, []byte("end"))
+	if m, err := replies.NextMsg(testkit.RequestTimeout); err != nil || string(m.Data) != "end" {
+		t.Errorf("the pull request was answered a second time: %v, %v", m, err)
 	}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -97,9 +98,14 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
-	replies := make(chan *nats.Msg, 100)
+	results := make(chan error, 100)
+	// A held request may be served twice. Its second reply must not count for the next restart.
 	pull := func(nc *nats.Conn) {
-		_ = nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+orders.Stream()+".billing", "inbox", []byte(`{"no_wait":true}`)) // otherwise there is no reply
+		m, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT."+orders.Stream()+".billing", []byte(`{"no_wait":true}`), testkit.RequestTimeout)
+		if err == nil && m.Header.Get("Status") != "404" {
+			err = fmt.Errorf("the reply has the status %s", m.Header.Get("Status"))
+		}
+		results <- err
 	}
 	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectHandler(pull))
 	js, err := testkit.JetStream(nc)
@@ -109,17 +115,14 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	if _, err := js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "billing"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := nc.ChanSubscribe("inbox", replies); err != nil {
-		t.Fatal(err)
-	}
 	for range 3 {
 		if err := b.Restart(deadline(t)); err != nil {
 			t.Fatal(err)
 		}
 		select {
-		case m := <-replies:
-			if status := m.Header.Get("Status"); status != "404" {
-				t.Fatalf("the pull request was answered with status %s", status)
+		case err := <-results:
+			if err != nil {
+				t.Fatal(err)
 			}
 		case <-deadline(t).Done():
 			t.Fatal("the pull request was not answered")

@@ -35,17 +35,11 @@ type input struct {
 	subject, reply, body string
 	consumer             string
 	delivery             jsapi.Delivery // zero for a pull request
+	// shared is set if it arrived before the cursors were loaded, and has also reached a JetStream consumer.
+	shared bool
 }
 
 func (in *input) isPull() bool { return in.delivery.Stream == 0 }
-
-// isHarmless reports whether a JetStream consumer that has received the input too is unaffected if it is forwarded.
-func (in *input) isHarmless() bool {
-	if in.isPull() {
-		return !jsapi.FromBroker(in.reply)
-	}
-	return in.body != replyNak && !strings.HasPrefix(in.body, replyNext)
-}
 
 // intake receives the messages for a part on the server's goroutines.
 //
@@ -58,6 +52,7 @@ type intake struct {
 	pullPrefix, ackPrefix string
 	onRequest             func(reply string, body []byte)
 	onError               func(error)
+	loaded                <-chan struct{} // closed once the part has its cursors
 
 	wake sys.Signal
 	// id is the body of this part's announcement. superseded is signalled by that of another.
@@ -155,6 +150,9 @@ func (q *intake) addAck(subject, reply, body []byte) {
 }
 
 func (q *intake) add(in input) {
+	// Loading takes time, in which a client's own consumer may answer the request and then stop. A later check would take that
+	// for a missing consumer, and answer a second time.
+	in.shared = !isClosed(q.loaded) && q.hasConsumer(&in)
 	q.mu.Lock()
 	first := len(q.inputs) == 0
 	if len(q.inputs) < maxQueued {

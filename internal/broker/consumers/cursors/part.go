@@ -78,7 +78,7 @@ func newPart(s *Service, id geo.CommitLog) (*part, error) {
 	p.intake = intake{
 		app: app, subscribers: subscribers, stream: p.name, id: rand.Text(), wake: sys.NewSignal(), superseded: sys.NewSignal(),
 		pullPrefix: jsapi.Prefix + jsapi.NextEndpoint + p.name + ".", ackPrefix: "$JS.ACK." + p.name + ".",
-		onRequest: p.answer, onError: p.stop,
+		onRequest: p.answer, onError: p.stop, loaded: p.loaded,
 	}
 	return p, nil
 }
@@ -266,7 +266,7 @@ func (p *part) receive(now time.Time) {
 		}
 		if c := p.consumers[in.consumer]; c != nil {
 			c.receive(in, now)
-		} else if in.reply != "" && !p.intake.hasConsumer(in) { // the wildcard has hidden that from the server
+		} else if in.reply != "" && !in.shared && !p.intake.hasConsumer(in) { // the wildcard has hidden that from the server
 			p.out.sendStatus(in.reply, statusNoResponders, false)
 		}
 	}
@@ -335,7 +335,7 @@ func (p *part) forward(inputs []input) {
 	for _, in := range inputs {
 		switch {
 		case isClosed(p.loaded) && p.consumers[in.consumer] == nil: // it is for a client's own consumer
-		case !isClosed(p.loaded) && !in.isHarmless(): // it may be
+		case !isClosed(p.loaded) && in.shared:
 		case !in.isPull():
 			sender.Send(in.subject, "", in.reply, nil, []byte(in.body))
 		case jsapi.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:
