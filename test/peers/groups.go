@@ -194,32 +194,42 @@ func (l *groupLoad) awaitDeliveries(ctx context.Context) error {
 }
 
 func (l *groupLoad) recordDuration(ctx context.Context, name string, work func(context.Context) error) error {
-	began := time.Now()
-	if err := work(ctx); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	l.record(row{label: name + ", s", decimals: 1}, time.Since(began).Seconds())
-	return nil
+	return l.withProfiles(name, func() error {
+		began := time.Now()
+		if err := work(ctx); err != nil {
+			return err
+		}
+		l.record(row{label: name + ", s", decimals: 1}, time.Since(began).Seconds())
+		return nil
+	})
 }
 
 // recordCPU records the share of a core that the cluster uses during work.
 func (l *groupLoad) recordCPU(ctx context.Context, name string, work func(context.Context) error) error {
+	return l.withProfiles(name, func() error {
+		began := time.Now()
+		before, beforeErr := l.cluster.cpuTime()
+		workErr := work(ctx)
+		after, afterErr := l.cluster.cpuTime()
+		if err := cmp.Or(beforeErr, workErr, afterErr); err != nil {
+			return err
+		}
+		l.record(row{label: name + ", CPU time, % of a core"}, 100*float64(after-before)/float64(time.Since(began)))
+		return nil
+	})
+}
+
+func (l *groupLoad) withProfiles(name string, measure func() error) error {
 	profiles, err := l.startProfiles(name)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	before, beforeErr := l.cluster.cpuTime()
-	workErr := work(ctx)
-	after, afterErr := l.cluster.cpuTime()
-	elapsed := time.Since(began)
-	err = cmp.Or(beforeErr, workErr, afterErr)
+	err = measure()
 	for _, p := range profiles {
 		err = cmp.Or(err, p.finish())
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	l.record(row{label: name + ", CPU time, % of a core"}, 100*float64(after-before)/float64(elapsed))
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -34,6 +36,9 @@ func (t turn) startProfiles(measurement string) ([]profile, error) {
 	var started []profile
 	for _, node := range t.system.profiled {
 		conn, err := net.Dial("tcp", node.Config.Listen.Admin)
+		if errors.Is(err, syscall.ECONNREFUSED) { // the comparison has killed the node
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
