@@ -17,8 +17,10 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/pipeline"
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/consumers/cursors"
+	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/consumers/legacy"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/testkit"
@@ -411,5 +413,58 @@ func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
 	sender.Send("inbox", "", "", nil, []byte("end"))
 	if m, err := replies.NextMsg(testkit.RequestTimeout); err != nil || string(m.Data) != "end" {
 		t.Errorf("the pull request was answered a second time: %v, %v", m, err)
+	}
+}
+
+func TestPipelinedChangesShareWrites(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	const changes = 1000
+	for turn := range uint64(changes) {
+		r.must(r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+	}
+	r.must(r.brokers[0].Restart(deadline(t)))
+	r.await(func(c Consumer) bool { return c.Marks.Turn == changes })
+	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
+	r.must(err)
+	if info.State.LastSeq >= changes {
+		t.Errorf("%d changes took %d writes", changes, info.State.LastSeq)
+	}
+}
+
+// The next leader may lack the new position. It would deliver from the old one if it accepted the rest of the pipeline.
+func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	r.publish(1)
+	r.must(r.log.PauseConsumer(deadline(t), billing.Name))
+	ctx := pipeline.Begin(deadline(t))
+	r.must(r.log.ResetConsumer(ctx, billing.Name, 1))
+	r.must(r.brokers[0].Restart(deadline(t)))
+	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, pipeline.ErrBroken) {
+		t.Errorf("resuming after the restart: %v", err)
+	}
+	r.await(func(c Consumer) bool { return c.Paused })
+}
+
+func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	topics := geo.Topics{"orders.0"}
+	r.must(errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "SOME", Topics: topics})))
+	const count = 300 // more matches than a cursor remembers
+	for i := range count {
+		r.must(errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))
+	}
+	for _, floor := range []geo.Offset{0, 250, 200} {
+		r.must(r.log.ResetConsumer(deadline(t), "SOME", floor))
+		r.must(errOf(r.log.Consumer(deadline(t), "SOME")))
+		for i := range 2 * count {
+			offsets, limit := geo.Range{First: geo.Offset(i/2 + 1), Last: count}, 1+i%2*count
+			got := fmt.Sprint(r.log.Matching(topics, offsets, limit))
+			if want := fmt.Sprint(driver.Matching(r.brokers[0].api, orders, topics, offsets, limit)); got != want {
+				t.Fatalf("with the cursor at %d, %d of %v are %s, want %s", floor, limit, offsets, got, want)
+			}
+		}
 	}
 }

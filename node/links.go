@@ -107,7 +107,7 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	return &natslink.Listener{
 		URL: n.shared.Broker.LocalURL(), TLS: n.shared.Broker.LocalTLS(), User: broker.LinkUser, Password: n.shared.Broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
-		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.failover.Handle(text, n.handleGroupUpdate(text)) },
+		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.failover.Handle(text, n.positions.Handle) },
 	}
 }
 

@@ -163,5 +163,12 @@ func (l *Log) LimitConsumer(ctx context.Context, name string, through geo.Offset
 // Matching returns the first offsets in r whose subjects match topics, at most limit for each topic, and the offset through
 // which it has searched. It reads this server's copy of the log.
 func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+	found, known := l.cursors.Matching(topics, r)
+	if known && found.Len() < uint64(limit) {
+		return found, r.Last, nil
+	}
+	if known && len(found) > 0 {
+		r.First = found[0].First
+	}
 	return driver.Matching(l.manager.api, l.id, topics, r, limit)
 }

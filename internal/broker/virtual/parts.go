@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -69,6 +70,9 @@ func extentOf(state *server.StreamState) geo.Range {
 
 // count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
 func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
+	if found, known := r.cfg.Consumers.Cursors().Driver(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
+		return found.Len(), true
+	}
 	store, err := r.cfg.API.LocalStore(part.Stream())
 	if err != nil {
 		return 0, false

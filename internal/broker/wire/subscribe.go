@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"maps"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -39,46 +38,24 @@ func (s *Sub) Unsubscribe() error {
 	return s.conn.out.control("UNSUB " + strconv.FormatUint(s.sid, 10) + "\r\n")
 }
 
-// subscriptions is read for every message and changed rarely, so the map is
-// copied on each change and read without a lock.
+// subscriptions holds the subscriptions of a connection. A relay has one for each group and part.
 type subscriptions struct {
-	mu    sync.Mutex // held by writers
-	last  uint64     // the last sid given out
-	bySid atomic.Pointer[map[uint64]*Sub]
+	last  atomic.Uint64 // the last sid given out
+	bySid sync.Map      // has a *Sub for each sid
 }
 
 func (s *subscriptions) find(sid uint64) *Sub {
-	if all := s.bySid.Load(); all != nil {
-		return (*all)[sid]
-	}
-	return nil
+	found, _ := s.bySid.Load(sid)
+	sub, _ := found.(*Sub)
+	return sub
 }
 
 func (s *subscriptions) add(sub *Sub) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last++
-	sub.sid = s.last
-	next := s.copied()
-	next[sub.sid] = sub
-	s.bySid.Store(&next)
+	sub.sid = s.last.Add(1)
+	s.bySid.Store(sub.sid, sub)
 }
 
 func (s *subscriptions) remove(sid uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.find(sid) == nil {
-		return false
-	}
-	next := s.copied()
-	delete(next, sid)
-	s.bySid.Store(&next)
-	return true
-}
-
-func (s *subscriptions) copied() map[uint64]*Sub {
-	if all := s.bySid.Load(); all != nil {
-		return maps.Clone(*all)
-	}
-	return map[uint64]*Sub{}
+	_, found := s.bySid.LoadAndDelete(sid)
+	return found
 }

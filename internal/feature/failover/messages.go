@@ -75,15 +75,22 @@ func (c *Controller) send(ctx context.Context, to geo.Region, m Message) {
 	if err != nil {
 		return
 	}
-	c.receive(answer)
+	c.receive(decodeMessage(answer))
 }
 
-// Handle processes a message from another region and returns the reply, which includes groups.
-func (c *Controller) Handle(text []byte, groups json.RawMessage) (answer []byte) {
+// Handle processes a message from another region and returns the reply. It passes the positions of consumer groups
+// to handleGroups, and includes the result.
+func (c *Controller) Handle(text []byte, handleGroups func([]byte) []byte) (answer []byte) {
+	received := decodeMessage(text)
+	var groups []byte
+	if len(received.Groups) > 0 {
+		c.Adopt(received)
+		groups = handleGroups(received.Groups)
+	}
 	m := c.NewMessage()
 	m.Observation, m.Groups = c.observation(), groups
 	m.Stall = c.Stall.Reason()
-	m.Gone = c.gone(c.receive(text))
+	m.Gone = c.gone(c.receive(received))
 	answer, _ = json.Marshal(m) // cannot fail
 	return answer
 }
@@ -96,10 +103,17 @@ func (c *Controller) gone(region geo.Region) *states.Membership {
 	return nil
 }
 
+// decodeMessage returns the zero Message if text is invalid.
+func decodeMessage(text []byte) (m Message) {
+	if json.Unmarshal(text, &m) != nil {
+		return Message{}
+	}
+	return m
+}
+
 // receive processes a message and returns the sender's region.
-func (c *Controller) receive(text []byte) (from geo.Region) {
-	var m Message
-	if err := json.Unmarshal(text, &m); err != nil || m.Region == "" || m.Region == c.Config.Region {
+func (c *Controller) receive(m Message) (from geo.Region) {
+	if m.Region == "" || m.Region == c.Config.Region {
 		return ""
 	}
 	c.Registry.Merge(m.Gone, m.Places)

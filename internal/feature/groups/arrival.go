@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/base/pipeline"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -62,9 +63,9 @@ func (l *groupLog) awaitArrival(ctx context.Context, name string) {
 	defer l.arrival.mu.Unlock()
 	l.arrival.latest = time.Now()
 	l.arrival.began, l.arrival.goal = l.arrival.latest, 0
-	held, err := l.Lookup(ctx)
+	held, err := l.recentLookup(ctx)
 	if err == nil {
-		err = held.PauseConsumer(ctx, name)
+		err = held.PauseConsumer(pipeline.Begin(ctx), name) // the link waits until all groups are paused
 	}
 	if err != nil { // the consumer may not exist yet
 		l.Logger.Debug("could not pause a consumer while its replica catches up", "group", name, "error", err)

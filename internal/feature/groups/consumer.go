@@ -10,10 +10,14 @@ import (
 
 // consumer is the worker's state for one group's consumer.
 type consumer struct {
+	// Each full round reads these fields of all consumers, so they are adjacent in memory.
+	group    *group.Definition // nil once the group no longer consumes the log
+	revision uint64            // revision of the applied definition
+	events   idleState
+
 	stamp         broker.Stamp
 	acked         broker.Acked
 	life          uint64    // the group's incarnation
-	revision      uint64    // revision of the applied definition
 	moved         bool      // the broker's last report is outdated, and must be fetched again
 	paused        time.Time // when this node paused it
 	pausedSince   time.Time // when it was first seen paused; zero if it is not paused
@@ -41,11 +45,15 @@ type consumer struct {
 	stall         stallMonitor
 	adoption      adoptionState
 	watchdog      watchedAcks
-	events        idleState
 	// reportedMembers is set if the latest report said that this region has members.
 	reportedMembers bool
 	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.
 	cancelled map[geo.Offset]int
+}
+
+// needsRounds reports whether the consumer should exist, or has yet to be removed.
+func (c *consumer) needsRounds() bool {
+	return c.group != nil && (!c.group.Deleted || c.revision != c.group.Revision)
 }
 
 // held reports whether a member may still be processing an unacknowledged message. The member has the ack wait, which

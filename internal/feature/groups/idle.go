@@ -33,7 +33,7 @@ const idleAfter = finishTimeout
 type idleState struct {
 	eventAt        time.Time
 	version        uint64 // of the shared state, as of the last round
-	mayHaveChanged bool   // version must be read again
+	mayHaveChanged bool   // version must be read again; the consumer is in logWorker.changing
 
 	idle bool
 	// incomplete is logState.incomplete as of the last report.
@@ -151,7 +151,7 @@ func noteSharedChanges(w *logWorker) {
 	}
 	for _, name := range names {
 		if state := w.known[name]; state != nil {
-			state.events.mayHaveChanged = true
+			w.noteChange(state)
 		}
 	}
 }

@@ -28,18 +28,18 @@ const (
 
 // subscribe receives the requests of the log's group members until ctx is cancelled. A member that gets no reply leaves
 // its message to JetStream.
-func (w *logWorker) subscribe(ctx context.Context, subject func(stream, group string) string) <-chan *nats.Msg {
-	req := make(chan *nats.Msg, maxPendingRequests)
-	var sub *nats.Subscription
-	subscribed := w.Task("subscribe to the requests of group members").Retry(ctx, time.Second, func() (err error) {
-		sub, err = w.Store.Broker.Conn().ChanSubscribe(subject(w.ID.Stream(), "*"), req)
-		return err
-	})
-	if !subscribed {
-		return nil
+func (w *logWorker) subscribe(ctx context.Context, capacity int, subjects ...string) <-chan *nats.Msg {
+	requests := make(chan *nats.Msg, capacity)
+	for _, subject := range subjects {
+		w.Task("subscribe to the requests of group members").Retry(ctx, time.Second, func() error {
+			sub, err := w.Store.Broker.Conn().ChanSubscribe(subject, requests)
+			if err == nil {
+				context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only on a closed connection
+			}
+			return err
+		})
 	}
-	context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only on a closed connection
-	return req
+	return requests
 }
 
 // groupOf returns the group whose member sent m.

@@ -167,12 +167,7 @@ func (pos *Positions) Share(k PositionKey, start group.Start, first geo.Region) 
 func (pos *Positions) Shares(name string) []Share {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	var found []Share
-	for _, s := range pos.shares[name] {
-		found = append(found, s.Share)
-	}
-	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
-	return found
+	return sortedCopies(slices.Collect(maps.Values(pos.shares[name])))
 }
 
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this

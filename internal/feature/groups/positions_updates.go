@@ -75,15 +75,7 @@ func (pos *Positions) Dirty() <-chan struct{} { return pos.dirty }
 // Update returns the encoded changes after c, and the cursor to use once they are delivered. It includes changes
 // received from other nodes only if all is set.
 func (pos *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor) {
-	pos.mu.Lock()
-	defer pos.mu.Unlock()
-	next = Cursor{own: pos.changes, any: c.any}
-	since := c.own
-	if all {
-		since = c.any
-		next.any = pos.changes
-	}
-	fresh := pos.sortedSince(since, func(s *versionedShare) bool { return s.own > c.own || (all && s.any > c.any) })
+	fresh, next := pos.unsent(c, all)
 	for len(fresh) > 0 {
 		page := pos.page(fresh)
 		messages = append(messages, encode(page))
@@ -92,33 +84,53 @@ func (pos *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor
 	return messages, next
 }
 
+func (pos *Positions) unsent(c Cursor, all bool) (fresh []Share, next Cursor) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	next = Cursor{own: pos.changes, any: c.any}
+	since := c.own
+	if all {
+		since = c.any
+		next.any = pos.changes
+	}
+	return pos.sortedSince(since, func(s *versionedShare) bool { return s.own > c.own || (all && s.any > c.any) }), next
+}
+
 // sortedSince is like sorted for a condition that only holds for parts that have changed after a version.
-func (pos *Positions) sortedSince(version uint64, which func(*versionedShare) bool) (found []Share) {
+func (pos *Positions) sortedSince(version uint64, which func(*versionedShare) bool) []Share {
 	if version == 0 || pos.changes-version > recentChanges {
 		return pos.sorted(which)
 	}
+	var found []*versionedShare
 	for ; version < pos.changes; version++ {
 		s := pos.recent[version%recentChanges]
 		if s.any == version+1 && which(s) && pos.shares[s.Group][s.Part] == s {
-			found = append(found, s.Share)
+			found = append(found, s)
 		}
 	}
-	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
-	return found
+	return sortedCopies(found)
 }
 
 // sorted requires mu to be held.
 func (pos *Positions) sorted(which func(*versionedShare) bool) []Share {
-	var found []Share
+	var found []*versionedShare
 	for _, parts := range pos.shares {
 		for _, s := range parts {
 			if which(s) {
-				found = append(found, s.Share)
+				found = append(found, s)
 			}
 		}
 	}
-	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
-	return found
+	return sortedCopies(found)
+}
+
+func sortedCopies(shares []*versionedShare) (copies []Share) {
+	slices.SortFunc(shares, func(s, t *versionedShare) int { return s.compare(t.PositionKey) })
+	copies = slices.Grow(copies, len(shares))
+	for _, s := range shares {
+		copies = append(copies, s.Share)
+	}
+	return copies
 }
 
 // page returns the prefix of shares that fits into one Update.

@@ -119,8 +119,9 @@ func (r reconciler) observe(ctx context.Context, c broker.Consumer, exists bool)
 	} else { // another consumer has taken over the messages, and they may have been acknowledged there
 		state.storeFailures = nil
 	}
-	elsewhere := g.Scope == group.Once && r.hasMembersElsewhere()
-	if g.Scope == group.Once && r.coord.Workers.LinkPaused(r.Log) && elsewhere {
+	linkPaused := g.Scope == group.Once && r.coord.Workers.LinkPaused(r.Log)
+	elsewhere := g.Scope == group.Once && (linkPaused || state.hasLeft()) && r.hasMembersElsewhere()
+	if linkPaused && elsewhere {
 		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
 	} else {
 		state.noteMembers(g, c, assigned, elsewhere)

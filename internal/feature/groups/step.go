@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/base/pipeline"
 	"geomq/internal/base/sys"
 )
 
@@ -89,6 +90,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 	state.step = next
 	if next != group.Rest {
 		state.wake()
+		ctx = pipeline.Begin(ctx) // a failover or a drain takes this step for all groups
 	}
 	switch next {
 	case group.Rest:

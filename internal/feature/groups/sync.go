@@ -104,21 +104,35 @@ func pauseConsumers(ctx context.Context, log *logs.Log, held logs.Stored, names 
 	retrying, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
 	var failure error
-	pause := func(name string) (done bool) {
-		err := held.PauseConsumer(ctx, name)
-		if err == nil || errors.Is(err, broker.ErrNoConsumer) {
-			return true
-		}
-		failure = err
-		return false
-	}
 	paused := sys.Poll(retrying, pauseTimeout/10, func() bool {
-		names = slices.DeleteFunc(names, pause)
+		names, failure = pauseConcurrently(ctx, held, names)
 		return len(names) == 0
 	})
 	if !paused {
 		log.Logger.Warn(notPaused, "groups", len(names), "error", failure)
 	}
+}
+
+// concurrentPauses is the number of pauses that can share one write in a cluster.
+const concurrentPauses = 64
+
+// pauseConcurrently returns the consumers that it could not pause, and one of their errors.
+func pauseConcurrently(ctx context.Context, held logs.Stored, names []string) (failed []string, failure error) {
+	for batch := range slices.Chunk(names, concurrentPauses) {
+		errs := make([]error, len(batch))
+		var pausing sync.WaitGroup
+		for i, name := range batch {
+			pausing.Go(func() { errs[i] = held.PauseConsumer(ctx, name) })
+		}
+		pausing.Wait()
+		for i, err := range errs {
+			if err != nil && !errors.Is(err, broker.ErrNoConsumer) {
+				failed = append(failed, batch[i])
+				failure = err
+			}
+		}
+	}
+	return failed, failure
 }
 
 // serves reports whether g consumes the log.
@@ -247,14 +261,15 @@ func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 // because it may become master.
 func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
 	var cursor Cursor
+	task := sys.Task{Name: "send consumer group positions", Peer: string(region)}
 	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(c.Config), region)
 	for ctx.Err() == nil {
 		all := sibling || time.Since(relayed) >= relayInterval
 		messages, next := c.Positions.Update(cursor, all)
 		err := c.sendAll(ctx, region, messages)
-		sys.Task{Name: "send consumer group positions", Peer: string(region)}.Report(ctx, err)
+		task.Report(ctx, err)
 		if err != nil {
-			sys.Sleep(ctx, syncInterval)
+			c.awaitAnswer(ctx, region, task)
 			continue
 		}
 		cursor = next
@@ -270,6 +285,19 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 		case <-relayDue:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// awaitAnswer sends empty updates until a region answers. During an outage the changes of all groups accumulate, and they must not
+// be encoded for each attempt.
+func (c *Coordinator) awaitAnswer(ctx context.Context, region geo.Region, task sys.Task) {
+	empty := [][]byte{encode(Update{From: c.Config.Region})}
+	for sys.Sleep(ctx, syncInterval) {
+		err := c.sendAll(ctx, region, empty)
+		if err == nil {
+			return
+		}
+		task.Report(ctx, err)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -35,6 +37,7 @@ type logWorker struct {
 	*groupLog
 	all, on       []*group.Definition // all known groups, and those that consume the log
 	states        []*consumer         // for each group in on
+	changing      []*consumer         // those that a partial round examines
 	hasOrdered    bool                // on has an ordered group
 	sharesVersion uint64              // of Positions, as of the latest round
 	listings      int
@@ -73,22 +76,24 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	defer routing.Wait()
 	routing.Go(func() { w.acks.run(ctx) })
 	routing.Go(func() { w.watchdog.run(ctx) })
-	left := w.subscribe(ctx, func(_, name string) string { return group.Left(name) })
-	cancelled := w.subscribe(ctx, group.CancelSubject)
-	deadLetter := w.subscribe(ctx, group.DeadLetterSubject)
-	joined := w.subscribe(ctx, group.Joined)
+	cancelled := w.subscribe(ctx, maxPendingRequests, group.CancelSubject(w.ID.Stream(), "*"))
+	deadLetter := w.subscribe(ctx, maxPendingRequests, group.DeadLetterSubject(w.ID.Stream(), "*"))
+	presence := w.subscribe(ctx, maxAnnouncements, group.Joined(w.ID.Stream(), "*"), group.Left("*"))
 	ticker := time.NewTicker(roundInterval)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
 		definitions, changed := c.Positions.Definitions()
 		_, decided := c.Regions.States()
+		w.notePresence(presence)
 		tick := ticker.C
+		var discard <-chan *nats.Msg
 		if !w.round(ctx, definitions, all) {
 			tick = nil
+			discard = presence // they concern the groups of other logs
 		}
 		all = false
 		var quick <-chan time.Time
-		if w.inTransition() {
+		if len(w.changing) > 0 {
 			quick = time.After(quickInterval)
 		}
 		w.acks.wake.Notify() // an assignment may have changed
@@ -101,18 +106,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 			w.handleCancel(ctx, w.on, m)
 		case m := <-deadLetter:
 			w.handleDeadLetter(ctx, m)
-		case m := <-joined:
-			if state := w.known[groupOf(m)]; state != nil {
-				state.wake()
-				state.members = time.Now()
-				state.absence = nil
-			}
-		case m := <-left:
-			if state := w.known[groupOf(m)]; state != nil {
-				state.wake()
-				state.absence = &absence{left: true}
-				state.moved = true
-			}
+		case <-discard:
 		case <-quick:
 		case <-tick:
 			all = true
@@ -121,13 +115,12 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-func (w *logWorker) inTransition() bool {
-	for i, state := range w.states {
-		if !state.events.idle && state.inTransition(w.on[i]) {
-			return true
-		}
+// noteChange makes the next round examine a consumer, even if it is a partial one.
+func (w *logWorker) noteChange(state *consumer) {
+	if !state.events.mayHaveChanged {
+		state.events.mayHaveChanged = true
+		w.changing = append(w.changing, state)
 	}
-	return false
 }
 
 func (w *logWorker) stopWatching() {
@@ -174,15 +167,19 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		w.listed = time.Time{}
 		_ = w.list(ctx) // each reconciliation repeats it, and reports the error
 	}
+	examined := w.changing
+	w.changing = nil
+	if all {
+		examined = w.states
+	}
 	var probeErr error
 	complete := all
-	for i, g := range w.on {
-		state := w.states[i]
-		if g.Deleted && state.revision == g.Revision {
+	for i, state := range examined {
+		if !state.needsRounds() {
+			state.events.mayHaveChanged = false
 			continue
 		}
-		active = true
-		probeErr = cmp.Or(probeErr, state.probeErr)
+		g := state.group
 		r := reconciler{logWorker: w, g: g, state: state}
 		r.noteEvents(changes)
 		if state.events.idle && (!all || r.staysIdle(ctx, i)) {
@@ -192,13 +189,19 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		if due && !time.Now().Before(state.retry) && ctx.Err() == nil {
 			r.reportProblem(ctx, r.update(ctx))
 		}
+		if !state.events.idle && state.inTransition(g) {
+			w.noteChange(state)
+		}
+		probeErr = cmp.Or(probeErr, state.probeErr)
 		complete = complete && state.refused == ""
 	}
 	if complete {
 		w.watchdog.postpone()
 	}
-	w.Task("check for messages without deliveries left").Report(ctx, probeErr)
-	return active
+	if all {
+		w.Task("check for messages without deliveries left").Report(ctx, probeErr)
+	}
+	return slices.ContainsFunc(w.states, (*consumer).needsRounds)
 }
 
 // setDefinitions selects the groups that consume the log. Both the old and the new definitions are sorted by name.
@@ -219,7 +222,8 @@ func (w *logWorker) setDefinitions(definitions []*group.Definition) {
 			at++
 		} else if g = w.coord.consumes(w.Log, g); g != nil {
 			state = cmp.Or(w.known[g.Name], &consumer{moved: true})
-			state.events.mayHaveChanged = true
+			state.group = g
+			w.noteChange(state)
 			w.known[g.Name] = state
 		} else {
 			continue
@@ -240,6 +244,7 @@ func (w *logWorker) forgetOthers() {
 		if _, found := slices.BinarySearchFunc(w.on, &group.Definition{Name: name}, compareNames); found {
 			continue
 		}
+		state.group = nil
 		state.watchdog.stop()
 		w.acks.observer.Unwatch(name)
 		if _, exists := w.consumers[name]; exists { // the previous round may have created it after the group expired

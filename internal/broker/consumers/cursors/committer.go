@@ -249,7 +249,8 @@ func (c *committer) run(ctx context.Context) error {
 		c.part.locked(func() {
 			c.release()
 			finished = c.finishing && !c.pending()
-			if due = c.isDue(timer); due {
+			due = c.isDue(timer)
+			if due {
 				data = c.collect(isSnapshot)
 			}
 		})
@@ -266,7 +267,8 @@ func (c *committer) run(ctx context.Context) error {
 		if err := c.log.Write(ctx, data, isSnapshot); err != nil {
 			return err
 		}
-		if before := c.log.Obsolete(); isSnapshot {
+		if isSnapshot {
+			before := c.log.Obsolete()
 			trimming.Go(func() { _ = c.records.Trim(c.part.ctx, before) }) // otherwise the next snapshot trims them
 		}
 	}

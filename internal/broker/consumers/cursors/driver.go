@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/pipeline"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
 
@@ -27,6 +29,9 @@ var (
 const requestTimeout = time.Second
 
 // Driver implements driver.Driver for the cursors of one part. It forwards operations to the part's leader.
+//
+// At the leader, a change that is part of a [pipeline.Pipeline] returns before it is stored, so that the changes to many cursors
+// share one write. On a replicated part, the cursor's deliveries and its next query wait for that write.
 type Driver struct {
 	service *Service
 	stream  string
@@ -36,7 +41,12 @@ type Driver struct {
 func (s *Service) Driver(id geo.CommitLog) Driver { return Driver{s, id.Stream()} }
 
 func (d Driver) call(ctx context.Context, req request) (result response, err error) {
-	if p := d.service.lead(d.stream); p != nil {
+	p := d.service.lead(d.stream)
+	req.pipeline = pipeline.From(ctx)
+	if err := req.pipeline.Check(p); err != nil {
+		return response{}, err
+	}
+	if p != nil {
 		err = p.do(ctx, func(p *part) error { return p.execute(&req, &result) })
 		return result, err
 	}
@@ -148,4 +158,20 @@ func (d Driver) Position(ctx context.Context, name string, to driver.Target) (ge
 func (d Driver) Acknowledge(ctx context.Context, name string, acks []group.Ack) (geo.Offset, error) {
 	result, err := d.call(ctx, request{Verb: verbAcknowledge, Name: name, Acks: acks})
 	return result.Last, err
+}
+
+// Matching returns the offsets in a range whose subjects match topics. It returns false unless a cursor at this broker has that
+// filter, and has them in memory.
+func (d Driver) Matching(topics geo.Topics, offsets geo.Range) (found geo.Ranges, known bool) {
+	p := d.service.find(d.stream)
+	if p == nil || !p.serving() {
+		return nil, false
+	}
+	err := p.do(p.ctx, func(p *part) error {
+		if r := p.source.byFilter[topics.String()]; r != nil && slices.Equal(r.topics, topics) {
+			found, known = r.matchesIn(offsets)
+		}
+		return nil
+	})
+	return found, known && err == nil
 }

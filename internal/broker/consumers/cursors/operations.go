@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/pipeline"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers/cursors/machine"
 	"geomq/internal/broker/consumers/driver"
@@ -49,6 +50,8 @@ type request struct {
 	Through geo.Offset     `json:"through,omitempty"`
 	Target  *driver.Target `json:"target,omitempty"`
 	Acks    []group.Ack    `json:"acks,omitempty"`
+
+	pipeline *pipeline.Pipeline // may be nil
 }
 
 type response struct {
@@ -179,14 +182,19 @@ func (p *part) execute(req *request, result *response) error {
 	case c.suspended:
 		return ErrConverting
 	}
-	// An operation that has timed out may still be lost with this leader. The group's worker must not act on its effect yet.
+	// An operation that was pipelined or has timed out may still be lost with this leader. The group's worker must not act on its effect yet.
 	unsettled := c.settled != nil && !isClosed(c.settled)
 	p.mustCommit = unsettled && p.out.replicated && req.Verb != verbStamp && req.Verb != verbAcked
 	c.dropRemoved()
 	if c.query(req.Verb, result, now) {
 		return nil
 	}
-	return c.change(req, result, now)
+	err := c.change(req, result, now)
+	if req.pipeline != nil && req.Verb != verbAcknowledge { // the caller confirms acknowledgements to members
+		req.pipeline.Pin(p)
+		p.mustCommit = false
+	}
+	return err
 }
 
 func (p *part) list(v verb, result *response, now time.Time) {

@@ -1,6 +1,8 @@
 package cursors
 
 import (
+	"slices"
+
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -21,6 +23,7 @@ type reader struct {
 	// While the reader is registered, every message for it up to the source's end is in unknown or in matches, which follow that.
 	unknown geo.Range
 	matches geo.Ranges
+	passed  geo.Offset // the messages through it are an exception
 
 	// If counted is set, backlog is the number of messages for the cursor. The count itself has included those through
 	// countedThrough, when the source had these values of first and deleted.
@@ -72,6 +75,7 @@ func (r *reader) distrust(through geo.Offset) {
 
 // next returns the first offset after last that may have a message for the cursor, or false if there is none.
 func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
+	r.passed = last
 	if !r.source.readers[r] {
 		r.unknown = geo.Range{First: r.source.end + 1}
 		if r.source.mayMatch(r.topics, last) {
@@ -91,6 +95,15 @@ func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 		return 0, false
 	}
 	return max(last+1, r.matches[0].First), true
+}
+
+// matchesIn returns the offsets of the reader's messages in a range, or false if it does not know all of them.
+func (r *reader) matchesIn(offsets geo.Range) (geo.Ranges, bool) {
+	if offsets.First <= max(r.passed, r.unknown.Last) || r.source.deleted > 0 {
+		return nil, false
+	}
+	offsets.First = max(offsets.First, r.source.first)
+	return slices.Clone(r.matches.Intersect(offsets)), true
 }
 
 // pending returns the number of messages for the cursor after last.

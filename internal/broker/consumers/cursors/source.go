@@ -41,6 +41,8 @@ type source struct {
 
 	readers map[*reader]bool // those that are told of new messages
 	filters *gsl.GenericSublist[*reader]
+	// byFilter has one of those for most of their filters.
+	byFilter map[string]*reader
 
 	explained geo.Ranges
 	explainAt time.Time // when explained may be queried again
@@ -49,6 +51,7 @@ type source struct {
 
 func newSource(id geo.CommitLog, store server.StreamStore, cfg *Config) *source {
 	s := &source{id: id, store: store, damage: cfg.Damage, reasons: cfg.Reasons, readers: map[*reader]bool{}, filters: gsl.NewSublist[*reader]()}
+	s.byFilter = map[string]*reader{}
 	s.refresh()
 	return s
 }
@@ -107,6 +110,7 @@ func (s *source) resetReaders() {
 
 func (s *source) register(r *reader) {
 	s.readers[r] = true
+	s.byFilter[r.topics.String()] = r
 	for _, topic := range r.topics {
 		_ = s.filters.Insert(string(topic), r) // withConfig has validated the topic
 	}
@@ -117,6 +121,7 @@ func (s *source) unregister(r *reader) {
 		return
 	}
 	delete(s.readers, r)
+	delete(s.byFilter, r.topics.String())
 	for _, topic := range r.topics {
 		_ = s.filters.Remove(string(topic), r) // register has inserted it
 	}

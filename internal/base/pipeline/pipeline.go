@@ -1,0 +1,42 @@
+// Package pipeline lets a caller make several changes without waiting until each is stored.
+//
+// A writer that stores changes in order loses at most the last ones when it fails. A later change must then not reach its
+// successor, which may lack the earlier ones. All changes of a pipeline therefore go to the same writer.
+package pipeline
+
+import (
+	"context"
+	"errors"
+)
+
+// ErrBroken means that the earlier changes of a pipeline may be lost. The caller must read the state again.
+var ErrBroken = errors.New("the leader has changed during a series of updates")
+
+type contextKey struct{}
+
+// Pipeline is a series of changes. It is not safe for concurrent use.
+type Pipeline struct {
+	writer any // nil before the first change
+}
+
+// Begin returns a context whose operations form a new pipeline.
+func Begin(ctx context.Context) context.Context {
+	return context.WithValue(ctx, contextKey{}, &Pipeline{})
+}
+
+// From returns the pipeline of a context, or nil.
+func From(ctx context.Context) *Pipeline {
+	p, _ := ctx.Value(contextKey{}).(*Pipeline)
+	return p
+}
+
+// Pin records that writer has accepted a change.
+func (p *Pipeline) Pin(writer any) { p.writer = writer }
+
+// Check returns ErrBroken if another writer has accepted a change. p may be nil.
+func (p *Pipeline) Check(writer any) error {
+	if p != nil && p.writer != nil && p.writer != writer {
+		return ErrBroken
+	}
+	return nil
+}
