@@ -432,7 +432,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	}
 }
 
-// The next leader may lack the new position. It would deliver from the old one if it accepted the rest of the pipeline.
+// The next leader may not have the new position. It would deliver from the old one if it accepted the rest of the pipeline.
 func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)

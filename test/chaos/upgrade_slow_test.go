@@ -67,8 +67,25 @@ func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 	work.check(t, away...)
+	r.awaitCursors(t, work.group)
 	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
+	}
+}
+
+// awaitCursors waits until no broker stores a JetStream consumer of a group.
+func (r *Regions) awaitCursors(t *testing.T, group string) {
+	t.Helper()
+	for _, s := range r.sites {
+		streams := filepath.Join(s.data, "jetstream", "*", "streams")
+		testkit.Await(t, convergeTimeout, func(context.Context) error {
+			state, _ := filepath.Glob(filepath.Join(streams, "GEOMQ-CURSORS")) // fails only for a malformed pattern
+			consumers, _ := filepath.Glob(filepath.Join(streams, "*", "obs", group))
+			if len(state) == 0 || len(consumers) > 0 {
+				return fmt.Errorf("%s has the state stream %v, and the JetStream consumers %v", s.Name, state, consumers)
+			}
+			return nil
+		})
 	}
 }
 

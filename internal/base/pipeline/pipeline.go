@@ -1,7 +1,7 @@
 // Package pipeline lets a caller make several changes without waiting until each is stored.
 //
 // A writer that stores changes in order loses at most the last ones when it fails. A later change must then not reach its
-// successor, which may lack the earlier ones. All changes of a pipeline therefore go to the same writer.
+// successor, which may not have the earlier ones. All changes of a pipeline therefore go to the same writer.
 package pipeline
 
 import (

@@ -54,7 +54,7 @@ func (d *drivers) isAbsent(err error) bool {
 	return errors.Is(err, nats.ErrNoResponders) && m.Count(d.id.Stream()) == 0 // otherwise the part has an election
 }
 
-// isUndecided reports whether the cursors could not tell if they have a consumer.
+// isUndecided reports whether the cursors could not determine whether they have a consumer.
 func isUndecided(err error) bool {
 	return errors.Is(err, cursors.ErrNoLeader) || errors.Is(err, cursors.ErrConverting)
 }

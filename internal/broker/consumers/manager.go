@@ -90,7 +90,7 @@ func (m *Manager) CursorCounts() map[string]int { return m.service.Counts() }
 type support int
 
 const (
-	unknown support = iota // a broker has not been heard since this one started
+	unknown support = iota // a broker has not reported since this one started
 	unanimous
 	refused
 )

@@ -97,15 +97,18 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	*c = call{id: s.lastID, sent: now, deadline: now.Add(timeout), messages: request.Batch, bytes: request.MaxBytes}
 	src.usedAt = now
 	body, _ := json.Marshal(request) // numbers only
-	subject, reply := jsapi.Prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, s.inboxFor(src, &request)+strconv.FormatUint(c.id, 10)
-	if s.srv.cfg.API.Standalone && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
+	subject := jsapi.Prefix + jsapi.NextEndpoint + src.stream + "." + src.consumer
+	inbox := s.inboxFor(src, &request)
+	reply := inbox + strconv.FormatUint(c.id, 10)
+	inProcess := s.srv.cfg.API.Standalone || inbox == src.backlogInbox
+	if inProcess && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
 		s.sender.Send(subject, "", reply, nil, body) // in process, and past the mapping to gate.HeldPulls
 	} else {
 		_ = s.conn.Publish(subject, reply, nil, body)
 	}
 }
 
-// minBacklog is the backlog from which a group's pulls in a cluster are answered in process.
+// minBacklog is the backlog from which a group's pulls in a cluster are sent and answered in process.
 const minBacklog = 32
 
 // inboxFor returns the prefix of a request's reply subject. A backlog bypasses the connection, at the price that its pull times

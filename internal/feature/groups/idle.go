@@ -41,6 +41,7 @@ type idleState struct {
 	// While the consumer is idle, info is its state in the listing of that time.
 	info   broker.Consumer
 	listed time.Time
+	team   *group.Team // as of the last reconciliation; nil for the scope everywhere
 }
 
 // wake records an event.
@@ -82,7 +83,8 @@ func readLogState(ctx context.Context, w *logWorker) logState {
 
 // logChanges are the differences between two logStates.
 type logChanges struct {
-	regions  bool // an input of the assignments
+	regions  bool // an input of the assignments other than health
+	health   bool // the state of a region, or whether it answers
 	messages bool
 }
 
@@ -93,7 +95,8 @@ func (s *logState) since(before *logState) logChanges {
 	sameHolders := slices.Equal(s.holders, before.holders) && slices.Equal(s.consumers, before.consumers)
 	sameHealth := maps.Equal(s.states, before.states) && slices.Equal(s.silent, before.silent)
 	return logChanges{
-		regions:  !sameHolders || !sameHealth || s.linkPaused != before.linkPaused,
+		regions:  !sameHolders || s.linkPaused != before.linkPaused,
+		health:   !sameHealth,
 		messages: s.offsets != before.offsets,
 	}
 }
@@ -101,16 +104,39 @@ func (s *logState) since(before *logState) logChanges {
 // concern reports whether the changes to the log may be an event for a consumer.
 func (c logChanges) concern(state *consumer) bool {
 	running := state.pausedSince.IsZero()
-	return c.regions || (running && c.messages)
+	return c.regions || c.health || (running && c.messages)
 }
 
-// isAffected is like concern, but asks an idle cursor whether it has new messages.
+// isAffected is like concern, but checks whether an idle cursor has new messages, or must change its region.
 func (r reconciler) isAffected(c logChanges) bool {
+	if c.health && !r.keepsAssignment() {
+		return true
+	}
+	c.health = false
 	if !c.concern(r.state) {
 		return false
 	}
 	asks := r.state.events.idle && r.state.events.info.Cursor && !c.regions && r.held.CommitLog != nil
 	return !asks || r.held.AckedStamp(r.g.Name) != r.state.stamp
+}
+
+// keepsAssignment reports whether an idle cursor has nothing to do in the regions' current states.
+//
+// An overloaded region is often silent for a moment. If all groups were then reconciled in all regions, that would add to the load.
+func (r reconciler) keepsAssignment() bool {
+	events := &r.state.events
+	otherInputs := r.g.Ordered || r.log.linkPaused || r.state.hasLeft() // these also depend on the states
+	if !events.idle || !events.info.Cursor || events.team == nil || otherInputs {
+		return false
+	}
+	team := *events.team
+	team.States = r.log.states
+	team.Silent = r.log.silent
+	worker, gone := team.Worker()
+	if team.Holder == team.Self {
+		return worker == team.Self
+	}
+	return !gone && slices.Contains(r.log.holders, team.Holder)
 }
 
 // incompleteDelay is how long a change of logState.incomplete must last before it is reported for many groups.

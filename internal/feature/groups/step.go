@@ -71,6 +71,7 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 			Members: members, Silent: coord.Regions.Silent(), States: table, Sticky: g.Client != nil,
 		}
 		view.Worker, view.Gone = team.Worker()
+		state.events.team = &team
 		view.Carries = pendingMessages{w, g, state}.carriesTo(view.Worker)
 		// A region that no longer holds the log cannot hand over. A node that has just started may not know yet that the
 		// region was added.

@@ -56,7 +56,7 @@ type committer struct {
 	part    *part
 	log     *statelog.Log // used by run only
 	records *records
-	// identity begins each snapshot. It tells the stream from an earlier one of the same name.
+	// identity begins each snapshot. It distinguishes the stream from an earlier one of the same name.
 	identity []byte
 	wake     sys.Signal
 
@@ -151,7 +151,7 @@ func (c *committer) deliver(now time.Time, o output) {
 	c.send(o)
 }
 
-// leaseClock returns the time by which leases expire. It stands still while a delivery is held back, because a message could
+// leaseClock returns the time by which leases expire. It does not advance while a delivery is held back, because a message could
 // otherwise use up its deliveries during an election, without ever being sent.
 func (c *committer) leaseClock(now time.Time) time.Time {
 	if c.writing != nil {

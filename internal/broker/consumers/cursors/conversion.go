@@ -100,7 +100,7 @@ func (d Driver) Import(ctx context.Context, info *server.ConsumerInfo, state gro
 }
 
 // Activate ends a suspension after the JetStream consumer is gone. That consumer may have answered the queued pull requests,
-// so their members are told to pull again.
+// so their members are asked to pull again.
 func (d Driver) Activate(ctx context.Context, name string) error {
 	return d.local(ctx, func(p *part) error {
 		c := p.consumers[name]

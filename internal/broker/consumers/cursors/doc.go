@@ -5,7 +5,7 @@
 // the cursors of a part from any broker. A part consists of these:
 //
 //   - The intake queues the members' pull requests and acknowledgements.
-//   - The source reads the log, and tells each cursor's reader of the new messages that match its filter.
+//   - The source reads the log, and notifies each cursor's reader of the new messages that match its filter.
 //   - A consumer matches the messages of one cursor (package machine) to its waiting requests.
 //   - The committer writes the changes in batches (package statelog), and then sends what depends on them.
 //

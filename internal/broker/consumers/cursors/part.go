@@ -326,7 +326,7 @@ func (p *part) handOver(unfinished []input) {
 	p.forward(append(unfinished, queued...))
 }
 
-// forward repeats the acknowledgements for cursors, and tells their members to pull again.
+// forward repeats the acknowledgements for cursors, and asks their members to pull again.
 func (p *part) forward(inputs []input) {
 	sender, err := p.sender()
 	if err != nil { // the server has stopped, and its clients reconnect

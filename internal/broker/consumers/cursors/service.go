@@ -17,7 +17,7 @@ import (
 	"geomq/internal/broker/private"
 )
 
-// Reasons tells deleted entries from lost ones.
+// Reasons distinguishes deleted entries from lost ones.
 type Reasons interface {
 	// Explained returns the offsets of a log that have a recorded reason for having no entry.
 	Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error)

@@ -39,7 +39,7 @@ type source struct {
 	deleted    int
 	removals   uint64
 
-	readers map[*reader]bool // those that are told of new messages
+	readers map[*reader]bool // those that are notified of new messages
 	filters *gsl.GenericSublist[*reader]
 	// byFilter has one of those for most of their filters.
 	byFilter map[string]*reader
@@ -56,7 +56,7 @@ func newSource(id geo.CommitLog, store server.StreamStore, cfg *Config) *source 
 	return s
 }
 
-// refresh reads the extent of the log, and tells the readers of the new messages that match their filters.
+// refresh reads the extent of the log, and notifies the readers of the new messages that match their filters.
 func (s *source) refresh() {
 	var state server.StreamState
 	s.store.FastState(&state)

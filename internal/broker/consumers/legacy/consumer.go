@@ -177,7 +177,7 @@ func (d Driver) Remove(ctx context.Context, name string) error {
 	return translate(d.api.Call(ctx, "CONSUMER.DELETE."+d.id.Stream()+"."+name, nil, nil))
 }
 
-// RemoveReplaced removes a consumer whose subjects a cursor has taken over. Its waiting members are told to pull again.
+// RemoveReplaced removes a consumer whose subjects a cursor has taken over. Its waiting members are asked to pull again.
 func (d Driver) RemoveReplaced(ctx context.Context, name string) error {
 	if _, err := atLeader(ctx, d, request{Verb: verbMaskDeletion, Consumer: name}); err != nil {
 		return err
