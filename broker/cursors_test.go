@@ -423,6 +423,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	for turn := range uint64(changes) {
 		r.must(r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, Marks{Life: 1, Turn: turn + 1}))
 	}
+	r.must(r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
 	r.must(r.brokers[0].Restart(deadline(t)))
 	r.await(func(c Consumer) bool { return c.Marks.Turn == changes })
 	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)

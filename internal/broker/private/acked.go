@@ -23,6 +23,8 @@ var ErrAcked = errors.New("unreadable consumer state")
 // Acked is a consumer's acknowledgement state, at most 100 ms old. Every offset up to Last is acknowledged, except
 // those in Open and GivenUp, which are sorted.
 type Acked struct {
+	// Life is the incarnation with which a cursor is marked. It is 0 for a JetStream consumer.
+	Life uint64
 	Last geo.Offset
 	Open []geo.Offset // delivered and not acknowledged
 	// Held is the time of the last in-progress ack for an entry in Open, or else the storage time of the newest one,

@@ -103,7 +103,7 @@ func (a *watchedAcks) collect(positions *Positions) {
 	if stamp == a.stamp {
 		return
 	}
-	if acked, err := a.held.Acked(a.key.Group); err == nil { // the next reconciliation reports an error
+	if acked, err := readAcks(a.held, a.key.Group, a.life); err == nil { // the next reconciliation reports an error
 		a.stamp = stamp
 		positions.AddProgress(a.key, group.Progress{Life: a.life, Turn: a.turn, Done: group.Except(acked.Last, acked.Undone())})
 	}

@@ -9,7 +9,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/internal/base/pipeline"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -46,29 +45,33 @@ func (l *groupLog) arriving(ctx context.Context) {
 		return
 	}
 	definitions, _ := coord.Positions.Definitions()
+	var assigned []string
 	for _, g := range definitions {
 		if g.Deleted || g.Scope != group.Once || !serves(l.Log, g) {
 			continue
 		}
 		part := g.PartOf(l.ID, coord.Config.Region)
 		if coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), l.ID.Origin).Turn.Region == coord.Config.Region {
-			l.awaitArrival(ctx, g.Name)
+			assigned = append(assigned, g.Name)
 		}
+	}
+	if len(assigned) > 0 {
+		l.awaitArrival(ctx, assigned)
 	}
 }
 
-// awaitArrival pauses a group's consumer until the replica has caught up.
-func (l *groupLog) awaitArrival(ctx context.Context, name string) {
+// awaitArrival pauses the consumers of groups until the replica has caught up.
+func (l *groupLog) awaitArrival(ctx context.Context, names []string) {
 	l.arrival.mu.Lock()
 	defer l.arrival.mu.Unlock()
 	l.arrival.latest = time.Now()
 	l.arrival.began, l.arrival.goal = l.arrival.latest, 0
-	held, err := l.recentLookup(ctx)
+	held, err := l.Lookup(ctx)
 	if err == nil {
-		err = held.PauseConsumer(pipeline.Begin(ctx), name) // the link waits until all groups are paused
+		names, err = pauseConcurrently(ctx, held, names)
 	}
-	if err != nil { // the consumer may not exist yet
-		l.Logger.Debug("could not pause a consumer while its replica catches up", "group", name, "error", err)
+	if err != nil {
+		l.Logger.Debug("could not pause consumers while their replica catches up", "groups", len(names), "error", err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/service/logs"
 )
 
 // reconciler reconciles one group's consumer in one round of a logWorker.
@@ -225,7 +226,7 @@ func (r reconciler) read(c broker.Consumer, exists bool) error {
 	if stamp == r.state.stamp {
 		return nil
 	}
-	acked, err := r.held.Acked(c.Name)
+	acked, err := readAcks(r.held, c.Name, c.Marks.Life)
 	if err == nil {
 		if r.state.stamp != (broker.Stamp{}) {
 			r.activeAt = time.Now()
@@ -236,6 +237,16 @@ func (r reconciler) read(c broker.Consumer, exists bool) error {
 		r.end = max(r.end, acked.Last)
 	}
 	return err
+}
+
+// readAcks returns the acknowledgements of one incarnation of a group. A broker that restarts may lose a reset. If the earlier
+// acknowledgements counted for the new incarnation, the group would skip the messages that it should replay.
+func readAcks(held logs.Stored, name string, life uint64) (broker.Acked, error) {
+	acked, err := held.Acked(name)
+	if err == nil && acked.Life != 0 && acked.Life != life {
+		return broker.Acked{}, errors.New("the broker has lost the group's latest reset")
+	}
+	return acked, err
 }
 
 // hasMembersElsewhere reports whether another region has members of the group and could take over the work.

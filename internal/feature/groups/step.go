@@ -91,7 +91,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 	state.step = next
 	if next != group.Rest {
 		state.wake()
-		ctx = pipeline.Begin(ctx) // a failover or a drain takes this step for all groups
+		ctx = w.withPipeline(ctx, &p)
 	}
 	switch next {
 	case group.Rest:
@@ -151,6 +151,15 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 	}
 	w.Logger.Info("a consumer group is reassigned", "group", g.Name, "from", v.Progress.Turn.Region, "to", p.Turn.Region, "turn", p.Turn.Number)
 	return p, nil
+}
+
+// withPipeline lets a step share its writes with those of other groups. A failover or a drain takes the same step for all of them.
+func (w *logWorker) withPipeline(ctx context.Context, p *group.Progress) context.Context {
+	// The next round discards the carried messages if the cursor has them. Only a replicated cursor delays that until they are stored.
+	if p.Carried.Active() && !w.coord.Role.SharesStreams() {
+		return ctx
+	}
+	return pipeline.Begin(ctx)
 }
 
 // ensureConsumer creates the group's consumer, or updates its settings.

@@ -214,3 +214,20 @@ func TestEventsWakeIdleGroups(t *testing.T) {
 	}
 	cases.Wait()
 }
+
+// A reset that was not stored yet is lost when the broker restarts, and the cursor returns to its position from before.
+func TestWatchdogIgnoresAnEarlierIncarnation(t *testing.T) {
+	w := startWorker(t)
+	w.addGroup("billing", group.Everywhere)
+	w.process("billing", 1)
+	for life, want := range map[uint64]int{1: 1, 2: 0} {
+		positions := NewPositions("us-east")
+		view := group.View{Here: group.Here{Exists: true, Life: life}, Progress: group.Progress{Life: life}}
+		var watched watchedAcks
+		watched.start(w.held, w.Positions.Shares("billing")[0].PositionKey, &view)
+		watched.collect(positions)
+		if shares := positions.Shares("billing"); len(shares) != want {
+			t.Errorf("the acknowledgements of incarnation 1 have given incarnation %d the positions %+v", life, shares)
+		}
+	}
+}

@@ -35,11 +35,16 @@ type input struct {
 	subject, reply, body string
 	consumer             string
 	delivery             jsapi.Delivery // zero for a pull request
-	// shared is set if it arrived before the cursors were loaded, and has also reached a JetStream consumer.
+	// shared is set if it arrived before the cursors were loaded, and has also reached a JetStream consumer or an observer.
 	shared bool
 }
 
 func (in *input) isPull() bool { return in.delivery.Stream == 0 }
+
+// isIdempotent reports whether a consumer may receive the input twice.
+func (in *input) isIdempotent() bool {
+	return !in.isPull() && in.body != replyNak && !strings.HasPrefix(in.body, replyNext)
+}
 
 // intake receives the messages for a part on the server's goroutines.
 //

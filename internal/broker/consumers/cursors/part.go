@@ -335,7 +335,7 @@ func (p *part) forward(inputs []input) {
 	for _, in := range inputs {
 		switch {
 		case isClosed(p.loaded) && p.consumers[in.consumer] == nil: // it is for a client's own consumer
-		case !isClosed(p.loaded) && in.shared:
+		case !isClosed(p.loaded) && in.shared && !in.isIdempotent():
 		case !in.isPull():
 			sender.Send(in.subject, "", in.reply, nil, []byte(in.body))
 		case jsapi.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:

@@ -46,7 +46,7 @@ func (c *consumer) stamp() driver.Stamp {
 }
 
 func (c *consumer) acked(now time.Time) driver.Acked {
-	acked := driver.Acked{Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
+	acked := driver.Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
 	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
 	var held int64
 	for offset, lease := range c.cursor.Leases() {
