@@ -79,25 +79,26 @@ func BenchmarkReplicationLatency(b *testing.B) {
 	}
 }
 
-// TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up.
+// TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up with zstd. The default would change to s2
+// whenever the CPU is the bottleneck.
 func TestSlowCatchUp(t *testing.T) {
 	const bound = 80.0 // for real and for generated events
-	if perEvent, _ := catchUp(t); perEvent > bound {
+	if perEvent, _ := catchUp(t, func(c *configs.Config) { c.Link.AlwaysZstd = true }); perEvent > bound {
 		t.Errorf("%.1f bytes on the wire per event, want at most %.0f", perEvent, bound)
 	}
 }
 
 // BenchmarkCatchUp measures how fast a replica catches up, including the start of its node.
 func BenchmarkCatchUp(b *testing.B) {
-	perEvent, rate := catchUp(b)
+	perEvent, rate := catchUp(b, nil)
 	b.ReportMetric(perEvent, "wire-B/event")
 	b.ReportMetric(rate, "events/s")
 }
 
 // catchUp publishes 200,000 events while a region is down, restarts it, and waits for its replica.
-func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
+func catchUp(t testing.TB, adjust func(*configs.Config)) (bytesPerEvent, eventsPerSecond float64) {
 	const n = 200_000
-	w := newDeployment(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, adjust, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@eu-west", 0)
 	w.stop("eu-west")
 	js := w.client("us-east")
