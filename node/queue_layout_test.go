@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/configs"
 	"geomq/internal/testkit"
 )
 
@@ -72,4 +73,28 @@ func (w *deployment) awaitQueueLabels(want map[string]string) {
 		}
 		return nil
 	})
+}
+
+// The queues of a retired log do not reopen, so a change of their layout must not wait for that.
+func TestQueueChangeOfARetiredLogCompletes(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 3 }, "us-east")
+	backend := w.nodes["us-east"].Backend()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
+	defer cancel()
+	retire := admin.RetireRequest{Log: "ORDERS", Region: "us-east"}
+	if _, err := backend.RetireLog(ctx, retire, ignoreSteps); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := backend.Queues(ctx, admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2}, ignoreSteps); err != nil {
+		t.Fatal(err)
+	}
+	if w.tryPublish("us-east") == nil {
+		t.Error("the retired log accepts a message")
+	}
+	retire.Undo = true
+	if _, err := backend.RetireLog(t.Context(), retire, ignoreSteps); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitAccepted(w.client("us-east"))
 }

@@ -168,6 +168,9 @@ func (o Operations) arrived(ctx context.Context, id geo.CommitLog, now logs.Gene
 	if err != nil || own.Epochs.Generation() < now.Number {
 		return false
 	}
+	if why, err := held.Closed(ctx); err == nil && why != "" { // the log was retired, so the queue will not reopen
+		return true
+	}
 	fenced, err := held.Fenced(ctx)
 	return err == nil && (!fenced || !slices.Contains(open, id) || o.Gate.Why() != "")
 }
