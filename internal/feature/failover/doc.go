@@ -4,7 +4,7 @@
 //	c := failover.New(failover.Deps{…})
 //	go c.Run(ctx)           // evaluates regions, and votes for this one
 //	c.Read(region, record)  // a record from a control log
-//	reply := c.Handle(text) // a direct message from another region
+//	reply := c.Handle(text, positions.Handle) // a direct message from another region
 //
 // The pure packages states and vote determine what to decide and who may decide it. A Controller feeds them events and
 // executes their actions:
