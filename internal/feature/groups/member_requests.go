@@ -22,6 +22,8 @@ import (
 const (
 	// maxPendingRequests limits the member requests that wait to be handled.
 	maxPendingRequests = 256
+	// maxAnnouncements limits the announcements of members between two rounds. After a failover, all groups have one.
+	maxAnnouncements = 2048
 	// deadLetterTimeout is how long one dead letter may delay the log's other work.
 	deadLetterTimeout = 2 * time.Second
 )
@@ -40,6 +42,25 @@ func (w *logWorker) subscribe(ctx context.Context, capacity int, subjects ...str
 		})
 	}
 	return requests
+}
+
+// notePresence applies the queued announcements that a member has joined, or that the last one has left a broker.
+func (w *logWorker) notePresence(announcements <-chan *nats.Msg) {
+	for range len(announcements) {
+		m := <-announcements
+		state := w.known[groupOf(m)]
+		if state == nil {
+			continue
+		}
+		state.wake()
+		if m.Subject == group.Left(groupOf(m)) {
+			state.absence = &absence{left: true}
+			state.moved = true
+		} else {
+			state.members = time.Now()
+			state.absence = nil
+		}
+	}
 }
 
 // groupOf returns the group whose member sent m.

@@ -3,8 +3,6 @@ package groups
 import (
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"geomq/broker"
 	"geomq/geo/group"
 )
@@ -14,28 +12,7 @@ const (
 	memberTimeout = 10 * time.Second
 	// heldGrace is how long a member still counts after the ack wait of its last message has passed.
 	heldGrace = 2 * time.Second
-	// maxAnnouncements limits the announcements of members between two rounds. After a failover, all groups have one.
-	maxAnnouncements = 2048
 )
-
-// notePresence applies the queued announcements that a member has joined, or that the last one has left a broker.
-func (w *logWorker) notePresence(announcements <-chan *nats.Msg) {
-	for range len(announcements) {
-		m := <-announcements
-		state := w.known[groupOf(m)]
-		if state == nil {
-			continue
-		}
-		state.wake()
-		if m.Subject == group.Left(groupOf(m)) {
-			state.absence = &absence{left: true}
-			state.moved = true
-		} else {
-			state.members = time.Now()
-			state.absence = nil
-		}
-	}
-}
 
 // absence is a period in which a consumer's activity and pending messages are no sign of local members. It ends with the
 // next request or delivery.
