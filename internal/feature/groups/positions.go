@@ -73,6 +73,7 @@ type Positions struct {
 	recent      [recentChanges]*versionedShare // a ring of the parts that changes has counted
 	changed     sys.Notifier                   // notified when a definition or an assignment changes
 	dirty       sys.Signal                     // signals changes to send
+	handedOver  sys.Signal                     // signals that this node has changed an assignment
 
 	carriers map[geo.Region]bool // the Carries of each region's latest update
 
@@ -90,7 +91,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		carriers: map[geo.Region]bool{},
+		carriers: map[geo.Region]bool{}, handedOver: sys.NewSignal(),
 	}
 }
 
@@ -232,6 +233,9 @@ func (pos *Positions) merge(s Share, own bool) {
 	known.Members, known.Backlog = s.Members, s.Backlog
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
 		pos.announce()
+		if own {
+			pos.handedOver.Notify()
+		}
 	}
 	pos.dirty.Notify()
 }

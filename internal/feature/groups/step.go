@@ -19,7 +19,7 @@ const (
 	// finishTimeout is how long members may finish their messages before a handover that cannot carry them, and
 	// before a drained region may be stopped.
 	finishTimeout = 5 * time.Second
-	// settleDelay is how long a consumer must be paused before its stored state is accurate.
+	// settleDelay is how long a JetStream consumer must be paused before its stored state is accurate.
 	settleDelay = 250 * time.Millisecond
 	// membershipDelay is how long a starting node may need to learn of the membership changes that it has missed.
 	membershipDelay = 3 * time.Second
@@ -93,6 +93,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.wake()
 		ctx = w.withPipeline(ctx, &p)
 	}
+	settling := !w.consumers[g.Name].Cursor && time.Since(state.paused) < settleDelay
 	switch next {
 	case group.Rest:
 		return p, nil
@@ -113,7 +114,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.moved = true
 		return p, w.resume(ctx, w.held, g.Name)
 	case group.Serve:
-		if !state.informed || !w.hasArrived() || time.Since(state.paused) < settleDelay {
+		if !state.informed || !w.hasArrived() || settling {
 			return p, nil
 		}
 		if p.Owes(v.Self) {
@@ -137,7 +138,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
 		return p, err
 	case group.HandOver:
-		if time.Since(state.paused) < settleDelay {
+		if settling {
 			return p, nil
 		}
 		handed, ok := pendingMessages{w, g, state}.handOver(ctx, &v)
@@ -156,7 +157,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 // withPipeline lets a step share its writes with those of other groups. A failover or a drain takes the same step for all of them.
 func (w *logWorker) withPipeline(ctx context.Context, p *group.Progress) context.Context {
 	// The next round discards the carried messages if the cursor has them. Only a replicated cursor delays that until they are stored.
-	if p.Carried.Active() && !w.coord.Role.SharesStreams() {
+	if p.Carried.Active() && (!w.coord.Role.SharesStreams() || w.coord.Configured.Copies(w.ID.Log) == 1) {
 		return ctx
 	}
 	return pipeline.Begin(ctx)

@@ -19,7 +19,7 @@ import (
 const (
 	// File stores the group positions in a node's data directory.
 	File = "groups.json"
-	// syncInterval is the minimum interval between position updates to a region.
+	// syncInterval is the minimum interval between position updates to a region, unless an assignment changes.
 	syncInterval = 300 * time.Millisecond
 	// relayInterval is the interval at which other regions' updates are relayed. This also repairs an update that one
 	// node of a cluster has missed, or that another node has overwritten with an older one.
@@ -190,11 +190,26 @@ func (c *Coordinator) Run(ctx context.Context) {
 		case <-c.Positions.Dirty():
 		case <-retry:
 		}
+		c.wakeSenders(ctx, &wakers)
+		if ctx.Err() == nil {
+			retry = c.save(ctx)
+		}
+	}
+}
+
+// wakeSenders has the changes sent, and returns after syncInterval. Members receive nothing during a handover, so a new
+// assignment is sent without waiting for the end of that interval.
+func (c *Coordinator) wakeSenders(ctx context.Context, wakers *sync.Map) {
+	ctx, cancel := context.WithTimeout(ctx, syncInterval)
+	defer cancel()
+	for ctx.Err() == nil {
 		for _, wake := range wakers.Range {
 			wake.(sys.Signal).Notify()
 		}
-		if sys.Sleep(ctx, syncInterval) {
-			retry = c.save(ctx)
+		sys.Sleep(ctx, quickInterval)
+		select {
+		case <-c.Positions.handedOver:
+		case <-ctx.Done():
 		}
 	}
 }
