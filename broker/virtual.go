@@ -46,6 +46,7 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 		CheckInbox: func(subject string) error { return b.virtual.CheckInbox(subject) },
 	}}
 	cfg.Node, _ = b.cfg.Catalog.(consumers.Node)
+	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)
 	reports.Announce(manager)
 	return manager

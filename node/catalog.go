@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,12 +13,14 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service/logs"
 )
 
-// catalog implements broker.Catalog and consumers.Node. The broker uses it from its start, before the node's components exist.
+// catalog implements broker.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the node's components exist.
 type catalog struct {
 	node  *Node
 	ready atomic.Bool // set once the node's components exist
@@ -198,4 +201,29 @@ func permanent(err error) error {
 		return broker.Refusal(errors.New("the consumer group for this consumer is refused: " + reason))
 	}
 	return err
+}
+
+func (c *catalog) Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{}) {
+	return c.node.confirmations.Deliverable(id)
+}
+
+// copies is valid once Group has returned a definition.
+func (c *catalog) copies() groups.Copies { return groups.Copies{Coordinator: c.node.groups} }
+
+func (c *catalog) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
+	return c.copies().Skip(ctx, name, life, message, candidates)
+}
+
+func (c *catalog) WarnOfCopies(log geo.LogName, reason string) { c.copies().Warn(log, reason) }
+
+func (c *catalog) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
+	return c.copies().OffsetsOf(ctx, id)
+}
+
+func (c *catalog) EntriesOf(ctx context.Context, id geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	held, err := c.node.shared.Store.Lookup(ctx, id)
+	if err != nil {
+		return func(yield func(*entry.Entry, error) bool) { yield(nil, err) }
+	}
+	return logs.Entries(ctx, held, r)
 }

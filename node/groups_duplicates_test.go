@@ -134,6 +134,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	w.startMember("eu-west", "ORDERS@us-east", did, "")
 	did.await(t, 90+30+1)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 29 && p.Floor == 90 })
+	w.awaitEvent("eu-west", "eu-west", "skips 29 entries of ORDERS@us-east")
 
 	w.start("us-east")
 	w.await("us-east")

@@ -26,6 +26,9 @@ func (w *deployment) wantTrace(at geo.Region, id string, want ...string) {
 				if g.DeadLettered {
 					text += " (dead-lettered)"
 				}
+				if g.SkippedCopy {
+					text += " (copy)"
+				}
 			}
 			found = append(found, text)
 		}

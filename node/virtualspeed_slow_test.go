@@ -43,8 +43,7 @@ func BenchmarkVirtualStreamLatency(b *testing.B) {
 			need(0, js.DeleteConsumer(b.Context(), "ORDERS", cfg.Durable))(b)
 		}
 	}
-	median := func(values []time.Duration) time.Duration { return slices.Sorted(slices.Values(values))[len(values)/2] }
-	onPlain, onVirtual := median(latencies[0]), median(latencies[1])
+	onPlain, onVirtual := medianOf(latencies[0]), medianOf(latencies[1])
 	b.ReportMetric(onPlain.Seconds()*1000, "plain-p50-ms")
 	b.ReportMetric(onVirtual.Seconds()*1000, "virtual-p50-ms")
 	if onVirtual-onPlain > maxAdded {

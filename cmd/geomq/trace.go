@@ -194,6 +194,8 @@ func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
 			state := string(g.State)
 			if g.DeadLettered {
 				state = "dead-lettered"
+			} else if g.SkippedCopy {
+				state = "skipped as a copy"
 			}
 			s.pair("group "+g.Name, "%s, in %s", state, g.Region)
 		}

@@ -45,6 +45,8 @@ type TracedGroup struct {
 	State  TracedState `json:"state"`
 	// DeadLettered means that the group is done with the entry because it gave up, and still has the dead letter.
 	DeadLettered bool `json:"dead_lettered,omitempty"`
+	// SkippedCopy means that the group is done with the entry because it has processed a copy in another origin's log.
+	SkippedCopy bool `json:"skipped_copy,omitempty"`
 }
 
 // TracedState describes whether a group has processed an entry.

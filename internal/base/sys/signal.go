@@ -51,3 +51,13 @@ func (n *Notifier) Notify() {
 		n.changed = nil
 	}
 }
+
+// IsClosed reports whether a channel that carries no values has been closed.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

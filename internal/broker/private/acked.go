@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/base/copyrule"
 )
 
 // The JetStream API reports how many entries a consumer has unacknowledged, but not which. They are in the consumer's
@@ -40,6 +41,8 @@ type Acked struct {
 	Redeliveries uint64
 	// Stored is the extent of the log at the time of this state. Only a cursor reports it.
 	Stored geo.Range
+	// Processed has the messages that members have acknowledged. Only a cursor reports it, once it has delivered a message with an ID.
+	Processed copyrule.Processed `json:",omitzero"`
 }
 
 // Undone returns the sorted union of Open and GivenUp.

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/wire"
 )
@@ -82,7 +83,7 @@ func (s *session) deliver(src *source, m *message) bool {
 			continue
 		}
 		if r.fetch != nil && !r.fetch.accepts(m) {
-			_ = s.conn.Publish(string(m.reply), "", nil, nil) // otherwise it is redelivered, and filtered again
+			_ = s.conn.Publish(copyrule.UnprocessedAck(string(m.reply)), "", nil, nil) // otherwise it is redelivered, and filtered again
 			return true
 		}
 		reply, stream, consumer := s.replySubject(src, m)

@@ -5,6 +5,7 @@
 //	brokerConfig.Confirmer = s.Confirmer // the broker passes it every acknowledgement
 //	sources.Progress = s.Progress        // links report how far each replica is
 //	go s.Run(ctx, conn)                  // on every node
+//	go s.RunCatchUps(ctx, groups)        // likewise
 //	go s.Lead(ctx, log)                  // for each log, while this node writes it
 //
 // A tracker is the state machine of one CommitLog. It holds the acknowledgements in their order of arrival, and releases
@@ -35,6 +36,12 @@
 // The acknowledgement of a duplicate waits too. Of a fast-ingest batch, only the final acknowledgement does. A delayed
 // or transactional message is acknowledged when other regions have it in the log of pending messages, and a commit when
 // they also have the delivered message.
+//
+// # Deliveries
+//
+// The cursors of the origin's region deliver a message once it is confirmed (see Service.Deliverable). After an outage, the first
+// report would confirm messages whose producers have already retried elsewhere. The limit therefore stays where it is until the
+// groups have caught up with the other regions.
 //
 // # Errors
 //

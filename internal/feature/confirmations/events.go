@@ -25,6 +25,8 @@ type stateEvent struct {
 	Confirmed   geo.Offset       `json:"confirmed,omitempty"`
 	Why         string           `json:"why,omitempty"`
 	Until       time.Time        `json:"admitted_until,omitzero"`
+	// Deliverable is set if the log refuses publishes. It is the last offset that groups may receive until that ends.
+	Deliverable *geo.Offset `json:"deliverable,omitempty"`
 
 	at time.Time
 }

@@ -31,6 +31,7 @@ type leader struct {
 	catchUpGoal  geo.Offset
 	catchUpBegan time.Time
 
+	released bool        // releaseBacklog has finished
 	recorded *stateEvent // nil until this leader has written an event
 }
 
@@ -92,6 +93,7 @@ func (l *leader) step(ctx context.Context) {
 		l.readEnd(ctx, async)
 	}
 	state := l.assess(async)
+	l.releaseBacklog(state)
 	l.queue.setState(state)
 	if l.isNews(state) {
 		l.record(state)
@@ -109,6 +111,11 @@ func (l *leader) readEnd(ctx context.Context, async bool) {
 	if l.exposed.First > 0 {
 		l.exposed.Last = extent.Last
 	}
+	l.queue.update(func(t *tracker, _ time.Time) {
+		if l.exposed.First > 0 || t.deliverable > extent.Last { // the latter if the log has been replaced
+			t.deliverable = extent.Last
+		}
+	})
 }
 
 // beginAsync releases all acknowledgements once that is recorded, and reports whether it has.
@@ -233,6 +240,12 @@ func (l *leader) record(state api.Confirmation) (written <-chan struct{}) {
 		l.Logger.Warn(text)
 	}
 	event := eventOf(state)
+	if state.State == api.ConfirmRefusing && l.released {
+		l.queue.inspect(func(t *tracker, _ time.Time) {
+			replicated, _ := t.replicated()
+			event.Deliverable = new(max(t.deliverable, replicated))
+		})
+	}
 	l.recorded = &event
 	return l.service.record(l.Log, event, text)
 }

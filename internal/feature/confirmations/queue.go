@@ -14,12 +14,14 @@ import (
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/jserr"
+	"geomq/internal/base/sys"
 )
 
 // queue drives the tracker of one CommitLog of this region. It implements broker.Confirmer.
 type queue struct {
-	id      geo.CommitLog
-	enabled atomic.Bool
+	id        geo.CommitLog
+	enabled   atomic.Bool
+	recovered sys.Signal // of the Service
 
 	// sending keeps released acknowledgements in order. Sending one locks a queue of the stream, under which the broker
 	// locks mu. So sending is locked before mu, and mu is not held while acknowledgements are sent.
@@ -88,6 +90,9 @@ func (q *queue) update(change func(t *tracker, now time.Time)) {
 	released, expired := q.tracker.advance(now)
 	q.timedOut += uint64(len(expired))
 	q.scheduleTimeout(now)
+	if q.tracker.needsCatchUp(now) {
+		q.recovered.Notify()
+	}
 	if q.changed != nil {
 		close(q.changed)
 		q.changed = nil
@@ -125,10 +130,15 @@ func (q *queue) mayAcknowledge(offset geo.Offset, recordedAsync bool) (ok bool, 
 	if offset <= confirmed || t.isAsync(now) || followsLeader {
 		return true, nil
 	}
+	return false, q.nextChange()
+}
+
+// nextChange returns a channel that is closed when the tracker has changed. mu must be held.
+func (q *queue) nextChange() <-chan struct{} {
 	if q.changed == nil {
 		q.changed = make(chan struct{})
 	}
-	return false, q.changed
+	return q.changed
 }
 
 // errorReply returns a failed publish acknowledgement in JetStream's format.
@@ -148,7 +158,12 @@ func (q *queue) observe(r report) {
 
 // expectReplicas gives the replicas time to report, after a period in which they could not.
 func (q *queue) expectReplicas() {
-	q.update(func(t *tracker, now time.Time) { t.waitingSince = now })
+	q.update(func(t *tracker, now time.Time) {
+		if _, reported := t.replicated(); reported && t.outage(now) != noObstacle { // the next report would no longer reveal the outage
+			t.interruptedAt = now
+		}
+		t.waitingSince = now
+	})
 }
 
 func (q *queue) holdsOlderThan(limit time.Time) (holds bool) {

@@ -18,6 +18,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/mirror"
 )
@@ -38,6 +39,8 @@ type Service struct {
 	*service.Shared
 	region geo.Region
 	conn   atomic.Pointer[nats.Conn] // nil until Run has subscribed, and without a cluster
+	// recovered signals that a queue needs a catch-up.
+	recovered sys.Signal
 
 	// configuring serialises the changes of policies, so that an older one cannot overwrite a newer one. It is locked
 	// before mu.
@@ -52,7 +55,7 @@ type Service struct {
 // New returns a Service that is ready to hold acknowledgements.
 func New(shared *service.Shared) *Service {
 	return &Service{
-		Shared: shared, region: shared.Config.Region,
+		Shared: shared, region: shared.Config.Region, recovered: sys.NewSignal(),
 		queues: map[geo.CommitLog]*queue{}, admitted: map[geo.LogName]time.Time{}, reported: map[geo.CommitLog]stateEvent{},
 	}
 }
@@ -81,7 +84,7 @@ func (s *Service) queueOf(id geo.CommitLog) *queue {
 	if q := s.find(id); q != nil {
 		return q
 	}
-	q := &queue{id: id}
+	q := &queue{id: id, recovered: s.recovered}
 	s.configure(q)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -70,6 +70,7 @@ const (
 // safe for concurrent use.
 type tracker struct {
 	policy
+	delivery
 	replicas map[geo.Region]replica
 	// waitingSince is when the replicas were first able to connect. They count as reachable for policy.silence after it.
 	waitingSince time.Time
@@ -176,6 +177,9 @@ func (t *tracker) observe(r report, now time.Time) {
 	if !slices.Contains(t.others, r.region) {
 		return
 	}
+	if t.outage(now) != noObstacle {
+		t.interruptedAt = now
+	}
 	if !r.opening { // the session of a former leader in that region may still be reporting
 		r.last = max(r.last, t.replicas[r.region].last)
 	}
@@ -192,12 +196,18 @@ func (t *tracker) advance(now time.Time) (released, expired []heldAck) {
 	}
 	confirmed, _ := t.confirmed(now)
 	t.acknowledged = max(t.acknowledged, confirmed)
+	if t.interruptedAt.IsZero() {
+		t.deliverable = max(t.deliverable, confirmed)
+	}
 	released = t.takeWhile(func(ack *heldAck) bool { return ack.Offset <= confirmed })
 
 	for i := 0; i < len(t.held) && now.Sub(t.held[i].at) >= t.Timeout; i++ {
 		t.overdue = max(t.overdue, t.held[i].Offset)
 	}
 	expired = t.takeWhile(func(ack *heldAck) bool { return now.Sub(ack.at) >= t.holdLimit(now) })
+	if len(expired) > 0 {
+		t.timedOutAt = now
+	}
 	return released, expired
 }
 

@@ -164,3 +164,28 @@ func TestOwnPublishesWaitUntilAsynchronousOperationIsRecorded(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsReceiveConfirmedMessagesAndWaitForACatchUpAfterAnOutage(t *testing.T) {
+	for name, silence := range map[string]time.Duration{"timeout": 2500 * time.Millisecond, "stall": time.Minute} {
+		tr := newTracker(1, configs.FallbackRefuse)
+		now := start
+		confirm := func(last, want geo.Offset, catchUp bool) {
+			t.Helper()
+			tr.observe(report{region: "eu-west", last: last}, now)
+			tr.advance(now)
+			if got := tr.deliveryLimit(now); got != want || tr.needsCatchUp(now) != catchUp {
+				t.Errorf("%s: the limit is %d, want %d; needs a catch-up: %t", name, got, want, tr.needsCatchUp(now))
+			}
+		}
+		tr.hold(broker.HeldAck{Offset: 2}, now)
+		confirm(1, 1, false)
+		now = now.Add(silence)
+		if name == "timeout" {
+			tr.advance(now)
+		}
+		confirm(2, 1, true)
+		confirm(3, 1, true)
+		tr.endCatchUp(now)
+		confirm(4, 4, false)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"geomq/broker"
+	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
 )
@@ -30,6 +31,8 @@ type ForwardedAcks struct {
 	Life uint64      `json:"life"`
 	Turn group.Turn  `json:"turn"`
 	Acks []group.Ack `json:"acks"`
+	// MarksUnprocessed is not set by earlier releases, whose filters acknowledge rejected messages as members do.
+	MarksUnprocessed bool `json:"marks_unprocessed,omitempty"`
 }
 
 type queuedAck struct {
@@ -96,8 +99,7 @@ func (r *ackRouter) share(name string) (Share, bool) {
 	if g == nil || g.Deleted || g.Scope != group.Once {
 		return Share{}, false
 	}
-	part := g.PartOf(r.log.ID, r.log.Region)
-	return positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), r.log.ID.Origin), true
+	return positions.shareOf(g, r.log.ID), true
 }
 
 // addLocal queues the reply of a member in this region.
@@ -112,6 +114,9 @@ func (r *ackRouter) addLocal(name string, ack group.Ack, confirm func()) {
 func (r *ackRouter) addForwarded(f *ForwardedAcks) {
 	more := ackQueue{life: f.Life, turn: f.Turn}
 	for _, ack := range f.Acks {
+		if !f.MarksUnprocessed && ack.Kind == group.AckReply && (ack.Body == "" || ack.Body == "+ACK") {
+			ack = unprocessedAck(ack.Offset)
+		}
 		more.acks = append(more.acks, queuedAck{Ack: ack})
 	}
 	r.add(f.Group, more)
@@ -179,7 +184,7 @@ func (r *ackRouter) forward(ctx context.Context, name string) error {
 		return nil
 	}
 	err := r.drain(name, &share.Progress, func(batch []queuedAck) error {
-		forwarded := &ForwardedAcks{PositionKey: share.PositionKey, Life: share.Life, Turn: share.Turn, Acks: acksOf(batch)}
+		forwarded := &ForwardedAcks{PositionKey: share.PositionKey, Life: share.Life, Turn: share.Turn, Acks: acksOf(batch), MarksUnprocessed: true}
 		update := encode(Update{From: r.log.Region, Acks: forwarded})
 		if err := coord.sendAll(ctx, to, [][]byte{update}); err != nil {
 			return err
@@ -204,3 +209,6 @@ func acksOf(queued []queuedAck) []group.Ack {
 	}
 	return acks
 }
+
+// unprocessedAck returns the equivalent of copyrule.UnprocessedAck.
+func unprocessedAck(offset geo.Offset) group.Ack { return group.Ack{Offset: offset, Deliveries: 0} }

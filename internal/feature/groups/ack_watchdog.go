@@ -105,6 +105,7 @@ func (a *watchedAcks) collect(positions *Positions) {
 	}
 	if acked, err := readAcks(a.held, a.key.Group, a.life); err == nil { // the next reconciliation reports an error
 		a.stamp = stamp
-		positions.AddProgress(a.key, group.Progress{Life: a.life, Turn: a.turn, Done: group.Except(acked.Last, acked.Undone())})
+		progress := group.Progress{Life: a.life, Turn: a.turn, Done: group.Except(acked.Last, acked.Undone())}
+		positions.addWith(a.key, progress, evidenceOf(&acked, a.life))
 	}
 }

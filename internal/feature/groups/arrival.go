@@ -14,7 +14,8 @@ import (
 )
 
 // The replica of a down region's log can grow again, when the region returns or a third region had more of it. Groups
-// that consume it here are paused first, so that messages already processed in other logs can be skipped.
+// that consume it here are paused first, which gives the positions of that region time to arrive. JetStream consumers are
+// then also searched for duplicates.
 
 const (
 	// arrivalGap is the idle time after which a new entry starts an arrival.
@@ -50,8 +51,7 @@ func (l *groupLog) arriving(ctx context.Context) {
 		if g.Deleted || g.Scope != group.Once || !serves(l.Log, g) {
 			continue
 		}
-		part := g.PartOf(l.ID, coord.Config.Region)
-		if coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), l.ID.Origin).Turn.Region == coord.Config.Region {
+		if coord.Positions.shareOf(g, l.ID).Turn.Region == coord.Config.Region {
 			assigned = append(assigned, g.Name)
 		}
 	}

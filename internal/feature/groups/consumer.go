@@ -29,7 +29,7 @@ type consumer struct {
 	informed      bool      // other regions had been queried before the latest snapshot
 	superseded    bool      // another node has since used its own consumer
 	needsSkip     bool      // the consumer has yet to skip messages processed in other logs
-	searched      time.Time // when the search for duplicates began
+	awaitedAt     time.Time // when it began to wait for the replicas of other origins; zero if it does not
 	probed        time.Time // when it was last probed for messages without deliveries left
 	probeErr      error     // the result of that probe, while one is needed
 	refused       string    // why it cannot be reconciled

@@ -88,7 +88,8 @@ func New(deps Deps) *Coordinator {
 type groupLog struct {
 	*logs.Log
 	coord   *Coordinator
-	arrival arrival                  // replicas only
+	arrival arrival // replicas only
+	skips   skipCounts
 	found   atomic.Pointer[foundLog] // a cache for recentLookup
 
 	mu             sync.Mutex                  // guards the maps below, which are keyed by group

@@ -124,13 +124,12 @@ func (w *logWorker) deadLog(g *group.Definition) *logs.Log {
 // only acknowledges it.
 func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o geo.Offset) error {
 	if g.Ephemeral() && g.MaxDeliver == 0 {
-		return w.held.AckGivenUp(ctx, g.Name, o)
+		return w.discard(ctx, g, o)
 	}
 	dead := w.deadLog(g)
 	if dead == nil {
 		return fmt.Errorf("%s has no log %s; geomq group create with the same settings explains why", w.Region, w.ID.Log.DeadLetterLog())
 	}
-	// There is no entry if retention or an operator has removed it.
 	for e, err := range logs.Entries(ctx, w.held, geo.Range{First: o, Last: o}) {
 		if err == nil {
 			err = w.coord.Dead.Add(ctx, dead, g.Name, fmt.Sprintf("%s/%d", w.ID, o), e, [2]string{deadletters.HeaderDeliveries, strconv.Itoa(g.MaxDeliver)})
@@ -138,8 +137,18 @@ func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o 
 		if err != nil {
 			return err
 		}
+		return w.held.AckGivenUp(ctx, g.Name, o)
 	}
-	return w.held.AckGivenUp(ctx, g.Name, o)
+	return w.discard(ctx, g, o) // retention or an operator has removed the entry
+}
+
+// discard completes an exhausted message that has no dead letter. The group must still receive its copies.
+func (w *logWorker) discard(ctx context.Context, g *group.Definition, o geo.Offset) error {
+	if !w.consumers[g.Name].Cursor {
+		return w.held.AckGivenUp(ctx, g.Name, o)
+	}
+	_, err := w.held.Acknowledge(ctx, g.Name, []group.Ack{unprocessedAck(o)})
+	return err
 }
 
 // DeadLetters implements api.GroupService.

@@ -14,9 +14,6 @@
 //
 // A handover carries the pending messages to the next region, and members' replies are forwarded to it.
 //
-// A message that a producer resent in another region is stored in two origins' logs under the same key. The Coordinator
-// finds such duplicates, so that a group can skip them.
-//
 // # Positions
 //
 // Positions stores the definitions of consumer groups and their progress in all regions.
@@ -36,8 +33,7 @@
 //
 // If an origin could not report where a new group starts, only the time is known. The assigned region then keeps the
 // consumer paused, and adds older messages to the position as they arrive (see logs.Log.Locate). A slow clock at the
-// origin can cause skips only until that search ends. The result is replicated with the position, so that skipped
-// messages do not count as processed in the search for duplicates.
+// origin can cause skips only until that search ends. The result is replicated with the position.
 //
 // A region applies a reset when it receives it, and its members continue at the old position until then. If a region
 // runs an earlier release and could not be asked, it starts a new group at the end of the requesting region's replica,
@@ -59,16 +55,10 @@
 //
 // # Duplicates across origins
 //
-// The search starts with copies that were stored within 10 s of each other, because producers retry within seconds and
-// members wait at most 5 s for it. Unless a region has failed, it searches no further for the messages of the last
-// 10 s, so that a drain does not pause members for seconds. Groups that move together share one search, except ordered
-// ones. If a replica is missing messages that the group has processed, the search waits up to 10 s for them. It waits
-// 2 s if their region is down and no other holder is sending them. Some duplicates are therefore still processed. These
-// alternatives were rejected:
-//
-//   - To remember processed keys, every region would keep them for each group, for as long as a region may be down.
-//   - If duplicates were deleted, groups that have not processed the other copy would miss the message.
-//   - To check each message before its delivery, every member would have to fetch through geomq.
+// A cursor asks Copies whether to skip a message for which the log's index has candidates. The answer rests on the evidence that
+// is replicated with the positions (package copyrule), and on a comparison of both entries. Before a consumer starts, its worker
+// waits up to 10 s for the messages that the group has processed in other origins' logs. It waits 2 s if their region is down and no
+// other holder is sending them. Package legacy serves the groups that still have JetStream consumers.
 //
 // # Adopting a durable consumer
 //

@@ -153,8 +153,7 @@ func (s strict) lines(ctx context.Context, own group.Progress) (lines group.Line
 			Term: decision.Term, Draining: decision.State == states.Draining, Progress: own,
 		}
 		if origin != s.ID.Origin {
-			part := g.PartOf(log.ID, s.Region)
-			line.Progress = s.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), origin).Progress
+			line.Progress = s.coord.Positions.shareOf(g, log.ID).Progress
 		}
 		on = append(on, log)
 		lines = append(lines, line)

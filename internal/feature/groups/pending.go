@@ -52,7 +52,7 @@ func (m pendingMessages) queueCompleted(p *group.Progress) {
 	}
 	for _, offset := range m.state.acked.Undone() {
 		if p.Done.Contains(offset) {
-			m.acks.addLocal(m.group.Name, group.Ack{Offset: offset}, nil)
+			m.acks.addLocal(m.group.Name, unprocessedAck(offset), nil)
 		}
 	}
 }

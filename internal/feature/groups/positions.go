@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/base/sys"
 )
 
@@ -26,6 +27,7 @@ func (k PositionKey) compare(l PositionKey) int {
 type Share struct {
 	PositionKey
 	group.Progress
+	copyrule.Evidence // of the incarnation in Progress; earlier releases drop it
 	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members,omitempty"`
 	Backlog
@@ -164,6 +166,12 @@ func (pos *Positions) Share(k PositionKey, start group.Start, first geo.Region) 
 	return Share{PositionKey: k, Progress: group.Begin(start, first)}
 }
 
+// shareOf returns the state of a group with the scope once on a part.
+func (pos *Positions) shareOf(g *group.Definition, id geo.CommitLog) Share {
+	part := g.PartOf(id, pos.self)
+	return pos.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), id.Origin)
+}
+
 // Shares returns the known parts of a group.
 func (pos *Positions) Shares(name string) []Share {
 	pos.mu.Lock()
@@ -174,10 +182,15 @@ func (pos *Positions) Shares(name string) []Share {
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
 // region. It returns the part's versions before and after that.
 func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) (before, after uint64) {
+	return pos.reportWith(k, p, copyrule.Evidence{}, members, backlog)
+}
+
+// reportWith is like Report, and adds evidence for the incarnation of p.
+func (pos *Positions) reportWith(k PositionKey, p group.Progress, evidence copyrule.Evidence, members bool, backlog Backlog) (before, after uint64) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	backlog.Current = p.Turn.Region == pos.self
-	s := Share{PositionKey: k, Progress: p, Backlog: backlog}
+	s := Share{PositionKey: k, Progress: p, Evidence: evidence, Backlog: backlog}
 	if known := pos.shares[k.Group][k.Part]; known != nil {
 		before = known.any
 		s.Members = known.Members
@@ -195,13 +208,44 @@ func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, back
 
 // AddProgress merges p into a part, and leaves its members and backlog unchanged.
 func (pos *Positions) AddProgress(k PositionKey, p group.Progress) {
+	pos.addWith(k, p, copyrule.Evidence{})
+}
+
+// addWith is like AddProgress, and adds evidence for the incarnation of p.
+func (pos *Positions) addWith(k PositionKey, p group.Progress, evidence copyrule.Evidence) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	s := Share{PositionKey: k, Progress: p}
+	s := Share{PositionKey: k, Progress: p, Evidence: evidence}
 	if known := pos.shares[k.Group][k.Part]; known != nil {
 		s.Members, s.Backlog = known.Members, known.backlogFor(p)
 	}
 	pos.merge(s, true)
+}
+
+// addSkippedCopy counts an offset as a skipped copy. It returns false if it is counted already, or the part has been reset.
+func (pos *Positions) addSkippedCopy(k PositionKey, life uint64, offset geo.Offset) bool {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	known := pos.shares[k.Group][k.Part]
+	if known == nil || known.Life != life || known.SkippedCopies.Contains(offset) {
+		return false
+	}
+	s := known.Share
+	s.Repeats++
+	s.Evidence = copyrule.Evidence{SkippedCopies: group.Position{{First: offset, Last: offset}}}
+	pos.merge(s, true)
+	return true
+}
+
+// evidenceWith returns the evidence of s after a merge with other, and whether that has changed it.
+func (s *Share) evidenceWith(other *Share) (copyrule.Evidence, bool) {
+	switch {
+	case other.Life > s.Life:
+		return other.Evidence, true
+	case other.Life < s.Life:
+		return s.Evidence, false
+	}
+	return s.Combine(other.Evidence, max(s.Done.Floor(), other.Done.Floor()))
 }
 
 // merge requires mu to be held.
@@ -219,7 +263,8 @@ func (pos *Positions) merge(s Share, own bool) {
 	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
 		s.Backlog = known.Backlog // counted under an earlier assignment
 	}
-	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
+	evidence, newEvidence := known.evidenceWith(&s)
+	if !newEvidence && known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
 	}
 	pos.recent[pos.changes%recentChanges] = known
@@ -228,6 +273,7 @@ func (pos *Positions) merge(s Share, own bool) {
 	if own {
 		known.own = pos.changes
 	}
+	known.Evidence = evidence
 	turn := known.Turn
 	known.Progress = known.Merge(s.Progress)
 	known.Members, known.Backlog = s.Members, s.Backlog

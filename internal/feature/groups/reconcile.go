@@ -153,6 +153,7 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	if r.sweep {
 		r.checkSweep(ctx, c, &view)
 	}
+	evidence := evidenceOf(&state.acked, view.Progress.Life) // the step may position the consumer, which discards it
 	next, err := r.step(ctx, g, state, view)
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool)
 	backlog, blocked := countBacklog(r.logWorker, g, state, c, view)
 	backlog.Stuck = r.reportStuck(blocked)
 	state.reportedMembers = time.Since(state.members) < memberTimeout
-	before, after := r.coord.Positions.Report(share.PositionKey, next, state.reportedMembers, backlog)
+	before, after := r.coord.Positions.reportWith(share.PositionKey, next, evidence, state.reportedMembers, backlog)
 	sameMembers := slices.Contains(share.Members, r.Region) == state.reportedMembers
 	if before == state.events.version && sameMembers && !g.Ordered { // the report has changed no input of the next step
 		state.events.version = after

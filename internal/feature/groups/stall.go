@@ -85,6 +85,9 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	if c.Unreadable > 0 {
 		blocked = fmt.Sprintf("offset %d is missing or corrupt, and the group waits for its repair; see geomq status", c.Unreadable)
 	}
+	if c.Unconfirmed && !c.Paused && c.Pending > 0 {
+		blocked = fmt.Sprintf("other regions have not confirmed its next message; see geomq link ls, or continue asynchronously with geomq log admit %s", w.ID)
+	}
 	if g.IsRetry() && b.Lag > 0 && len(w.share(g).Members) == 0 {
 		blocked = "retried dead letters are waiting, but no member fetches from this stream"
 	}

@@ -89,6 +89,9 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.steppedAt = time.Now()
 	}
 	state.step = next
+	if next != group.Resume && next != group.Serve {
+		state.awaitedAt = time.Time{}
+	}
 	if next != group.Rest {
 		state.wake()
 		ctx = w.withPipeline(ctx, &p)
@@ -106,7 +109,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if !state.informed || !w.hasArrived() {
 			return p, nil
 		}
-		found, ready, err := w.skipDuplicates(ctx, g, state, &p)
+		found, ready, err := w.prepareSkips(ctx, g, state, &p)
 		state.needsSkip = found
 		if found || !ready {
 			return p, err
@@ -123,7 +126,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if waits, err := (pendingMessages{w, g, state}).awaitsReplica(ctx, &p); waits || err != nil {
 			return p, err
 		}
-		found, ready, err := w.skipDuplicates(ctx, g, state, &p)
+		found, ready, err := w.prepareSkips(ctx, g, state, &p)
 		if !ready {
 			return p, err
 		}

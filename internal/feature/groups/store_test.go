@@ -1,17 +1,12 @@
 package groups
 
 import (
-	"context"
-	"fmt"
 	"testing"
-	"time"
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/entry"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
-	"geomq/internal/testkit"
 )
 
 type noTails struct{}
@@ -42,29 +37,5 @@ func openLog(t *testing.T, store *logs.Store, name geo.LogName, topic geo.Topic)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return store.Of(log)
-}
-
-// newReplica creates the replica of an origin's ORDERS with these entries.
-func newReplica(t *testing.T, store *logs.Store, origin geo.Region, entries []entry.Entry) logs.Stored {
-	t.Helper()
-	log, err := store.Broker.OpenReplica(t.Context(), broker.ReplicaConfig{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: origin}, First: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	appender, err := store.Of(log).Append(t.Context(), 0, func(geo.Offset) {})
-	if err == nil {
-		defer appender.Close()
-		err = appender.Append(t.Context(), entries, false)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		if extent, err := log.Extent(ctx); err != nil || int(extent.Last) != len(entries) {
-			return fmt.Errorf("the replica ends at %d of %d: %v", extent.Last, len(entries), err)
-		}
-		return nil
-	})
 	return store.Of(log)
 }

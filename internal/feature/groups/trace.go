@@ -56,7 +56,8 @@ func (t Traces) positionsOf(log geo.CommitLog, e *api.TracedEntry) (all []api.Tr
 			} else if share.Done.Contains(e.Offset) {
 				state = api.TracedDone
 			}
-			all = append(all, api.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
+			skipped := state == api.TracedDone && share.SkippedCopies.Contains(e.Offset) && !share.HasProcessed(e.Offset, e.Subject)
+			all = append(all, api.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state, SkippedCopy: skipped})
 		}
 	}
 	return all

@@ -49,7 +49,8 @@ type logWorker struct {
 	activeAt      time.Time // last member activity
 	log           logState  // as of the latest full round
 	watchdog      *ackWatchdog
-	duplicates    roundSearch
+	search        roundSearch
+	ends          partEnds // of the other origins' parts
 	acks          *ackRouter
 	consumers     map[string]broker.Consumer
 	known         map[string]*consumer
@@ -65,7 +66,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	if l.ID.Log.Internal() {
 		return
 	}
-	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
+	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}, ends: partEnds{}}
 	c.expiry.dirty.Store(true) // the log may have been unavailable when the consumers of expired groups were removed
 	defer w.pauseOnExit()
 	defer l.clearReports()
@@ -155,7 +156,9 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 	if !slices.Equal(definitions, w.all) {
 		w.setDefinitions(definitions)
 	}
-	w.duplicates = roundSearch{}
+	w.search = roundSearch{}
+	clear(w.ends)
+	w.skips.report(w.Log)
 	before := w.log
 	if all && len(w.on) > 0 {
 		w.log = readLogState(ctx, w)

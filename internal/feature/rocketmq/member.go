@@ -12,6 +12,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/base/sys"
 )
 
@@ -258,6 +259,16 @@ func (m *member) settle(reply string, leases ...*lease) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.end(reply, leases)
+}
+
+// reject acknowledges messages to which the client does not subscribe.
+func (m *member) reject(leases []*lease) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range leases {
+		l.reply = copyrule.UnprocessedAck(l.reply)
+	}
+	m.end(replyAck, leases)
 }
 
 // end ends leases with a reply. If that is lost, the messages are redelivered after the ack wait. The caller must hold m.mu.

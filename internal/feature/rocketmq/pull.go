@@ -274,7 +274,7 @@ func (p *pull) number(m *member, batch []taken, orderly bool) {
 		p.add(message)
 	}
 	if len(rejected) > 0 {
-		m.settle(replyAck, rejected...)
+		m.reject(rejected)
 	}
 }
 

@@ -27,7 +27,7 @@ type supply int
 const (
 	available  supply = iota // it may have more messages, now or shortly
 	drained                  // it has none
-	withheld                 // it is paused, or has reached MaxAckPending or its limit
+	withheld                 // it is paused, or has reached MaxAckPending, its limit or an unconfirmed message
 	unreadable               // its next entry is missing or corrupt
 )
 
@@ -38,6 +38,7 @@ type consumer struct {
 	cursor *machine.Cursor // nil only while a JetStream consumer is being converted
 	reader reader
 	pulls  pullQueue
+	copies copyFilter
 	// load distinguishes the versions of cursor from those of its predecessors.
 	load uint64
 
@@ -78,6 +79,7 @@ func (c *consumer) setCursor(cursor *machine.Cursor) {
 func (c *consumer) close() {
 	c.closed = true
 	c.setHungry(false)
+	delete(c.part.gate.waiting, c)
 	c.part.source.unregister(&c.reader)
 	if c.timer != nil {
 		c.timer.Stop()
@@ -168,8 +170,9 @@ func (c *consumer) setTimer(next, now time.Time) {
 // deliver sends messages to the waiting requests.
 func (c *consumer) deliver(now time.Time) supply {
 	c.dropRemoved()
-	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0; {
-		m, supply := c.peek(&budget)
+	foundCopy := c.copies.beginTurn()
+	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy; {
+		m, supply := c.peek(&budget, now)
 		if m == nil {
 			return supply
 		}
@@ -186,7 +189,7 @@ func (c *consumer) deliver(now time.Time) supply {
 }
 
 // peek returns the next message, or the reason why there is none. It passes the offsets before it.
-func (c *consumer) peek(budget *int) (*private.Message, supply) {
+func (c *consumer) peek(budget *int, now time.Time) (*private.Message, supply) {
 	c.blockedAt = 0
 	for *budget > 0 {
 		*budget--
@@ -199,24 +202,29 @@ func (c *consumer) peek(budget *int) (*private.Message, supply) {
 			if offset, found = c.reader.next(c.cursor.Last()); !found {
 				return nil, drained
 			}
-			if !c.cursor.Admits(offset) {
-				c.cursor.Pass(offset - 1)
+			c.passUnread(offset - 1)
+			if !c.cursor.Admits(offset) || !c.part.gate.admits(c, offset) {
 				return nil, withheld
 			}
 		}
 		m, removedThrough := c.part.source.load(offset)
+		delivered := due && c.cursor.Leases()[offset].Deliveries > 0 // perhaps under an earlier filter
 		switch {
 		case m == nil && removedThrough == 0:
 			c.blockedAt = offset
 			return nil, unreadable
-		case m != nil && c.reader.topics.Matches(m.Subject):
-			return m, available
-		case m != nil && due && c.cursor.Leases()[offset].Deliveries > 0: // it has matched an earlier filter
-			return m, available
+		case m != nil && (c.reader.topics.Matches(m.Subject) || delivered):
+			switch c.copies.examine(c, m, now) {
+			case deliverMessage:
+				return m, available
+			case undecided:
+				return nil, available
+			}
+			c.skipCopy(offset)
 		case due:
-			c.cursor.Ack(offset)
+			c.cursor.Drop(offset)
 		case m == nil:
-			c.cursor.Pass(removedThrough)
+			c.cursor.Skip(removedThrough)
 			c.reader.counted = false
 		default:
 			c.cursor.Pass(offset)
@@ -224,6 +232,25 @@ func (c *consumer) peek(budget *int) (*private.Message, supply) {
 	}
 	c.schedule()
 	return nil, available
+}
+
+// skipCopy completes the next message without a delivery.
+func (c *consumer) skipCopy(offset geo.Offset) {
+	if offset <= c.cursor.Last() {
+		c.cursor.Drop(offset)
+		return
+	}
+	backlog := c.reader.pending(c.cursor.Last())
+	c.cursor.Skip(offset)
+	c.reader.backlog = max(backlog, 1) - 1
+}
+
+// passUnread passes offsets at which the reader has found no message.
+func (c *consumer) passUnread(through geo.Offset) {
+	if through > c.cursor.Last() {
+		c.cursor.Skip(min(through, max(c.reader.unseen, c.part.source.unseen)))
+		c.cursor.Pass(through)
+	}
 }
 
 // offer delivers a message to a request, or ends the request if the message is too large for it.
@@ -271,7 +298,7 @@ func (c *consumer) dropRemoved() {
 			continue
 		}
 		if _, removedThrough := s.load(offset); removedThrough > 0 {
-			c.cursor.Ack(offset)
+			c.cursor.Drop(offset)
 			c.adviseTerminated(jsapi.Delivery{Stream: uint64(offset), Consumer: lease.Sequence, Count: lease.Deliveries}, reasonRemoved)
 			c.schedule()
 		}
@@ -285,7 +312,7 @@ func (c *consumer) passOtherTopics() {
 		return
 	}
 	if _, found := c.reader.next(c.cursor.Last()); !found {
-		c.cursor.Pass(end)
+		c.passUnread(end)
 		c.record()
 	}
 }

@@ -7,6 +7,8 @@
 //   - The intake queues the members' pull requests and acknowledgements.
 //   - The source reads the log, and notifies each cursor's reader of the new messages that match its filter.
 //   - A consumer matches the messages of one cursor (package machine) to its waiting requests.
+//   - The confirmation gate holds back the messages that other regions have yet to confirm.
+//   - A consumer's copy filter skips the messages that its group has processed elsewhere. It uses the log's index (package copies).
 //   - The committer writes the changes in batches (package statelog), and then sends what depends on them.
 //
 // # Concurrency

@@ -157,7 +157,7 @@ func (q *intake) addAck(subject, reply, body []byte) {
 func (q *intake) add(in input) {
 	// Loading takes time, in which a client's own consumer may answer the request and then stop. A later check would take that
 	// for a missing consumer, and answer a second time.
-	in.shared = !isClosed(q.loaded) && q.hasConsumer(&in)
+	in.shared = !sys.IsClosed(q.loaded) && q.hasConsumer(&in)
 	q.mu.Lock()
 	first := len(q.inputs) == 0
 	if len(q.inputs) < maxQueued {

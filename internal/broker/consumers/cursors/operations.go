@@ -137,7 +137,7 @@ func (p *part) acquire(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	loaded := p.loaded
-	if isClosed(loaded) {
+	if sys.IsClosed(loaded) {
 		select {
 		case p.lock <- struct{}{}:
 			return nil
@@ -183,7 +183,7 @@ func (p *part) execute(req *request, result *response) error {
 		return ErrConverting
 	}
 	// An operation that was pipelined or has timed out may still be lost with this leader. The group's worker must not act on its effect yet.
-	unsettled := c.settled != nil && !isClosed(c.settled)
+	unsettled := c.settled != nil && !sys.IsClosed(c.settled)
 	p.mustCommit = unsettled && p.out.replicated && req.Verb != verbStamp && req.Verb != verbAcked
 	c.dropRemoved()
 	if c.query(req.Verb, result, now) {
@@ -303,4 +303,7 @@ func (c *consumer) position(to *driver.Target) {
 	settings.Inherited = min(settings.Inherited, state.Last)
 	c.configure(settings)
 	c.cursor.Restore(state)
+	if len(state.Pending) > 0 { // members may acknowledge them without another delivery
+		c.cursor.Track()
+	}
 }

@@ -49,6 +49,7 @@ type part struct {
 	lock      sys.Signal // full while the fields below are in use; unlike a mutex, waiting for it can time out
 	source    *source
 	out       *committer
+	gate      confirmationGate
 	consumers map[string]*consumer
 	runnable  []*consumer // those that may have work
 	hungry    int         // the number of consumers whose members wait for a new message
@@ -85,18 +86,9 @@ func newPart(s *Service, id geo.CommitLog) (*part, error) {
 
 func (p *part) leads() bool { return p.service.leads(p.name) }
 
-func (p *part) stopped() bool { return p.ctx.Err() != nil || isClosed(p.copy.Stopped) }
+func (p *part) stopped() bool { return p.ctx.Err() != nil || sys.IsClosed(p.copy.Stopped) }
 
-func (p *part) serving() bool { return isClosed(p.loaded) && !p.stopped() }
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func (p *part) serving() bool { return sys.IsClosed(p.loaded) && !p.stopped() }
 
 func (p *part) task(name string) sys.Task { return sys.Task{Name: name, Log: p.name} }
 
@@ -136,7 +128,7 @@ func (p *part) run() {
 
 	var unfinished []input
 	p.locked(func() { unfinished = p.retire() })
-	if isClosed(p.copy.Stopped) {
+	if sys.IsClosed(p.copy.Stopped) {
 		stopWriting()
 	}
 	defer time.AfterFunc(flushTimeout, stopWriting).Stop()
@@ -207,8 +199,10 @@ func (p *part) serve() {
 	var tick <-chan time.Time
 	for ticks := 0; !p.stopped(); {
 		written := p.copy.Written()
+		var confirmed <-chan struct{}
 		p.locked(func() {
 			p.turn()
+			confirmed = p.gate.opened()
 			if p.hungry == 0 {
 				written = nil
 			}
@@ -219,6 +213,7 @@ func (p *part) serve() {
 		select {
 		case <-p.intake.wake:
 		case <-written:
+		case <-confirmed:
 		case <-tick:
 			tick = nil
 			ticks++
@@ -240,6 +235,7 @@ func (p *part) turn() {
 	now := time.Now()
 	p.receive(now)
 	p.source.refresh() // after the requests, so that they see the messages that were stored before them
+	p.gate.refresh(p.service.cfg.Groups, p.id)
 	runnable := p.runnable
 	p.runnable = nil
 	for _, c := range runnable {
@@ -313,7 +309,7 @@ func (p *part) retire() (unfinished []input) {
 // handOver waits for the next leader, and passes requests to it. Without a subscriber, acknowledgements would be dropped
 // during the election, and members that pull would get "no responders".
 func (p *part) handOver(unfinished []input) {
-	if p.service.clustered() && !isClosed(p.copy.Stopped) && p.service.lead(p.name) == nil {
+	if p.service.clustered() && !sys.IsClosed(p.copy.Stopped) && p.service.lead(p.name) == nil {
 		select {
 		case <-p.intake.superseded:
 		case <-time.After(successorTimeout):
@@ -334,8 +330,8 @@ func (p *part) forward(inputs []input) {
 	}
 	for _, in := range inputs {
 		switch {
-		case isClosed(p.loaded) && p.consumers[in.consumer] == nil: // it is for a client's own consumer
-		case !isClosed(p.loaded) && in.shared && !in.isIdempotent():
+		case sys.IsClosed(p.loaded) && p.consumers[in.consumer] == nil: // it is for a client's own consumer
+		case !sys.IsClosed(p.loaded) && in.shared && !in.isIdempotent():
 		case !in.isPull():
 			sender.Send(in.subject, "", in.reply, nil, []byte(in.body))
 		case jsapi.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:

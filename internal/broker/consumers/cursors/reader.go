@@ -23,7 +23,9 @@ type reader struct {
 	// While the reader is registered, every message for it up to the source's end is in unknown or in matches, which follow that.
 	unknown geo.Range
 	matches geo.Ranges
-	passed  geo.Offset // the messages through it are an exception
+	passed  geo.Offset // the cursor's last offset; matches may lack the messages through it
+	// unseen is the last offset that the reader has ruled out without reading its subject. A match may have been removed there.
+	unseen geo.Offset
 
 	// If counted is set, backlog is the number of messages for the cursor. The count itself has included those through
 	// countedThrough, when the source had these values of first and deleted.
@@ -80,6 +82,8 @@ func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 		r.unknown = geo.Range{First: r.source.end + 1}
 		if r.source.mayMatch(r.topics, last) {
 			r.unknown = geo.Range{First: 1, Last: r.source.end}
+		} else {
+			r.unseen = r.source.end
 		}
 		r.matches = nil
 		r.counted = false

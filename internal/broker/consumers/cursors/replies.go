@@ -69,7 +69,11 @@ func (c *consumer) apply(d jsapi.Delivery, body string, now time.Time) {
 	switch {
 	case offset > c.cursor.Last():
 	case body == "" || body == replyAck || body == replyOK || strings.HasPrefix(body, replyNext):
-		c.cursor.Ack(offset)
+		if d.Count > 0 {
+			c.cursor.Ack(offset)
+		} else { // see copyrule.UnprocessedAck
+			c.cursor.Drop(offset)
+		}
 		c.ackedAt = now
 	case !isFinal(body) && d.Count < c.cursor.Leases()[offset].Deliveries: // it has been redelivered since
 	case body == replyProgress:
@@ -79,7 +83,7 @@ func (c *consumer) apply(d jsapi.Delivery, body string, now time.Time) {
 			c.adviseNak(d)
 		}
 	case strings.HasPrefix(body, replyTerm):
-		c.cursor.Ack(offset)
+		c.cursor.Drop(offset)
 		c.ackedAt = now
 		c.adviseTerminated(d, strings.TrimSpace(body[len(replyTerm):]))
 	}

@@ -2,6 +2,7 @@ package cursors
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"strings"
 	"sync"
@@ -10,7 +11,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/group"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers/cursors/copies"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/jsapi"
@@ -31,6 +36,23 @@ type Damage interface {
 	Suspect(stream string, offset geo.Offset)
 }
 
+// Groups has the node's knowledge about other parts and regions. Only the methods with a context may block.
+type Groups interface {
+	// Group returns the definition of a group, or nil.
+	Group(name string) *group.Definition
+	// Deliverable returns the last offset of a part that groups may receive. The channel is closed when that may have risen.
+	Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{})
+	// SkipCopy reports whether an incarnation of a group has processed a copy of a message among the candidates.
+	SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool
+	// WarnOfCopies reports why copies may be missed.
+	WarnOfCopies(log geo.LogName, reason string)
+
+	// Parts lists the parts of a log. OffsetsOf and EntriesOf read one that only other brokers store.
+	Parts(log geo.LogName) []geo.CommitLog
+	OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error)
+	EntriesOf(ctx context.Context, id geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error]
+}
+
 // Config describes a Service.
 type Config struct {
 	// Name is the broker's name, and Brokers the size of its cluster.
@@ -45,7 +67,9 @@ type Config struct {
 	Damage     Damage
 	// Reasons is nil if every absent entry counts as deleted.
 	Reasons Reasons
-	Log     *slog.Logger
+	// Groups is nil if the cursors deliver every message.
+	Groups Groups
+	Log    *slog.Logger
 }
 
 // Service runs the cursors of the parts that one broker leads. It is safe for concurrent use.
@@ -61,6 +85,7 @@ type Service struct {
 
 	starting sync.Mutex // held while a goroutine is started, and by Close
 	parts    sync.Map   // has a *part for each stream
+	indexes  sync.Map   // has a *copies.Index for each log whose groups have received a message with an ID
 }
 
 // NewService returns a Service, which must be closed. It reports lasting failures through ctx.
@@ -161,6 +186,23 @@ func (s *Service) lead(stream string) *part {
 	return p
 }
 
+// start runs work in the background, unless the Service is closed.
+func (s *Service) start(work func(context.Context)) {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	if s.ctx.Err() == nil {
+		s.running.Go(func() { work(s.ctx) })
+	}
+}
+
+func (s *Service) indexOf(log geo.LogName) *copies.Index {
+	index, known := s.indexes.Load(log)
+	if !known {
+		index, _ = s.indexes.LoadOrStore(log, copies.NewIndex(newSiblings(&s.cfg, log), s.start))
+	}
+	return index.(*copies.Index)
+}
+
 func (s *Service) clustered() bool { return s.cfg.Brokers > 1 }
 
 func (s *Service) leads(stream string) bool {
@@ -223,6 +265,7 @@ func (s *Service) Flush(ctx context.Context) {
 
 // Forget removes the stored state of a log that was removed.
 func (s *Service) Forget(ctx context.Context, id geo.CommitLog) {
+	s.indexes.Delete(id.Log)
 	if !s.HasStateStream() {
 		return
 	}

@@ -41,8 +41,11 @@ type source struct {
 
 	readers map[*reader]bool // those that are notified of new messages
 	filters *gsl.GenericSublist[*reader]
-	// byFilter has one of those for most of their filters.
+	// byFilter has a registered reader for each filter, unless another reader with that filter has left since.
 	byFilter map[string]*reader
+
+	// unseen is the last offset that was removed before its subject was read.
+	unseen geo.Offset
 
 	explained geo.Ranges
 	explainAt time.Time // when explained may be queried again
@@ -77,6 +80,7 @@ func (s *source) refresh() {
 			s.filters.Match(subject, func(r *reader) { r.add(offset) })
 		} else if _, removedThrough := s.load(offset); removedThrough > 0 {
 			offset = removedThrough
+			s.unseen = max(s.unseen, offset)
 		} else {
 			s.distrust()
 			return

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/internal/base/copyrule"
 	"geomq/internal/broker/consumers/cursors/machine"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
@@ -30,6 +31,7 @@ func (c *consumer) state(now time.Time) driver.Consumer {
 		New: c.cursor.Sequence() == 0, Deliveries: c.cursor.Sequence(), Delivered: c.cursor.Last(),
 		Open: c.cursor.Open(), Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
 		Cursor: true, Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
+		Unconfirmed: c.part.gate.blocks(c, now),
 	}
 	if c.ackedAt.After(state.Active) {
 		state.Active = c.ackedAt
@@ -48,6 +50,9 @@ func (c *consumer) stamp() driver.Stamp {
 func (c *consumer) acked(now time.Time) driver.Acked {
 	acked := driver.Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
 	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
+	if processed := c.cursor.Processed(); len(processed) > 0 {
+		acked.Processed = copyrule.Processed{Topics: c.reader.topics, Offsets: processed}
+	}
 	var held int64
 	for offset, lease := range c.cursor.Leases() {
 		if lease.State == machine.Exhausted {

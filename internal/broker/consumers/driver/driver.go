@@ -85,6 +85,8 @@ type Consumer struct {
 	Limited bool
 	// Unreadable is the missing or corrupt offset at which the consumer waits, or 0.
 	Unreadable geo.Offset
+	// Unconfirmed is set if the consumer has waited for some time for other regions to confirm its next message.
+	Unconfirmed bool
 	// Inherited is the last offset that its JetStream consumer had passed. That one may have skipped corrupt entries.
 	Inherited geo.Offset
 }

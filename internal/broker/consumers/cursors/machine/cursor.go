@@ -67,6 +67,7 @@ type Cursor struct {
 	sequence uint64
 	leases   map[geo.Offset]Lease
 	waiters  []string
+	tracked  group.Position // see processed.go; modified in place
 
 	// These are derived from leases.
 	due       []geo.Offset // in the order of redelivery
@@ -118,6 +119,9 @@ func (c *Cursor) SetWaiters(inboxes []string) {
 
 // Configure replaces the settings. They also apply to the existing leases.
 func (c *Cursor) Configure(settings Settings) {
+	if !slices.Equal(settings.Topics, c.settings.Topics) { // the earlier filter has passed messages that the new one matches
+		c.setTracked(c.tracked.Without(c.done()))
+	}
 	c.settings = settings
 	c.note(settingsChanged)
 	for _, offset := range slices.Clone(c.due) {
@@ -175,7 +179,7 @@ func (c *Cursor) Truncate(end geo.Offset) {
 	c.Restore(s)
 }
 
-// Ack completes a message, if it has a lease.
+// Ack completes a message that a member has processed, if it has a lease.
 func (c *Cursor) Ack(offset geo.Offset) {
 	if _, leased := c.leases[offset]; leased {
 		c.set(offset, Lease{})

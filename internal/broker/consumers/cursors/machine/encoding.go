@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"geomq/geo"
+	"geomq/geo/group"
 )
 
 // A batch is a sequence of updates. Numbers are varints, and a text is preceded by its length. An update has:
@@ -15,6 +16,7 @@ import (
 //   - the cursor's name and a set of changes, which is empty for a removal and then ends the update
 //   - the settings as JSON, if they have changed
 //   - the number of waiters and their inboxes, if they have changed
+//   - the number of tracked ranges, and for each its distance from the previous one and its length, if they have changed
 //   - the last offset, the sequence, and the number of leases that follow
 //   - for each lease its offset and state, and unless it is complete its deliveries, sequence and time
 //
@@ -28,8 +30,9 @@ const (
 	settingsChanged
 	waitersChanged
 	replaced // the update does not depend on earlier ones
+	trackedChanged
 
-	everything = positionChanged | settingsChanged | waitersChanged | replaced
+	everything = positionChanged | settingsChanged | waitersChanged | replaced | trackedChanged
 )
 
 // ErrCorrupt is returned for a batch that cannot be decoded.
@@ -82,6 +85,9 @@ func (c *Cursor) AppendChanges(batch []byte, name string) []byte {
 			batch = appendText(batch, inbox)
 		}
 	}
+	if c.changed&trackedChanged != 0 {
+		batch = appendRanges(batch, c.tracked)
+	}
 	batch = binary.AppendUvarint(batch, uint64(c.last))
 	batch = binary.AppendUvarint(batch, c.sequence)
 	offsets := c.changedLeases
@@ -114,6 +120,17 @@ func (c *Cursor) appendLeases(batch []byte, offsets []geo.Offset) []byte {
 	return batch
 }
 
+func appendRanges(batch []byte, ranges group.Position) []byte {
+	batch = binary.AppendUvarint(batch, uint64(len(ranges)))
+	var end geo.Offset
+	for _, r := range ranges {
+		batch = binary.AppendUvarint(batch, uint64(r.First-end))
+		batch = binary.AppendUvarint(batch, r.Len())
+		end = r.Last
+	}
+	return batch
+}
+
 func appendText(batch []byte, text string) []byte {
 	batch = binary.AppendUvarint(batch, uint64(len(text)))
 	return append(batch, text...)
@@ -129,9 +146,9 @@ func Apply(cursors map[string]*Cursor, batch []byte) error {
 		case what == 0:
 			delete(cursors, name)
 			continue
-		case what == everything:
+		case what|trackedChanged == everything:
 			cursors[name] = &Cursor{}
-		case cursors[name] == nil || what >= replaced:
+		case cursors[name] == nil || what&replaced != 0 || what > everything:
 			return ErrCorrupt
 		}
 		d.update(cursors[name], what)
@@ -159,6 +176,9 @@ func (d *decoder) update(c *Cursor, what changes) {
 			c.waiters = append(c.waiters, string(d.text()))
 		}
 	}
+	if what&trackedChanged != 0 {
+		c.tracked = d.ranges()
+	}
 	last := geo.Offset(d.number())
 	if last < c.last { // only a replacement moves a cursor back
 		d.fail()
@@ -168,6 +188,21 @@ func (d *decoder) update(c *Cursor, what changes) {
 	d.leases(c)
 	c.changed = 0
 	c.changedLeases = nil
+}
+
+func (d *decoder) ranges() (ranges group.Position) {
+	var end geo.Offset
+	for range d.count() {
+		first := end + geo.Offset(d.number())
+		last := first + geo.Offset(d.number()) - 1
+		if first <= end || last < first || last > lastOffset {
+			d.fail()
+			return nil
+		}
+		ranges = append(ranges, geo.Range{First: first, Last: last})
+		end = last
+	}
+	return ranges
 }
 
 func (d *decoder) leases(c *Cursor) {

@@ -1,4 +1,4 @@
-package groups
+package legacy
 
 import (
 	"fmt"
@@ -96,30 +96,30 @@ func TestSharedSearchGivesEachGroupItsOwnResult(t *testing.T) {
 		held = append(held, newReplica(t, store, origin, orders(numbers[len(held)])))
 	}
 	for range 50 {
-		peers := []duplicateSource{{Held: held[1], Extent: geo.Extent{First: 1, Last: size}}, {Held: held[2], Extent: geo.Extent{First: 1, Last: size}}}
-		var queries []*duplicateQuery
+		peers := []source{{Held: held[1], Extent: geo.Extent{First: 1, Last: size}}, {Held: held[2], Extent: geo.Extent{First: 1, Last: size}}}
+		var queries []*Query
 		var want []geo.Ranges
 		for range 1 + random.IntN(4) {
-			q := &duplicateQuery{topics: geo.Topics{[]geo.Topic{"orders.>", "orders.1"}[random.IntN(2)]}, done: some(), processed: map[geo.CommitLog]geo.Ranges{}}
+			q := &Query{Topics: geo.Topics{[]geo.Topic{"orders.>", "orders.1"}[random.IntN(2)]}, Done: some(), Processed: map[geo.CommitLog]geo.Ranges{}}
 			var copies geo.Ranges
 			for i := range peers {
 				processed := some()
-				q.processed[peers[i].Held.ID()], peers[i].Done = processed, geo.Union(peers[i].Done, processed)
+				q.Processed[peers[i].Held.ID()], peers[i].Done = processed, geo.Union(peers[i].Done, processed)
 				for _, o := range geo.OffsetsOf(processed) {
 					n := numbers[i+1][o-1]
-					if here := geo.Offset(slices.Index(numbers[0], n) + 1); here > 0 && q.topics.Matches(fmt.Sprint("orders.", n%2)) {
+					if here := geo.Offset(slices.Index(numbers[0], n) + 1); here > 0 && q.Topics.Matches(fmt.Sprint("orders.", n%2)) {
 						copies = copies.Add(geo.Range{First: here, Last: here})
 					}
 				}
 			}
-			queries, want = append(queries, q), append(want, geo.Minus(copies, q.done))
+			queries, want = append(queries, q), append(want, geo.Minus(copies, q.Done))
 		}
 		if _, err := findDuplicates(t.Context(), held[0], peers, queries, time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		for i, q := range queries {
-			if !slices.Equal(q.found, want[i]) {
-				t.Fatalf("group %d of %d skips %v, want %v", i+1, len(queries), q.found, want[i])
+			if !slices.Equal(q.Found, want[i]) {
+				t.Fatalf("group %d of %d skips %v, want %v", i+1, len(queries), q.Found, want[i])
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func TestEachGroupHasItsOwnCandidateLimit(t *testing.T) {
 	}
 	s := search{log: newReplica(t, store, "eu-west", orders(numbers))}
 	for _, floor := range []geo.Offset{size - 10, 100, 0, 0} {
-		s.queries = append(s.queries, &duplicateQuery{topics: geo.Topics{"orders.>"}, done: geo.Ranges(group.UpTo(floor))})
+		s.queries = append(s.queries, &Query{Topics: geo.Topics{"orders.>"}, Done: geo.Ranges(group.UpTo(floor))})
 	}
 	if err := s.collect(t.Context()); err != nil {
 		t.Fatal(err)

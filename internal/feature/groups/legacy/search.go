@@ -1,15 +1,24 @@
-package groups
+// Package legacy finds duplicates for the groups of a cluster that has not converted its JetStream consumers to cursors. It can be
+// deleted together with the broker's package of the same name.
+//
+// A JetStream consumer cannot check a message before its delivery. Before it starts, [Search] therefore looks for the messages that
+// its group has completed in other origins' logs. It begins with copies that were stored within 10 s of each other, because producers
+// retry within seconds and members wait at most 5 s for it. Groups that move together share one search.
+package legacy
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"geomq/broker"
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/geo/states"
 	"geomq/internal/service/logs"
 )
 
@@ -28,36 +37,75 @@ const (
 // losing a region, so the narrowest window is searched first: there may be no time for the wider ones.
 var windows = []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute}
 
-// duplicateSource is another origin's log.
-type duplicateSource struct {
+// source is another origin's log.
+type source struct {
 	Held   logs.Stored
 	Done   geo.Ranges // offsets that any of the groups has processed
 	Extent geo.Extent
 }
 
-// duplicateQuery is one group's part in a search.
-type duplicateQuery struct {
-	life   uint64 // incarnation of the position
-	topics geo.Topics
-	// done holds the offsets that need no check: those processed, and those that are being replayed on purpose.
-	done geo.Ranges
-	// processed holds the offsets that the group has processed in other origins' logs.
-	processed map[geo.CommitLog]geo.Ranges
-	// missing lists those of the logs whose local replicas end before the processed offsets.
-	missing []geo.CommitLog
+// Query is one group's part in a search.
+type Query struct {
+	Life   uint64 // incarnation of the position
+	Topics geo.Topics
+	// Done holds the offsets that need no check: those processed, and those that are being replayed on purpose.
+	Done geo.Ranges
+	// Processed holds the offsets that the group has processed in other origins' logs.
+	Processed map[geo.CommitLog]geo.Ranges
 
-	found geo.Ranges // the result
+	Found geo.Ranges // the result
 }
 
 // wants reports whether the query still looks for a copy of the message at offset o.
-func (q *duplicateQuery) wants(o geo.Offset, subject []byte) bool {
-	return !q.done.Contains(o) && !q.found.Contains(o) && q.topics.Matches(string(subject))
+func (q *Query) wants(o geo.Offset, subject []byte) bool {
+	return !q.Done.Contains(o) && !q.Found.Contains(o) && q.Topics.Matches(string(subject))
+}
+
+// Search sets Found in each query. complete is false if it timed out.
+func Search(ctx context.Context, log logs.Stored, queries []*Query, table states.Table) (complete bool, err error) {
+	processed := map[geo.CommitLog]geo.Ranges{}
+	for _, q := range queries {
+		for id, offsets := range q.Processed {
+			processed[id] = geo.Union(processed[id], offsets)
+		}
+	}
+	var peers []source
+	for id, offsets := range processed {
+		peer := source{Done: offsets}
+		peer.Held, err = log.Store.Lookup(ctx, id)
+		if errors.Is(err, broker.ErrNoLog) {
+			continue
+		}
+		if err == nil {
+			peer.Extent, err = peer.Held.Extent(ctx)
+		}
+		if err != nil {
+			return false, err
+		}
+		peers = append(peers, peer)
+	}
+	return findDuplicates(ctx, log, peers, queries, recentSince(table, time.Now()))
+}
+
+// recentSince returns the time after which an entry needs no search in the wider windows, or zero if all entries do.
+//
+// During a drain, the unprocessed entries are those that arrived while the group was paused. The narrowest window covers
+// every copy that was stored since. Reading the ten minutes before them would pause the members for another farTimeout.
+// After a failure, however, a producer may have been retrying for that long.
+func recentSince(table states.Table, now time.Time) time.Time {
+	for _, decision := range table {
+		switch decision.State {
+		case states.Suspect, states.Down, states.Returning:
+			return time.Time{}
+		}
+	}
+	return now.Add(-windows[0])
 }
 
 // findDuplicates finds, for each query, the entries of log whose message the group has processed at a peer. It reads
 // the logs once for all queries. For entries that were stored after recent, it searches only the narrowest window.
 // complete is false if the search timed out.
-func findDuplicates(ctx context.Context, log logs.Stored, peers []duplicateSource, queries []*duplicateQuery, recent time.Time) (complete bool, err error) {
+func findDuplicates(ctx context.Context, log logs.Stored, peers []source, queries []*Query, recent time.Time) (complete bool, err error) {
 	if len(peers) == 0 {
 		return true, nil
 	}
@@ -74,8 +122,8 @@ func findDuplicates(ctx context.Context, log logs.Stored, peers []duplicateSourc
 // search is the state of one findDuplicates call.
 type search struct {
 	log      logs.Stored
-	peers    []duplicateSource
-	queries  []*duplicateQuery
+	peers    []source
+	queries  []*Query
 	timedOut bool
 
 	read    geo.Ranges   // the parts of log that have been read
@@ -112,11 +160,11 @@ func (s *search) collect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	byFloor := func(a, b *duplicateQuery) int {
-		return cmp.Compare(group.Position(a.done).Floor(), group.Position(b.done).Floor())
+	byFloor := func(a, b *Query) int {
+		return cmp.Compare(group.Position(a.Done).Floor(), group.Position(b.Done).Floor())
 	}
 	for _, q := range slices.SortedFunc(slices.Values(s.queries), byFloor) {
-		if err := s.collectFrom(ctx, coalesce(q.done.Without(extent.Range()))); err != nil {
+		if err := s.collectFrom(ctx, coalesce(q.Done.Without(extent.Range()))); err != nil {
 			return err
 		}
 	}
@@ -153,15 +201,15 @@ func (s *search) collectFrom(ctx context.Context, ranges geo.Ranges) error {
 
 // want makes e a candidate if any query looks for a copy of it.
 func (s *search) want(e *entry.Entry) bool {
-	return slices.ContainsFunc(s.queries, func(q *duplicateQuery) bool { return q.wants(e.Offset, e.Subject) }) && s.copies.Want(e)
+	return slices.ContainsFunc(s.queries, func(q *Query) bool { return q.wants(e.Offset, e.Subject) }) && s.copies.Want(e)
 }
 
 // match compares a peer's processed entry with the candidates.
 func (s *search) match(peer geo.CommitLog, e *entry.Entry) (more bool) {
 	for _, o := range s.copies.Find(e) {
 		for _, q := range s.queries {
-			if q.wants(o, e.Subject) && q.processed[peer].Contains(e.Offset) {
-				q.found = q.found.Add(geo.Range{First: o, Last: o})
+			if q.wants(o, e.Subject) && q.Processed[peer].Contains(e.Offset) {
+				q.Found = q.Found.Add(geo.Range{First: o, Last: o})
 			}
 		}
 		candidate := *e
@@ -172,7 +220,7 @@ func (s *search) match(peer geo.CommitLog, e *entry.Entry) (more bool) {
 }
 
 // between calls match for the processed entries in a span until it returns false.
-func (d *duplicateSource) between(ctx context.Context, s span, match func(*entry.Entry) bool) error {
+func (d *source) between(ctx context.Context, s span, match func(*entry.Entry) bool) error {
 	first, err := logs.Before(ctx, d.Held, d.Extent, s.from)
 	if err != nil {
 		return err
