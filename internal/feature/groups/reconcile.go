@@ -116,7 +116,14 @@ func (r reconciler) observe(ctx context.Context, c broker.Consumer, exists bool)
 	assigned := turn.Region == r.Region && turn.Number == c.Marks.Turn
 	if assigned {
 		r.probeExhausted(g, state, c)
+		exhausted := len(state.acked.GivenUp)
 		r.storeDeadLetters(ctx, g, state)
+		if c.Cursor && len(state.acked.GivenUp) < exhausted { // the position must not reach other regions without its evidence
+			state.stamp = broker.Stamp{}
+			if err := r.read(c, exists); err != nil {
+				return err
+			}
+		}
 	} else { // another consumer has taken over the messages, and they may have been acknowledged there
 		state.storeFailures = nil
 	}
