@@ -57,13 +57,18 @@ type groupRegion struct {
 }
 
 func openGroupRegion(t *testing.T, clustered bool) *groupRegion {
-	r := &groupRegion{t: t, node: &testNode{}}
+	node := &testNode{}
+	return openGroupRegionOf(t, clustered, node, node)
+}
+
+func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Catalog) *groupRegion {
+	r := &groupRegion{t: t, node: node}
 	cfgs := []Config{testConfig(t, "us-east")}
 	if clustered {
 		cfgs = clusterConfigs(t)
 	}
 	for i := range cfgs {
-		cfgs[i].Catalog = r.node
+		cfgs[i].Catalog = catalog
 	}
 	r.brokers = openBrokers(t, cfgs)
 	var err error

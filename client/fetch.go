@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/base/copyrule"
 )
 
 const (
@@ -54,6 +55,13 @@ func (d *delivery) inProgress() {
 	if !d.settled {
 		_ = d.msg.InProgress() // on a lost connection the final acknowledgement fails too
 	}
+}
+
+// markRejected makes the acknowledgement say that the message was not processed, so that the group still receives its copies.
+func (d *delivery) markRejected() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.msg.Reply = copyrule.UnprocessedAck(d.msg.Reply)
 }
 
 // settle stops inProgress without sending an outcome.

@@ -84,6 +84,9 @@ func (m *member) process(batch []*delivery) (done, failed []*delivery) {
 	for _, d := range batch {
 		<-d.task.done
 		switch {
+		case d.task.rejected:
+			d.markRejected()
+			done = append(done, d)
 		case d.task.err == nil:
 			done = append(done, d)
 		case isDeadLetter(d.task.err) && m.deadLetter(d):
@@ -113,6 +116,7 @@ func (m *member) runHandler(all []*delivery) {
 			r.Key = m.keyRules.keyOf(geo.LogName(log), &r)
 		}
 		if !m.matches(r.Header) {
+			d.task.rejected = true
 			continue // acknowledged with the rest of the batch
 		}
 		done := m.cfg.Hooks.receive(m.handlerCtx, &r)

@@ -186,8 +186,9 @@ type worker struct {
 
 // task is the processing of one message.
 type task struct {
-	done chan struct{} // closed once err is set
-	err  error
+	done     chan struct{} // closed once the other fields are set
+	err      error
+	rejected bool // by the filter
 }
 
 // messagePosition identifies a message.

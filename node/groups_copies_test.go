@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -118,6 +119,17 @@ var copyCases = map[string]struct {
 				return errors.New("eu-west has the earlier filter")
 			}
 			return err
+		})
+	}},
+	"client-filter": {finish: func(c *copyTest, _ geo.Offset) {
+		c.create()
+		c.put(c.east, "other")
+		ctx, stop := context.WithTimeout(c.t.Context(), startTimeout)
+		defer stop()
+		cfg := client.WorkConfig{URL: c.nodes[c.at].NATS(), Group: c.request.Name, Filter: "Key = 'other'"}
+		_ = client.Work(ctx, cfg, func(context.Context, client.Received) error { // the next steps fail if it has not finished
+			stop()
+			return nil
 		})
 	}},
 	"header-filter": {finish: func(c *copyTest, _ geo.Offset) {

@@ -12,6 +12,8 @@ import (
 const (
 	// MaxRanges limits the ranges of processed offsets before a group's committed offset. The oldest are forgotten.
 	MaxRanges = 1024
+	// maxAllRanges includes those after it. The encoding of a longer position would omit the newest.
+	maxAllRanges = 4096
 	// maxSkipped limits the ranges of skipped offsets likewise, and maxFilters the filters.
 	maxSkipped = 256
 	maxFilters = 3
@@ -57,7 +59,7 @@ func (e Evidence) LastProcessed() geo.Offset {
 	return e.Processed[0].Offsets.Last()
 }
 
-// Combine returns the union of e and other, and whether that differs from e. floor is the group's committed offset. The gaps after it
+// Combine returns the union of e and other, and whether that differs from e. floor is the group's committed offset. Most gaps after it
 // are messages in flight, and will close, so they do not count against MaxRanges.
 func (e Evidence) Combine(other Evidence, floor geo.Offset) (_ Evidence, changed bool) {
 	if len(other.Processed) == 0 && len(other.SkippedCopies) == 0 {
@@ -72,7 +74,7 @@ func (e Evidence) Combine(other Evidence, floor geo.Offset) (_ Evidence, changed
 		}
 		offsets := all[at].Offsets.Union(p.Offsets)
 		committed := sort.Search(len(offsets), func(i int) bool { return offsets[i].First > floor })
-		all[at].Offsets = offsets[max(committed-MaxRanges, 0):]
+		all[at].Offsets = offsets[max(committed-MaxRanges, len(offsets)-maxAllRanges, 0):]
 	}
 	slices.SortFunc(all, func(a, b Processed) int {
 		return cmp.Or(cmp.Compare(b.Offsets.Last(), a.Offsets.Last()), slices.Compare(a.Topics, b.Topics))

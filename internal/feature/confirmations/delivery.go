@@ -36,17 +36,19 @@ func (t *tracker) needsCatchUp(now time.Time) bool {
 	if t.interruptedAt.IsZero() {
 		return false
 	}
-	replicated, known := t.replicated()
-	return known && (replicated > t.deliverable || t.outage(now) == noObstacle)
+	replicated, _ := t.replicated()
+	confirmed, reachable := t.confirmed(now)
+	return replicated > t.deliverable || (reachable && confirmed >= t.overdue)
 }
 
-// endCatchUp releases the confirmed messages. If there has been another outage since it began, later ones need another catch-up.
-func (t *tracker) endCatchUp(began time.Time) {
-	replicated, _ := t.replicated()
-	t.deliverable = max(t.deliverable, replicated)
+// endCatchUp releases the confirmed messages. If there has been another outage since it began, it releases only those through
+// replicated, which were confirmed before.
+func (t *tracker) endCatchUp(began time.Time, replicated geo.Offset) {
 	if !t.interruptedAt.After(began) {
 		t.interruptedAt = time.Time{}
+		replicated, _ = t.replicated()
 	}
+	t.deliverable = max(t.deliverable, replicated)
 }
 
 // Deliverable returns the last offset of a log that this region's groups may receive. The channel is closed when that may have
@@ -79,13 +81,13 @@ func (s *Service) RunCatchUps(ctx context.Context, groups Groups) {
 			return
 		}
 		sys.Sleep(ctx, recheckInterval) // the links of other queues are reconnecting too
-		var queues []*queue
+		replicated := map[*queue]geo.Offset{}
 		var names []geo.LogName
 		var wait time.Duration
 		for _, q := range s.allQueues() {
 			q.inspect(func(t *tracker, now time.Time) {
 				if t.needsCatchUp(now) {
-					queues = append(queues, q)
+					replicated[q], _ = t.replicated()
 					names = append(names, q.id.Log)
 					wait = max(wait, t.timedOutAt.Add(retryTime).Sub(now))
 				}
@@ -97,8 +99,8 @@ func (s *Service) RunCatchUps(ctx context.Context, groups Groups) {
 		if ctx.Err() != nil {
 			return
 		}
-		for _, q := range queues {
-			q.update(func(t *tracker, _ time.Time) { t.endCatchUp(began) })
+		for q, offset := range replicated {
+			q.update(func(t *tracker, _ time.Time) { t.endCatchUp(began, offset) })
 		}
 	}
 }
@@ -115,14 +117,28 @@ func (l *leader) releaseBacklog(state api.Confirmation) {
 	l.queue.update(func(t *tracker, _ time.Time) {
 		_, reported := t.replicated()
 		refusing := state.State == api.ConfirmRefusing
-		through := previous.Unconfirmed.Last // acknowledged asynchronously
+		var through geo.Offset
 		switch {
+		case l.newlyEnabled:
+			through = l.unheld
 		case previous.Deliverable != nil:
 			through = *previous.Deliverable
 		case previous.State == api.ConfirmAsynchronous, refusing && !reported:
 			through = l.unheld
 		}
 		t.deliverable = max(t.deliverable, min(through, l.unheld))
-		l.released = refusing || state.RPOZero
+		l.released = refusing || state.RPOZero || l.newlyEnabled
 	})
+}
+
+// deliverableIn returns the offset for the event about a state, or nil if that is unknown or the log is acknowledging new messages.
+func (l *leader) deliverableIn(state api.Confirmation) (offset *geo.Offset) {
+	acknowledging := state.State == api.ConfirmAsynchronous || (state.State == api.ConfirmSynchronous && state.RPOZero)
+	l.queue.inspect(func(t *tracker, _ time.Time) {
+		replicated, reported := t.replicated()
+		if !acknowledging && l.verified && (reported || l.released) {
+			offset = new(max(t.deliverable, replicated))
+		}
+	})
+	return offset
 }

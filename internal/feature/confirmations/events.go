@@ -25,7 +25,7 @@ type stateEvent struct {
 	Confirmed   geo.Offset       `json:"confirmed,omitempty"`
 	Why         string           `json:"why,omitempty"`
 	Until       time.Time        `json:"admitted_until,omitzero"`
-	// Deliverable is set if the log refuses publishes. It is the last offset that groups may receive until that ends.
+	// Deliverable is set while the log acknowledges no new messages. It is the last offset that groups may receive until that ends.
 	Deliverable *geo.Offset `json:"deliverable,omitempty"`
 
 	at time.Time

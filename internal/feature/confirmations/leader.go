@@ -31,8 +31,9 @@ type leader struct {
 	catchUpGoal  geo.Offset
 	catchUpBegan time.Time
 
-	released bool        // releaseBacklog has finished
-	recorded *stateEvent // nil until this leader has written an event
+	newlyEnabled bool        // the earlier messages were acknowledged without the option
+	released     bool        // releaseBacklog has finished
+	recorded     *stateEvent // nil until this leader has written an event
 }
 
 // Lead maintains the state of a log that this node writes, until ctx is cancelled.
@@ -41,13 +42,14 @@ func (s *Service) Lead(ctx context.Context, log *logs.Log) {
 		return
 	}
 	q := s.queueOf(log.ID)
-	for ctx.Err() == nil {
+	for wasDisabled := false; ctx.Err() == nil; {
 		reconfigured := log.Reconfigured()
 		if log.Current().Confirm.Enabled() {
-			l := &leader{Log: log, service: s, queue: q, started: time.Now()}
+			l := &leader{Log: log, service: s, queue: q, started: time.Now(), newlyEnabled: wasDisabled}
 			l.run(ctx)
 			continue
 		}
+		wasDisabled = true
 		s.recordDisabled(ctx, log, reconfigured)
 		select {
 		case <-reconfigured:
@@ -240,12 +242,7 @@ func (l *leader) record(state api.Confirmation) (written <-chan struct{}) {
 		l.Logger.Warn(text)
 	}
 	event := eventOf(state)
-	if state.State == api.ConfirmRefusing && l.released {
-		l.queue.inspect(func(t *tracker, _ time.Time) {
-			replicated, _ := t.replicated()
-			event.Deliverable = new(max(t.deliverable, replicated))
-		})
-	}
+	event.Deliverable = l.deliverableIn(state)
 	l.recorded = &event
 	return l.service.record(l.Log, event, text)
 }

@@ -185,7 +185,7 @@ func TestGroupsReceiveConfirmedMessagesAndWaitForACatchUpAfterAnOutage(t *testin
 		}
 		confirm(2, 1, true)
 		confirm(3, 1, true)
-		tr.endCatchUp(now)
+		tr.endCatchUp(now, 2)
 		confirm(4, 4, false)
 	}
 }

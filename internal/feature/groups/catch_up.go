@@ -29,11 +29,13 @@ const (
 // CatchUp blocks until this node has the other regions' positions, and the messages of some logs that groups have processed there.
 func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
 	definitions, _ := c.Positions.Definitions()
+	var holders []geo.Region
 	consumers := map[*logs.Log][]*group.Definition{}
 	for _, log := range c.Workers.Logs() {
 		if log.IsOwn() || !slices.Contains(names, log.ID.Log) {
 			continue
 		}
+		holders = append(holders, log.ID.Origin)
 		for _, g := range definitions {
 			if !g.Deleted && g.Scope == group.Once && serves(log, g) {
 				consumers[log] = append(consumers[log], g)
@@ -44,7 +46,7 @@ func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
 		return
 	}
 	began := time.Now()
-	c.fetchAllPositions(ctx)
+	c.fetchPositionsOf(ctx, holders)
 	goals := map[geo.CommitLog]geo.Offset{}
 	for log, on := range consumers {
 		for _, g := range on {
@@ -52,17 +54,18 @@ func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
 		}
 	}
 	sys.Poll(ctx, quickInterval, func() bool { return !c.awaitsReplicas(ctx, goals, partEnds{}, began) })
-	sys.Sleep(ctx, roundInterval) // the workers pause the groups that other regions have taken over
+	// The workers pause the groups that other regions have taken over, and the indexes read the parts at other brokers.
+	sys.Sleep(ctx, 2*roundInterval)
 }
 
-func (c Copies) fetchAllPositions(ctx context.Context) {
+func (c Copies) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
 	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
 	defer cancel()
 	table, _ := c.Regions.States()
 	var fetching sync.WaitGroup
 	for _, region := range c.Settings.Current().Regions {
 		stopped := table.Of(region).StandIn != region && slices.Contains(c.Regions.Silent(), region)
-		if region != c.Config.Region && !stopped {
+		if region != c.Config.Region && slices.Contains(regions, region) && !stopped {
 			fetching.Go(func() { c.fetchPositions(ctx, region) })
 		}
 	}

@@ -58,7 +58,7 @@ func (c Copies) hasProcessed(ctx context.Context, share *Share, message copyrule
 	if share.HasProcessed(message.Offset, subject) {
 		return true
 	}
-	if share.Turn.Region != c.Config.Region {
+	if share.Turn.Region != c.Config.Region || ctx.Err() != nil {
 		return false
 	}
 	// The part's cursor is in this region, and may have an acknowledgement that it has not reported yet.

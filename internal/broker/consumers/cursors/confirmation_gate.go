@@ -45,6 +45,11 @@ func (g *confirmationGate) admits(c *consumer, offset geo.Offset) bool {
 	return false
 }
 
+// after returns the number of confirmed offsets after one.
+func (g *confirmationGate) after(offset geo.Offset) uint64 {
+	return geo.Range{First: offset + 1, Last: g.limit}.Len()
+}
+
 // opened returns the channel for which the part must wait, or nil.
 func (g *confirmationGate) opened() <-chan struct{} {
 	if len(g.waiting) == 0 {

@@ -25,10 +25,11 @@ const (
 type supply int
 
 const (
-	available  supply = iota // it may have more messages, now or shortly
-	drained                  // it has none
-	withheld                 // it is paused, or has reached MaxAckPending, its limit or an unconfirmed message
-	unreadable               // its next entry is missing or corrupt
+	available   supply = iota // it may have more messages, now or shortly
+	drained                   // it has none
+	withheld                  // it is paused, or has reached MaxAckPending or its limit
+	unconfirmed               // other regions have yet to confirm its next message
+	unreadable                // its next entry is missing or corrupt
 )
 
 // consumer serves the members of one cursor. It is guarded by the lock of its part.
@@ -170,7 +171,7 @@ func (c *consumer) setTimer(next, now time.Time) {
 // deliver sends messages to the waiting requests.
 func (c *consumer) deliver(now time.Time) supply {
 	c.dropRemoved()
-	foundCopy := c.copies.beginTurn()
+	foundCopy := c.copies.beginTurn(&c.pulls)
 	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy; {
 		m, supply := c.peek(&budget, now)
 		if m == nil {
@@ -203,8 +204,11 @@ func (c *consumer) peek(budget *int, now time.Time) (*private.Message, supply) {
 				return nil, drained
 			}
 			c.passUnread(offset - 1)
-			if !c.cursor.Admits(offset) || !c.part.gate.admits(c, offset) {
+			if !c.cursor.Admits(offset) {
 				return nil, withheld
+			}
+			if !c.part.gate.admits(c, offset) {
+				return nil, unconfirmed
 			}
 		}
 		m, removedThrough := c.part.source.load(offset)
@@ -263,10 +267,11 @@ func (c *consumer) offer(r *pull, m *private.Message, now time.Time) {
 	} else {
 		deliveries += c.cursor.Leases()[offset].Deliveries
 	}
+	ready := min(backlog, c.part.gate.after(offset)) // a relay pulls that many at once
 	reply := make([]byte, 0, 256)
 	reply = append(reply, c.part.intake.ackPrefix...)
 	reply = append(reply, c.name...)
-	for _, n := range [...]uint64{deliveries, m.Sequence, c.cursor.Sequence() + 1, uint64(m.Time), backlog} {
+	for _, n := range [...]uint64{deliveries, m.Sequence, c.cursor.Sequence() + 1, uint64(m.Time), ready} {
 		reply = strconv.AppendUint(append(reply, '.'), n, 10)
 	}
 	size := len(m.Subject) + len(reply) + len(m.Header) + len(m.Body)

@@ -14,8 +14,12 @@ import (
 	"geomq/internal/broker/private"
 )
 
-// compareTimeout limits the comparison of a message with its candidates.
-const compareTimeout = time.Second
+const (
+	// compareTimeout limits the comparison of a message with its candidates.
+	compareTimeout = time.Second
+	// maxAbandoned is the number of checks for one delivery that may outlast their requests.
+	maxAbandoned = 3
+)
 
 // verdict is the decision of a copyFilter about a message.
 type verdict int
@@ -31,32 +35,49 @@ const (
 // The log's index rules out a copy for nearly all messages. For the others, a check runs in the background, because it reads other
 // parts and asks their cursors. The cursor delivers nothing meanwhile, which keeps its order.
 type copyFilter struct {
-	index *copies.Index // nil until the group is known to skip copies
-	check *copyCheck    // in progress, or nil
+	index   *copies.Index // nil until the group is known to skip copies
+	check   *copyCheck    // the latest
+	running bool          // check has not been seen to be done
+	usable  bool          // its result applies
 
-	// These are valid for one turn. The other copy may be acknowledged at any time, so no result is kept for longer.
-	result   *copyCheck
+	// These are valid for one turn.
 	upToDate bool // the index has the entries that were stored before the turn, or before the check that it has waited for
 	excluded bool // the group does not skip copies
 }
 
+// nextDelivery identifies one delivery of a cursor.
+type nextDelivery struct {
+	life, sequence uint64
+	offset         geo.Offset
+}
+
 type copyCheck struct {
-	offset geo.Offset
-	life   uint64
-	skip   bool // valid once done is set
-	done   atomic.Bool
+	nextDelivery
+	request   *pull // that was to receive the message
+	abandoned int   // counts the checks for this delivery that have outlasted their requests
+	skip      bool  // valid once done is set
+	done      atomic.Bool
 }
 
 // beginTurn reports whether a check has just found a copy.
-func (f *copyFilter) beginTurn() bool {
-	f.result = nil
-	if f.check != nil && f.check.done.Load() {
-		f.result = f.check
-		f.check = nil
-	}
-	f.upToDate = f.result != nil
+//
+// A member may acknowledge the other copy, and then send a request. The decision to deliver therefore applies only to the request that
+// preceded the check. But if requests keep expiring during slow checks, the message would never be delivered, so it then applies to all.
+func (f *copyFilter) beginTurn(pulls *pullQueue) bool {
+	f.upToDate = false
 	f.excluded = false
-	return f.result != nil && f.result.skip
+	check := f.check
+	if check == nil || !check.done.Load() {
+		return false
+	}
+	finished := f.running
+	f.running = false
+	awaited := finished && check.request == pulls.recipient()
+	if finished && !awaited {
+		check.abandoned++
+	}
+	f.usable = check.skip || awaited || check.abandoned >= maxAbandoned
+	return finished && check.skip
 }
 
 // mayHaveID reports whether a stored message has an ID in its header, or its header in its body.
@@ -77,34 +98,41 @@ func (f *copyFilter) examine(c *consumer, m *private.Message, now time.Time) ver
 		}
 		f.index = s.indexOf(c.part.id.Log)
 	}
-	c.cursor.Track()
 	offset := geo.Offset(m.Sequence)
-	checked := f.result != nil && f.result.offset == offset && f.result.life == c.cursor.Settings().Life
-	switch {
-	case checked && f.result.skip:
-		return skipMessage
-	case checked:
-		return deliverMessage
-	case f.check != nil:
-		return undecided
-	}
+	next := nextDelivery{life: c.cursor.Settings().Life, sequence: c.cursor.Sequence(), offset: offset}
 	e := entryOf(m)
 	query, hasID := copies.NewQuery(c.part.id.Origin, &e)
 	if !hasID {
 		return deliverMessage
+	}
+	c.cursor.Track()
+	checked := f.usable && f.check.nextDelivery == next
+	f.upToDate = f.upToDate || checked
+	switch {
+	case checked && f.check.skip:
+		return skipMessage
+	case checked:
+		return deliverMessage
+	case f.running:
+		return undecided
 	}
 	query.Redelivery = offset <= c.cursor.Last() && c.cursor.Leases()[offset].Deliveries > 0
 	if f.index.Excludes(query, !f.upToDate, now) {
 		f.upToDate = true
 		return deliverMessage
 	}
-	f.startCheck(c, offset, query)
+	f.startCheck(c, next, query)
 	return undecided
 }
 
-func (f *copyFilter) startCheck(c *consumer, offset geo.Offset, query copies.Query) {
-	check := &copyCheck{offset: offset, life: c.cursor.Settings().Life}
+func (f *copyFilter) startCheck(c *consumer, next nextDelivery, query copies.Query) {
+	check := &copyCheck{nextDelivery: next, request: c.pulls.recipient()}
+	if f.check != nil && f.check.nextDelivery == next {
+		check.abandoned = f.check.abandoned
+	}
 	f.check = check
+	f.running = true
+	f.usable = false
 	p := c.part
 	p.service.start(func(context.Context) {
 		defer p.intake.addTimer(c)
@@ -115,7 +143,7 @@ func (f *copyFilter) startCheck(c *consumer, offset geo.Offset, query copies.Que
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, compareTimeout)
 		defer cancel()
-		message := copyrule.Location{Part: p.id, Offset: offset}
+		message := copyrule.Location{Part: p.id, Offset: check.offset}
 		check.skip = p.service.cfg.Groups.SkipCopy(ctx, c.name, check.life, message, candidates)
 	})
 }

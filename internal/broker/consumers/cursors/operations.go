@@ -292,6 +292,9 @@ func (c *consumer) configure(settings machine.Settings) bool {
 	return true
 }
 
+// sampledPending is the number of the newest pending messages that position examines for IDs.
+const sampledPending = 64
+
 func (c *consumer) position(to *driver.Target) {
 	settings := *c.cursor.Settings()
 	state, _ := to.Plan(settings.MaxAckPending, c.reader.undelivered) // undelivered does not fail
@@ -303,7 +306,11 @@ func (c *consumer) position(to *driver.Target) {
 	settings.Inherited = min(settings.Inherited, state.Last)
 	c.configure(settings)
 	c.cursor.Restore(state)
-	if len(state.Pending) > 0 { // members may acknowledge them without another delivery
+	hasID := func(p group.Pending) bool {
+		m, _ := c.part.source.load(p.Offset)
+		return m != nil && mayHaveID(m.Header)
+	}
+	if slices.ContainsFunc(state.Pending[max(len(state.Pending)-sampledPending, 0):], hasID) { // members may acknowledge them without another delivery
 		c.cursor.Track()
 	}
 }

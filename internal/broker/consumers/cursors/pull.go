@@ -154,6 +154,16 @@ func (q *pullQueue) first(now time.Time) *pull {
 	return nil
 }
 
+// recipient returns the first request that is not a relay's probe, or nil.
+func (q *pullQueue) recipient() *pull {
+	for _, r := range q.requests {
+		if r.bytes != 1 {
+			return r
+		}
+	}
+	return nil
+}
+
 // charge accounts for a delivery, and moves the request to the end of the queue.
 func (q *pullQueue) charge(r *pull, size int, now time.Time) {
 	limited := r.bytes > 0
@@ -185,7 +195,7 @@ func (q *pullQueue) serveDeadlines(cursor *machine.Cursor, supply supply, now ti
 			next = earlier(next, now.Add(interestInterval))
 		case r.subscribedAt.IsZero(), hasPassed(r.heartbeatAt, now) && q.isAbandoned(r, now):
 			q.finish(r, "")
-		case supply != available && immediate, supply == drained && r.noWait && r.served:
+		case supply != available && immediate, (supply == drained || supply == unconfirmed) && r.noWait && r.served:
 			q.finish(r, statusNoMessages)
 		default:
 			q.sendHeartbeat(r, cursor, now)

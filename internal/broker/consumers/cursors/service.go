@@ -265,7 +265,6 @@ func (s *Service) Flush(ctx context.Context) {
 
 // Forget removes the stored state of a log that was removed.
 func (s *Service) Forget(ctx context.Context, id geo.CommitLog) {
-	s.indexes.Delete(id.Log)
 	if !s.HasStateStream() {
 		return
 	}

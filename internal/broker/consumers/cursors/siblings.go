@@ -21,7 +21,7 @@ const (
 	remoteRetryInterval = 3 * time.Second
 )
 
-// siblings implements copies.Log. It reads this broker's copy of a part if there is one, and otherwise asks the node.
+// siblings implements copies.Log. It reads a part directly if this broker stores it, and otherwise asks the node.
 type siblings struct {
 	cfg      *Config
 	name     geo.LogName

@@ -37,6 +37,8 @@ const (
 	// A query waits this long for the index: for a recent message, and for one of a backlog.
 	recentTimeout  = time.Second
 	backlogTimeout = 5 * time.Second
+	// timeSlice is how long one period is read while others may be waiting.
+	timeSlice = 20 * time.Millisecond
 	// followInterval is how often new entries are read in the background.
 	followInterval = 250 * time.Millisecond
 )
@@ -135,10 +137,9 @@ func (x *Index) Find(ctx context.Context, q Query) []copyrule.Location {
 		timeout = backlogTimeout
 	}
 	if _, needed := x.needsLoad(q); needed {
-		x.withLoader(ctx, timeout, func(ctx context.Context) {
-			if at, needed := x.needsLoad(q); needed { // otherwise another group has just loaded it
-				x.loader.loadForQuery(ctx, at)
-			}
+		x.withLoader(ctx, timeout, func(ctx context.Context) bool {
+			at, needed := x.needsLoad(q) // another group may just have loaded it
+			return !needed || x.loader.loadForQuery(ctx, at)
 		})
 	}
 	x.mu.Lock()
@@ -146,14 +147,19 @@ func (x *Index) Find(ctx context.Context, q Query) []copyrule.Location {
 	return x.candidates(q)
 }
 
-func (x *Index) withLoader(ctx context.Context, timeout time.Duration, use func(context.Context)) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// withLoader calls step for one timeSlice at a time, until it is done. The timeout applies to the context of the steps.
+func (x *Index) withLoader(ctx context.Context, timeout time.Duration, step func(context.Context) (done bool)) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	select {
-	case x.loading <- struct{}{}:
-		use(ctx)
+	for done := false; !done; {
+		select {
+		case x.loading <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		x.loader.yieldAt = time.Now().Add(timeSlice)
+		done = step(limited)
 		<-x.loading
-	case <-ctx.Done():
 	}
 }
 
@@ -238,7 +244,11 @@ func (x *Index) activePeriods(timeout time.Duration) []period {
 // follow reads new entries until no period is left.
 func (x *Index) follow(ctx context.Context) {
 	for active := true; active && sys.Tick(ctx, followInterval); {
-		x.withLoader(ctx, followInterval, func(ctx context.Context) { active = x.loader.loadActive(ctx) })
+		x.withLoader(ctx, followInterval, func(ctx context.Context) bool {
+			done := x.loader.loadActive(ctx)
+			active = x.loader.following
+			return done
+		})
 	}
 }
 

@@ -24,7 +24,10 @@ const (
 // Producers retry within seconds, and there may be no time to read the whole copyrule.Window. It is therefore read in these steps.
 var reaches = [...]time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, copyrule.Window}
 
-var errFull = errors.New("the index is full")
+var (
+	errFull  = errors.New("the index is full")
+	errYield = errors.New("the time slice has ended")
+)
 
 // loader reads a log into the table of an Index.
 type loader struct {
@@ -36,40 +39,52 @@ type loader struct {
 	reach                     time.Duration
 	following                 bool // Index.follow is running
 	compactedAt, overflowedAt time.Time
+	yieldAt                   time.Time
 	warnedAt                  map[warning]time.Time
 }
 
 // loadForQuery loads a period for which a group is waiting. If that fails, the group continues, and loadActive completes it.
-func (l *loader) loadForQuery(ctx context.Context, at period) {
+// It returns false at the end of a time slice.
+func (l *loader) loadForQuery(ctx context.Context, at period) (done bool) {
 	if !l.following {
 		l.following = true
 		l.index.start(l.index.follow)
 	}
 	l.refresh(ctx)
 	err := l.load(ctx, at)
-	if errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case errors.Is(err, errYield):
+		outdated := make(chan struct{})
+		close(outdated)
+		l.index.cover(at, []<-chan struct{}{outdated}) // a compaction must keep what has been read
+		return false
+	case errors.Is(err, context.DeadlineExceeded):
 		l.warn(tooSlow, "the other regions' messages could not be read in time")
-	} else if err != nil && ctx.Err() == nil {
+	case err != nil && ctx.Err() == nil:
 		l.warn(failed, err.Error())
 	}
+	return true
 }
 
-// loadActive loads the new entries for all periods. If no period is left, it frees the table and returns false.
-func (l *loader) loadActive(ctx context.Context) bool {
+// loadActive loads the new entries for all periods, or frees the table if none is left. It returns false at the end of a time slice.
+func (l *loader) loadActive(ctx context.Context) (done bool) {
 	periods := l.index.activePeriods(periodTimeout)
 	if len(periods) == 0 {
 		l.retain(make([]geo.Ranges, len(l.parts)), 0)
 		l.reach = copyrule.Window
 		l.following = false
-		return false
+		return true
 	}
 	l.refresh(ctx)
 	if time.Since(l.compactedAt) > compactInterval {
 		_ = l.compact(ctx, periods[0]) // a lasting error also fails a query, which reports it
 	}
 	for _, at := range periods {
-		if ctx.Err() == nil && l.index.covers(at) {
-			_ = l.load(ctx, at) // likewise
+		if ctx.Err() != nil || !l.index.covers(at) {
+			continue
+		}
+		if err := l.load(ctx, at); errors.Is(err, errYield) { // likewise for other errors
+			return false
 		}
 	}
 	return true
@@ -100,6 +115,9 @@ func (l *loader) load(ctx context.Context, at period) (err error) {
 				continue
 			}
 			offsets, partErr := l.loadPart(ctx, p, at, reach)
+			if errors.Is(partErr, errYield) {
+				return partErr
+			}
 			if errors.Is(partErr, errFull) || (partErr != nil && ctx.Err() != nil) {
 				l.index.cover(at, nil)
 				return partErr
@@ -142,6 +160,7 @@ func (l *loader) read(ctx context.Context, p *part, r geo.Range) error {
 		l.index.add(batch)
 		p.loaded = p.loaded.Add(done)
 	}()
+	count := 0
 	for e, err := range l.log.Entries(ctx, p.id, r) {
 		if err != nil {
 			return err
@@ -153,10 +172,15 @@ func (l *loader) read(ctx context.Context, p *part, r geo.Range) error {
 			batch = append(batch, newSlot(hash, p.number, e.Offset))
 		}
 		done.Last = e.Offset
-		if len(batch) == addBatch {
-			l.index.add(batch)
-			batch = batch[:0]
+		count++
+		if count%addBatch != 0 {
+			continue
 		}
+		if time.Now().After(l.yieldAt) {
+			return cmp.Or(ctx.Err(), errYield)
+		}
+		l.index.add(batch)
+		batch = batch[:0]
 	}
 	done = r
 	return nil
