@@ -8,6 +8,7 @@
 //   - worker.go reads the logs of all regions into the machine.
 //   - serve.go validates and stores clients' messages, and decide.go handles their commits and drops.
 //   - sender.go and send.go publish due messages, after takeover.go has caught up with the other regions.
+//   - copies.go holds back the messages of which another region publishes a copy.
 //   - peers.go has the requests between regions, which do not depend on links.
 //   - retention.go trims the log.
 //
@@ -40,7 +41,8 @@
 // # Times and outcomes
 //
 // Deliver-After is converted to a time with the clock of the region that stores the message. Messages with the same due
-// time are delivered in publishing order. The status and the metrics count a purged message until it is due.
+// time are delivered in publishing order, except one that waits for a copy. The status and the metrics count a purged
+// message until it is due.
 //
 // If a drop is answered with 504, the reachable regions honour it anyway. A transaction whose checks are not answered
 // becomes a dead letter under dead-letters.LOG.PRODUCER.>.

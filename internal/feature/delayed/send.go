@@ -37,9 +37,16 @@ var errNotPublished = errors.New("not published")
 
 // execute runs tasks and records their outcomes.
 func (s *sender) execute(ctx context.Context, tasks []machine.Task) {
+	tasks, redundant := s.copies.filter(ctx, s.logWorker, tasks)
+	s.mustRecord(ctx, machine.NewRecord(schedule.Sent, redundant...))
 	done := byDecision(tasks)
+	s.receipt = nil
 	sent, rejected := s.publishInOrder(ctx, done[schedule.Sent])
-	s.mustRecord(ctx, machine.NewRecord(schedule.Sent, sent...))
+	delivery := machine.NewRecord(schedule.Sent, sent...)
+	if len(s.Regions()) > 1 {
+		delivery.Receipt = s.receipt
+	}
+	s.mustRecord(ctx, delivery)
 	s.mustRecord(ctx, machine.NewRecord(schedule.Dropped, done[schedule.Dropped]...))
 	s.mustRecord(ctx, machine.NewRecord(schedule.Check, done[schedule.Check]...))
 	lapsed := slices.DeleteFunc(append(rejected, done[schedule.Lapsed]...), func(p machine.Position) bool {
@@ -209,6 +216,7 @@ func (s *sender) send(running context.Context, positions []machine.Position, ord
 		if ack != nil {
 			id, _ := geo.ParseCommitLog(ack.Stream) // only logs capture these subjects
 			failed[i] = s.scheduler.Confirmations.Await(running, id, geo.Offset(ack.Sequence))
+			s.receipt.Add(ack.Stream, geo.Offset(ack.Sequence))
 		}
 	}
 	return failed

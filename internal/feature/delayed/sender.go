@@ -27,6 +27,9 @@ type sender struct {
 	active []geo.Region // the origins whose takeover is complete
 	claim  geo.Offset   // offset of this region's claim, once a quorum has witnessed it
 
+	copies  copyFilter
+	receipt machine.Receipt // of the messages that the current batch has published
+
 	// failingSince is zero unless the last attempt to publish failed. The next attempt is at retryAt.
 	failingSince, retryAt time.Time
 }
@@ -83,6 +86,7 @@ func (s *sender) assigned(table states.Table) []geo.Region {
 func (s *sender) due() (tasks []machine.Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.copies.resume(&s.machine)
 	for _, r := range s.active {
 		tasks = append(tasks, s.machine.Due(time.Now(), r, batchSize)...)
 	}
@@ -93,6 +97,9 @@ func (s *sender) untilDue() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wait := clockInterval
+	if len(s.copies.yielded) > 0 {
+		wait = yieldInterval
+	}
 	for _, r := range s.active {
 		if at, any := s.machine.Next(r); any {
 			wait = min(wait, time.Until(at))

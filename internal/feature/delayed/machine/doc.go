@@ -39,6 +39,18 @@
 // a failover region is drained, it keeps its claim until it fails back, because its closed log cannot record the
 // release.
 //
+// # Copies
+//
+// A producer's retries can leave copies of a message in several origins. A drop applies to all of them. To publish only
+// one, a region does this with each due task:
+//
+//   - If it holds the entries of one of the Receipts, it appends Sent and publishes nothing. A copy's Sent record is not
+//     enough, because it can be replicated before the message, whose region may then be lost.
+//   - Otherwise it postpones publishing for as long as Yield says, which lets the preferred copy go first.
+//
+// The preference only avoids duplicates. If regions disagree about it, or the preferred copy is not published in time,
+// each region publishes its own. Release 0.4.0 neither yields nor writes receipts, with the same result.
+//
 // # Concurrency
 //
 // A Machine is not safe for concurrent use. It has no clock and does no I/O.

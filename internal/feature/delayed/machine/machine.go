@@ -23,6 +23,10 @@ type Machine struct {
 	swept int
 	// intents holds the positions of each message's open Intent records, and copies the copies of each message.
 	intents, copies map[Position][]Position
+	// stored holds when each message that has copies was stored, in Unix milliseconds.
+	stored map[Position]int64
+	// yielding holds since when a pending message has waited for its copies.
+	yielding map[Position]time.Time
 }
 
 // Task is a due action for a message. Kind is the record to append afterwards: Sent, Dropped, Lapsed or Check.
@@ -65,6 +69,9 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 				result |= atOrigin
 			}
 			m.finish(p, result)
+			if len(r.Receipt) > 0 {
+				m.origin(p.Origin).receipts.put(p.Offset, r.Receipt)
+			}
 		}
 	}
 }
@@ -85,6 +92,7 @@ func (m *Machine) origin(region geo.Region) *origin {
 	if m.origins == nil {
 		m.origins, m.early = map[geo.Region]*origin{}, map[Position]schedule.Kind{}
 		m.intents, m.copies = map[Position][]Position{}, map[Position][]Position{}
+		m.stored, m.yielding = map[Position]int64{}, map[Position]time.Time{}
 	}
 	if m.origins[region] == nil {
 		m.origins[region] = &origin{outcomes: outcomes{}, index: map[Fingerprint]indexed{}}
@@ -101,7 +109,7 @@ func (m *Machine) hold(o *origin, p Position, r Record) {
 	}
 	o.add(p.Offset, r.Due, r.Half)
 	if decided {
-		o.apply(p.Offset, kind, r.At)
+		m.apply(p, kind, r.At)
 	}
 }
 
@@ -110,6 +118,7 @@ func (m *Machine) apply(p Position, w schedule.Kind, at time.Time) {
 	o := m.origin(p.Origin)
 	if p.Offset <= o.last {
 		o.apply(p.Offset, w, at)
+		m.shareCommit(p, at)
 		return
 	}
 	if _, decided := m.early[p]; w != schedule.Check && !decided {

@@ -22,6 +22,7 @@ type origin struct {
 	outcomes          outcomes
 	index             map[Fingerprint]indexed
 	unswept           int // additions to index since its last sweep
+	receipts          cache[geo.Offset, Receipt]
 }
 
 // slot is one pending message.

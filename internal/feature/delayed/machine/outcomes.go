@@ -74,6 +74,7 @@ func (m *Machine) finish(p Position, result outcome) {
 	o.outcomes.add(p.Offset, result)
 	o.remove(p.Offset)
 	delete(m.early, p)
+	delete(m.yielding, p)
 	if result&wasSent != 0 {
 		delete(m.intents, p)
 	}
@@ -126,4 +127,5 @@ func (m *Machine) Trim(region geo.Region, first geo.Offset) {
 	maps.DeleteFunc(o.outcomes, func(n geo.Offset, _ *outcomePage) bool { return n < first/pageSize })
 	maps.DeleteFunc(m.intents, trimmed)
 	maps.DeleteFunc(m.copies, trimmed)
+	maps.DeleteFunc(m.stored, func(p Position, _ int64) bool { return trimmed(p, nil) })
 }

@@ -22,6 +22,8 @@ type Record struct {
 	// Sending are the messages of an Intent or of its withdrawal. A withdrawal also has the offset of the intent.
 	Sending map[geo.Region][]geo.Offset `json:"sending,omitempty"`
 	Intent  geo.Offset                  `json:"intent,omitempty"`
+	// Receipt is set in a Sent record of the region that has just published the messages.
+	Receipt Receipt `json:"receipt,omitempty"`
 
 	// At is when the entry was stored.
 	At time.Time `json:"-"`
@@ -31,6 +33,27 @@ type Record struct {
 	Half bool      `json:"-"`
 	// Fingerprint identifies the message of a Hold.
 	Fingerprint Fingerprint `json:"-"`
+}
+
+// Receipt locates a batch of published messages: it has the last of them in each stream. A region that holds these
+// entries holds the whole batch.
+type Receipt []Location
+
+// Location identifies an entry of a target log.
+type Location struct {
+	Stream string     `json:"stream"`
+	Offset geo.Offset `json:"offset"`
+}
+
+// Add includes a published message in the receipt.
+func (r *Receipt) Add(stream string, offset geo.Offset) {
+	for i, last := range *r {
+		if last.Stream == stream {
+			(*r)[i].Offset = max(last.Offset, offset)
+			return
+		}
+	}
+	*r = append(*r, Location{stream, offset})
 }
 
 // Encode returns the stored form of r.

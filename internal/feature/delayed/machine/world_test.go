@@ -22,7 +22,8 @@ type world struct {
 	places    map[geo.Region]*region
 	decided   []map[geo.Region]geo.Region // failover assignments, newest last
 	held      []Position
-	sent      map[Position]bool // messages published in any log
+	sent      map[Position]bool // messages published in any log, or skipped for a published copy
+	stalled   bool              // only the logs of pending messages are replicated
 	disrupted bool              // a region crashed mid-task, or was wrongly declared down
 }
 
@@ -30,6 +31,7 @@ type world struct {
 type region struct {
 	name  geo.Region
 	clock time.Duration // clock skew
+	old   bool          // it neither yields nor writes receipts, like release 0.4.0
 	// The local copies of all regions' logs.
 	later    map[geo.Region][]Record
 	shop     map[geo.Region][]publication
@@ -98,6 +100,9 @@ func (w *world) copy(to, from *region, some int) {
 		}
 		a, b := len(to.later[r]), len(from.later[r])
 		to.later[r] = append(to.later[r], from.later[r][min(a, b):min(a+some, b)]...)
+		if w.stalled {
+			continue
+		}
 		a, b = len(to.shop[r]), len(from.shop[r])
 		to.shop[r] = append(to.shop[r], from.shop[r][min(a, b):min(a+some, b)]...)
 	}
@@ -151,7 +156,12 @@ func (w *world) act(p *region, steps int) {
 			}
 			p.acts[origin] = true
 		}
-		tasks := p.machine.Due(w.at(p), origin, 5)
+		if origin == p.name {
+			for _, t := range p.machine.Foreign(origin, 5) {
+				w.write(p, NewRecord(t.Kind, t.Position))
+			}
+		}
+		tasks := w.filterCopies(p, p.machine.Due(w.at(p), origin, 5))
 		if len(tasks) == 0 {
 			continue
 		}
@@ -163,11 +173,13 @@ func (w *world) act(p *region, steps int) {
 			w.write(p, NewRecord(schedule.Sent))
 		}
 		ends := map[schedule.Kind][]Position{}
+		var receipt Receipt
 		for _, t := range tasks {
 			if !step() {
 				return
 			}
 			if t.Kind == schedule.Sent {
+				receipt.Add(string(p.name), geo.Offset(len(p.shop[p.name])+1))
 				p.shop[p.name] = append(p.shop[p.name], publication{t.Position, w.at(p)})
 			}
 			ends[t.Kind] = append(ends[t.Kind], t.Position)
@@ -177,11 +189,60 @@ func (w *world) act(p *region, steps int) {
 				if !step() {
 					return
 				}
-				w.write(p, NewRecord(kind, ends[kind]...))
+				record := NewRecord(kind, ends[kind]...)
+				if kind == schedule.Sent && !p.old {
+					record.Receipt = receipt
+				}
+				w.write(p, record)
 			}
 		}
 		p.read()
 	}
+}
+
+// filterCopies finishes or postpones the tasks of messages that have copies, and returns the others.
+func (w *world) filterCopies(p *region, tasks []Task) (ready []Task) {
+	if p.old {
+		return tasks
+	}
+	replicated := func(r Receipt) bool { return int(r[0].Offset) <= len(p.shop[geo.Region(r[0].Stream)]) }
+	for _, t := range tasks {
+		switch {
+		case slices.ContainsFunc(p.machine.Receipts(t.Position), replicated):
+			if !w.holdsCopy(p, t.Position) {
+				w.t.Fatalf("%s skips %s, but holds no published copy", p.name, t.Position)
+			}
+			w.sent[t.Position] = true
+			w.write(p, NewRecord(schedule.Sent, t.Position))
+		case t.Kind == schedule.Sent && p.machine.Yield(t.Position, w.at(p)):
+			p.machine.Retry(t.Position)
+		default:
+			ready = append(ready, t)
+		}
+	}
+	return ready
+}
+
+func (w *world) record(p Position) Record { return w.places[p.Origin].later[p.Origin][p.Offset-1] }
+
+func (w *world) areCopies(a, b Position) bool {
+	return w.record(a).Fingerprint != 0 && w.record(a).Fingerprint == w.record(b).Fingerprint
+}
+
+// holdsCopy reports whether a message would survive the loss of all other regions.
+func (w *world) holdsCopy(p *region, message Position) bool {
+	for _, log := range p.shop {
+		if slices.ContainsFunc(log, func(e publication) bool { return w.areCopies(e.Position, message) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// hold stores a pending message.
+func (w *world) hold(p *region, r Record) {
+	w.write(p, r)
+	w.held = append(w.held, Position{p.name, geo.Offset(len(p.later[p.name]))})
 }
 
 // unrecorded returns the messages that were published but have no known outcome record.
@@ -218,14 +279,21 @@ func (w *world) decide(cut geo.Region) {
 func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
+		w.places[regions[0]].old = rapid.Bool().Draw(t, "old release")
 		t.Repeat(map[string]func(*rapid.T){
 			"hold": func(t *rapid.T) {
 				if p := w.any("in", isAlive); p != nil {
 					due := w.at(p).Add(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
-					w.write(p, Record{Kind: schedule.Hold, Due: due, Half: rapid.IntRange(0, 3).Draw(t, "half") == 0})
-					w.held = append(w.held, Position{p.name, geo.Offset(len(p.later[p.name]))})
+					half := rapid.IntRange(0, 3).Draw(t, "half") == 0
+					w.hold(p, Record{Kind: schedule.Hold, Due: due, Half: half, Fingerprint: Fingerprint(len(w.held) + 1)})
 				}
 			},
+			"retry": func(t *rapid.T) {
+				if p := w.any("in", isAlive); p != nil && len(w.held) > 0 {
+					w.hold(p, w.record(rapid.SampledFrom(w.held).Draw(t, "message")))
+				}
+			},
+			"stall": func(*rapid.T) { w.stalled = !w.stalled },
 			"say": func(t *rapid.T) {
 				if p := w.any("in", isAlive); p != nil && len(w.held) > 0 {
 					w.write(p, NewRecord(rapid.SampledFrom([]schedule.Kind{schedule.Commit, schedule.Drop}).Draw(t, "word"), rapid.SampledFrom(w.held).Draw(t, "message")))
@@ -273,6 +341,7 @@ func (w *world) settle() {
 		}
 	}
 	w.decide("")
+	w.stalled = false
 	w.now = w.now.Add(2 * time.Hour) // everything is due on every clock
 	for range 3 * (MaxChecks + 3) {
 		w.now = w.now.Add(CheckInterval)
@@ -328,4 +397,58 @@ func (w *world) all() {
 			}
 		}
 	}
+}
+
+// TestKnownCopiesArePublishedOnce stores copies in several regions, of which one may be destroyed before they are due.
+// No region takes over. The others act at the same moments, and replicate in between.
+func TestKnownCopiesArePublishedOnce(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		replicate := func() {
+			for _, to := range regions {
+				for _, from := range regions {
+					w.copy(w.places[to], w.places[from], 1<<20)
+				}
+			}
+		}
+		options := rapid.SampledFrom([]schedule.Options{{At: noon.Add(20 * time.Second)}, {After: 20 * time.Second}, {Producer: "SHOP"}}).Draw(t, "options")
+		for _, r := range regions {
+			w.places[r].clock = time.Duration(rapid.IntRange(-500, 500).Draw(t, "skew")) * time.Millisecond
+			w.act(w.places[r], 100)
+		}
+		for _, r := range rapid.Permutation(regions).Draw(t, "origins")[:rapid.IntRange(2, 3).Draw(t, "copies")] {
+			w.now = w.now.Add(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
+			message := NewHold(options, w.at(w.places[r]))
+			message.Fingerprint = 1
+			w.hold(w.places[r], message)
+		}
+		replicate()
+		copies := rapid.Permutation(w.held).Draw(t, "order of commits")
+		w.places[copies[1].Origin].dead = rapid.Bool().Draw(t, "destroyed")
+		for _, r := range regions {
+			w.places[r].read()
+		}
+		for _, p := range copies[:rapid.IntRange(1, len(copies)).Draw(t, "commits")] {
+			w.write(w.places[p.Origin], NewRecord(schedule.Commit, p))
+		}
+		for range 200 {
+			w.now = w.now.Add(250 * time.Millisecond)
+			for _, r := range regions {
+				if isAlive(w.places[r]) {
+					w.act(w.places[r], 100)
+				}
+			}
+			replicate()
+		}
+		published := 0
+		for r, p := range w.places {
+			published += len(p.shop[r])
+			if isAlive(p) && p.machine.Count(r) > 0 {
+				t.Fatalf("the copy in %s is still pending", r)
+			}
+		}
+		if published != 1 {
+			t.Fatalf("%d copies were published", published)
+		}
+	})
 }
