@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -90,7 +91,8 @@ func (w *logWorker) lookup(ctx context.Context, p machine.Position, subject stri
 
 // confirm establishes that no region has published a dropped message, or ever will.
 func (w *logWorker) confirm(ctx context.Context, p machine.Position, m *entry.Entry) schedule.Answer {
-	request := peerRequest{Decision: schedule.Cancelled, Position: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
+	held := w.hold(m, string(m.Subject))
+	request := peerRequest{Decision: schedule.Cancelled, Position: p, Fingerprint: held.Fingerprint, Stored: m.When(), Send: held.Send}
 	own, err := w.cancel(ctx, request)
 	if err != nil {
 		return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the drop (%v): retry", w.ID, err)
@@ -98,6 +100,9 @@ func (w *logWorker) confirm(ctx context.Context, p machine.Position, m *entry.En
 	reports := map[geo.Region]machine.Report{w.Region: own}
 	for region, reply := range w.callAll(ctx, request) {
 		reports[region] = reply.Report
+	}
+	if err := w.cancelSends(ctx, p, reports); err != nil {
+		return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the drop of the message's other sends (%v): retry", w.ID, err)
 	}
 	outcome, missing := w.quorum().Confirm(reports, len(entry.Value(m.Header, schedule.Retried)) > 0)
 	switch {
@@ -111,6 +116,24 @@ func (w *logWorker) confirm(ctx context.Context, p machine.Position, m *entry.En
 	w.unconfirmed++
 	w.missing = missing
 	return refusal(schedule.CodeOutcomePending, 504, "the drop is recorded, but %s: retry", explainMissing(missing))
+}
+
+// cancelSends drops the other sends of the RocketMQ message at p. The regions have reported them before the recall is
+// answered, so they cannot include a send that follows it.
+func (w *logWorker) cancelSends(ctx context.Context, p machine.Position, reports map[geo.Region]machine.Report) error {
+	others := map[machine.Position]bool{}
+	for _, report := range reports {
+		for _, send := range report.Sends {
+			others[send] = true
+		}
+	}
+	delete(others, p)
+	for batch := range slices.Chunk(slices.Collect(maps.Keys(others)), batchSize) {
+		if _, err := w.apply(ctx, machine.NewRecord(schedule.Cancelled, batch...)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func explainMissing(regions []geo.Region) string {

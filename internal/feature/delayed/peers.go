@@ -36,6 +36,7 @@ type peerRequest struct {
 	Subject     string              `json:"subject,omitempty"`     // Commit and Drop
 	Fingerprint machine.Fingerprint `json:"fingerprint,omitempty"` // Cancelled
 	Stored      time.Time           `json:"stored,omitzero"`       // Cancelled
+	Send        machine.Send        `json:"send,omitzero"`         // Cancelled
 }
 
 func (r peerRequest) timeout() time.Duration {
@@ -156,8 +157,14 @@ func (w *logWorker) cancel(ctx context.Context, request peerRequest) (machine.Re
 	if report := w.report(p); report.Sent || report.InFlight {
 		return report, nil
 	}
-	err := w.persist(ctx, machine.NewRecord(schedule.Cancelled, p), func(m *machine.Machine) bool { return m.Outcome(p) != "" })
-	return w.report(p), err
+	record := machine.NewRecord(schedule.Cancelled, p)
+	record.Send = request.Send
+	err := w.persist(ctx, record, func(m *machine.Machine) bool { return m.Outcome(p) != "" })
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	report := w.machine.Report(p)
+	report.Sends = w.machine.Sends(request.Send.Message)
+	return report, err
 }
 
 // witness records another region's claim, and returns how far each log has been read here.

@@ -197,13 +197,18 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 
 // hold returns the record of a stored message.
 func (w *logWorker) hold(e *entry.Entry, subject string) machine.Record {
-	terms, err := schedule.ParseOptions(func(name string) string { return string(entry.Value(e.Header, name)) })
+	header := func(name string) string { return string(entry.Value(e.Header, name)) }
+	terms, err := schedule.ParseOptions(header)
 	if err != nil { // options of a newer version must not hold the message back
 		terms = schedule.Options{At: e.When()}
 	}
 	r := machine.NewHold(terms, e.When())
 	if len(w.Regions()) > 1 {
-		r.Fingerprint = machine.NewFingerprint(terms, string(entry.Value(e.Header, entry.MessageID)), subject, e.Body)
+		r.Fingerprint = machine.NewFingerprint(terms, header(entry.MessageID), subject, e.Body)
+	}
+	// Each send of a transaction has its own outcome, so a rollback must not drop the others.
+	if send, ok := schedule.ParseRocketMQSend(subject, header); ok && !r.Half {
+		r.Send = machine.Send{Message: machine.NewFingerprint(terms, send.Key, send.Topic, e.Body), Born: send.Born}
 	}
 	return r
 }

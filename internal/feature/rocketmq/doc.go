@@ -123,7 +123,8 @@
 // consumer with CONSUME_FROM_TIMESTAMP starts at its time even on a new topic.
 //
 // The idempotency key of a message is its RocketMQ ID plus a random suffix. Applications send one message object
-// repeatedly, and with the ID alone all but the first would be dropped.
+// repeatedly, and with the ID alone all but the first would be dropped. A client's own resend looks the same, so it is
+// delivered too. A recall finds the other sends by the headers that schedule.ParseRocketMQSend reads.
 //
 // # Operators' tools
 //

@@ -28,9 +28,9 @@ const (
 	// headerProperties holds the properties that cannot be headers, URL-encoded.
 	headerProperties = "Rmq-Properties"
 	// headerOrigin holds a message's flag, its compression, and when and where it was sent.
-	headerOrigin = "Rmq-Origin"
+	headerOrigin = schedule.RocketMQOrigin
 
-	propertyID, propertyTag, propertyRequester = "UNIQ_KEY", "TAGS", "REPLY_TO_CLIENT"
+	propertyID, propertyTag, propertyRequester = schedule.RocketMQKey, "TAGS", "REPLY_TO_CLIENT"
 	// propertyTransaction makes a client send a message as the beginning of a transaction.
 	propertyTransaction = "TRAN_MSG"
 	// propertyImmunity is how long a transaction must not be checked.

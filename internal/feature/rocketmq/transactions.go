@@ -117,7 +117,7 @@ func (p *producer) endTransaction(req *request) *remoting.Command {
 	return success(nil)
 }
 
-// recall drops a delayed message.
+// recall drops a delayed message. Package delayed also drops its other sends.
 func (p *producer) recall(req *request) *remoting.Command {
 	decoded, _ := base64.URLEncoding.DecodeString(req.Fields["recallHandle"]) // Drop rejects an invalid handle
 	handle := string(decoded[strings.LastIndexByte(string(decoded), ' ')+1:])

@@ -14,6 +14,8 @@ type Report struct {
 	InFlight bool `json:"in_flight,omitempty"`
 	// Senders are the regions that could publish it: the origins of its copies, and all regions with an open claim.
 	Senders []geo.Region `json:"senders,omitempty"`
+	// Sends is the result of Machine.Sends for a RocketMQ message. The caller of Report sets it.
+	Sends []Position `json:"sends,omitempty"`
 }
 
 // Report returns what the machine knows about a message and its copies.

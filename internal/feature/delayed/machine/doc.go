@@ -51,6 +51,17 @@
 // The preference only avoids duplicates. If regions disagree about it, or the preferred copy is not published in time,
 // each region publishes its own. Release 0.4.0 neither yields nor writes receipts, with the same result.
 //
+// # Recalling a RocketMQ message
+//
+// The sends of a RocketMQ message are not copies: each is published. A recall drops them all, but must spare a send that
+// follows it, however the regions' clocks differ. It therefore finds them in two ways:
+//
+//   - Each reachable region reports its Sends, and the region that confirms the drop appends Cancelled for them.
+//   - The Cancelled record of the recalled message has its Send, and drops every send that was not born later, whenever
+//     that is read. This covers a client's failed attempts in a region that was unreachable.
+//
+// Only the drop of the recalled send is confirmed. Waiting for all regions would fail every recall while one is down.
+//
 // # Concurrency
 //
 // A Machine is not safe for concurrent use. It has no clock and does no I/O.

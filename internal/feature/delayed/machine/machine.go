@@ -56,6 +56,7 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 		o.claimed = max(o.claimed, at)
 	}
 	m.takeIntent(Position{region, at}, r)
+	m.takeRecall(o, r.Send)
 	for p := range r.Positions() {
 		switch r.Kind {
 		case schedule.Commit, schedule.Drop, schedule.Check:
@@ -95,7 +96,7 @@ func (m *Machine) origin(region geo.Region) *origin {
 		m.stored, m.yielding = map[Position]int64{}, map[Position]time.Time{}
 	}
 	if m.origins[region] == nil {
-		m.origins[region] = &origin{outcomes: outcomes{}, index: map[Fingerprint]indexed{}}
+		m.origins[region] = &origin{outcomes: outcomes{}, index: map[Fingerprint]indexed{}, sends: sendIndex{pending: map[Fingerprint][]indexedSend{}}}
 	}
 	return m.origins[region]
 }
@@ -108,6 +109,7 @@ func (m *Machine) hold(o *origin, p Position, r Record) {
 		return
 	}
 	o.add(p.Offset, r.Due, r.Half)
+	m.takeSend(p, r.Send)
 	if decided {
 		m.apply(p, kind, r.At)
 	}

@@ -23,6 +23,7 @@ type origin struct {
 	index             map[Fingerprint]indexed
 	unswept           int // additions to index since its last sweep
 	receipts          cache[geo.Offset, Receipt]
+	sends             sendIndex
 }
 
 // slot is one pending message.

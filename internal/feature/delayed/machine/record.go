@@ -24,6 +24,8 @@ type Record struct {
 	Intent  geo.Offset                  `json:"intent,omitempty"`
 	// Receipt is set in a Sent record of the region that has just published the messages.
 	Receipt Receipt `json:"receipt,omitempty"`
+	// Send identifies the RocketMQ message of a Hold, or the one that a Cancelled record recalls.
+	Send Send `json:"send,omitzero"`
 
 	// At is when the entry was stored.
 	At time.Time `json:"-"`
