@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -219,5 +220,19 @@ func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.
 			}
 		}
 		return fmt.Errorf("%s reports %+v, %v", region, all, err)
+	})
+}
+
+// awaitGroupPart waits until a node's view of a group's work on ORDERS@us-east satisfies ok.
+func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
+	w.t.Helper()
+	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
+		all, err := w.nodes[at].Backend().Groups(ctx)
+		for _, g := range all {
+			if g.Name == name && slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
+				return nil
+			}
+		}
+		return fmt.Errorf("unexpected state of group %s at %s: %+v, %v", name, at, all, err)
 	})
 }

@@ -20,20 +20,6 @@ import (
 	"geomq/internal/testkit"
 )
 
-// awaitGroupPart waits until a node's view of a group's work on ORDERS@us-east satisfies ok.
-func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
-	w.t.Helper()
-	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
-		all, err := w.nodes[at].Backend().Groups(ctx)
-		for _, g := range all {
-			if g.Name == name && slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
-				return nil
-			}
-		}
-		return fmt.Errorf("unexpected state of group %s at %s: %+v, %v", name, at, all, err)
-	})
-}
-
 func (w *deployment) awaitExpired(at geo.Region, name string, n uint64) {
 	w.t.Helper()
 	w.awaitGroupPart(at, name, func(p admin.GroupPart) bool { return p.Expired == n })
