@@ -9,19 +9,24 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"sync"
 	"testing"
+
+	"geomq/internal/testkit"
 )
 
 // campaignVariable names the file of a campaign's results, seedsVariable its seeds
 // as FIRST-LAST, and workersVariable how many runs it executes at a time.
+// commitVariable names a commit whose binary runs instead of the current one.
 const (
 	campaignVariable = "GEOMQ_CAMPAIGN"
 	seedsVariable    = "GEOMQ_CAMPAIGN_SEEDS"
 	workersVariable  = "GEOMQ_CAMPAIGN_WORKERS"
+	commitVariable   = "GEOMQ_CAMPAIGN_COMMIT"
 )
 
 // TestSlowCampaign runs every mix with many seeds, for GEOMQ_LAB_SECONDS each, and appends each result as a JSON line
@@ -34,6 +39,9 @@ func TestSlowCampaign(t *testing.T) {
 	path := os.Getenv(campaignVariable)
 	if path == "" {
 		t.Skipf("%s is not set", campaignVariable)
+	}
+	if commit := os.Getenv(commitVariable); commit != "" {
+		useBinary(t, released(t, commit))
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv(seedsVariable), "1-5"), "%d-%d", &first, &last); err != nil {
@@ -50,7 +58,7 @@ func TestSlowCampaign(t *testing.T) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, workers)
 	for seed := first; seed <= last; seed++ {
-		for _, m := range append(slices.Clone(mixes), featureMix(seed), initMix, damageMix, rpoMix, volumeMix) {
+		for _, m := range append(slices.Clone(mixes), featureMix(seed), initMix, damageMix, rpoMix, retriesMix, volumeMix) {
 			slots <- struct{}{}
 			running.Go(func() {
 				defer func() { <-slots }()
@@ -71,10 +79,19 @@ func TestSlowCampaign(t *testing.T) {
 	logCampaignSummary(t, done)
 }
 
+// useBinary selects the program that this process runs as nodes, gateways and commands.
+func useBinary(t *testing.T, program string) {
+	t.Setenv("GEOMQ_BINARY", program)
+	if testkit.Binary(t) != program {
+		t.Fatalf("an earlier test has selected another binary; with %s, pass -run Campaign", commitVariable)
+	}
+}
+
 // logCampaignSummary logs the totals of all results.
 func logCampaignSummary(t *testing.T, done map[string]result) {
 	t.Helper()
 	good, operations, faults, recovery := 0, 0, 0, 0.0
+	outcomes := map[string]int{}
 	for _, r := range done {
 		if r.OK {
 			good++
@@ -83,6 +100,12 @@ func logCampaignSummary(t *testing.T, done map[string]result) {
 		for _, n := range r.Faults {
 			faults += n
 		}
+		for name, n := range r.Outcomes {
+			outcomes[r.Mix+": "+name] += n
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
+		t.Logf("%7d %s", outcomes[name], name)
 	}
 	t.Logf("%d of %d runs ok: %d operations, %d faults, longest recovery %.1f s", good, len(done), operations, faults, recovery)
 }

@@ -19,7 +19,7 @@
 // durations, although process scheduling still varies. TestSlowLab (build tag slow) runs each fault mix for
 // GEOMQ_LAB_SECONDS. TestSlowCampaign repeats this for many seeds, appends the results to the file named by
 // GEOMQ_CAMPAIGN, and skips the runs that are already in it. GEOMQ_BINARY selects a prebuilt binary, for example one
-// with an injected bug that the tests must detect.
+// with an injected bug that the tests must detect, and GEOMQ_CAMPAIGN_COMMIT builds the binary of a commit.
 //
 // docs/reliability.md has the command and the results of each mix. GEOMQ_CAMPAIGN_SEEDS is a range such as 1-20. To
 // repeat one seed, give it as both ends and name a new file. GEOMQ_CAMPAIGN_WORKERS runs several seeds at a time, but a
@@ -163,6 +163,24 @@
 // To keep a run short, confirm.timeout is 1 s, link.heartbeat 500 ms and failover.down_after 2 s.
 // TestSlowDestroyedRegionLosesMessagesWithoutConfirm runs the scenario without the option, and passes only if the
 // checker reports a loss.
+//
+// # The retries mix
+//
+// The mix "retries" (retries_*_test.go) publishes 30 events per second to a confirmed log with three queues, through the
+// gateways of three regions. After an error, or 5 s without a reply, a producer retries with the same ID through the next
+// region's gateway. A plain and an ordered group have a nats.go member in each region. Members reject the first delivery
+// of one message in 23, which does not count as processing it.
+//
+// A run has four faults, one at a time: a region is cut off for 1 to 3 s, cut off for 6 to 12 s, frozen for 2 to 10 s,
+// and drained. The seed selects their order, regions and durations, and one-way latencies of 10 to 60 ms. With an even
+// seed the members use the gateways, and otherwise they stay in their regions. With a multiple of five, us-east has three
+// brokers, and cuts spare gossip. Failback begins after 1 s instead of 30 s. The lab checks that:
+//
+//   - every acknowledged message is stored at its offset (I1);
+//   - each group has acknowledged at least one copy of every stored message (I6), and ends without a backlog;
+//   - the ordered group processes a copy only after the earlier messages of its key and origin (I13).
+//
+// Duplicates do not fail a run. The lab logs each one with its cause, and a campaign prints the totals.
 //
 // # Planned operations
 //

@@ -32,7 +32,7 @@ type result struct {
 	// Recovery is the longest time, in seconds, from a heal until every replica
 	// had caught up.
 	Recovery float64 `json:"recovery"`
-	// Outcomes counts the operations of the feature workload by kind and outcome.
+	// Outcomes counts the operations of the feature workload by kind and outcome, or the duplicates of the retries mix by cause.
 	Outcomes map[string]int `json:"outcomes,omitempty"`
 	// Resume is the longest time, in seconds, that work took to resume during a fault.
 	Resume float64 `json:"resume,omitempty"`

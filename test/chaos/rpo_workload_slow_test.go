@@ -67,18 +67,23 @@ func newRPOWorkload(t *testing.T, origin jetstream.JetStream, spread geo.Spread)
 
 // startMember consumes in a region until the test ends.
 func (w *rpoWorkload) startMember(js jetstream.JetStream) {
-	testkit.Await(w.t, rpoTimeout, func(ctx context.Context) error {
+	consumeUntilEnd(w.t, js, rpoGroup, w.process)
+}
+
+// consumeUntilEnd starts a member of a group, with the default settings of nats.go.
+func consumeUntilEnd(t *testing.T, js jetstream.JetStream, group string, handler jetstream.MessageHandler) {
+	testkit.Await(t, rpoTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		consumer, err := js.Consumer(ctx, Log, rpoGroup)
+		consumer, err := js.Consumer(ctx, Log, group)
 		if err != nil {
 			return err
 		}
-		consuming, err := consumer.Consume(w.process)
+		consuming, err := consumer.Consume(handler)
 		if err != nil {
 			return err
 		}
-		w.t.Cleanup(consuming.Stop)
+		t.Cleanup(consuming.Stop)
 		return nil
 	})
 }
