@@ -75,7 +75,7 @@ type Positions struct {
 	recent      [recentChanges]*versionedShare // a ring of the parts that changes has counted
 	changed     sys.Notifier                   // notified when a definition or an assignment changes
 	dirty       sys.Signal                     // signals changes to send
-	handedOver  sys.Signal                     // signals that this node has changed an assignment
+	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
 
 	carriers map[geo.Region]bool // the Carries of each region's latest update
 
@@ -93,7 +93,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		carriers: map[geo.Region]bool{}, handedOver: sys.NewSignal(),
+		carriers: map[geo.Region]bool{}, urgent: sys.NewSignal(),
 	}
 }
 
@@ -273,6 +273,9 @@ func (pos *Positions) merge(s Share, own bool) {
 	if own {
 		known.own = pos.changes
 	}
+	if own && len(pos.definitions) <= fewGroups && !known.Done.Covers(s.Done) {
+		pos.urgent.Notify()
+	}
 	known.Evidence = evidence
 	turn := known.Turn
 	known.Progress = known.Merge(s.Progress)
@@ -280,7 +283,7 @@ func (pos *Positions) merge(s Share, own bool) {
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
 		pos.announce()
 		if own {
-			pos.handedOver.Notify()
+			pos.urgent.Notify()
 		}
 	}
 	pos.dirty.Notify()

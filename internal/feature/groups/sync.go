@@ -19,7 +19,7 @@ import (
 const (
 	// File stores the group positions in a node's data directory.
 	File = "groups.json"
-	// syncInterval is the minimum interval between position updates to a region, unless an assignment changes.
+	// syncInterval is the minimum interval between position updates to a region, unless one is urgent.
 	syncInterval = 300 * time.Millisecond
 	// relayInterval is the interval at which other regions' updates are relayed. This also repairs an update that one
 	// node of a cluster has missed, or that another node has overwritten with an older one.
@@ -197,8 +197,8 @@ func (c *Coordinator) Run(ctx context.Context) {
 	}
 }
 
-// wakeSenders has the changes sent, and returns after syncInterval. Members receive nothing during a handover, so a new
-// assignment is sent without waiting for the end of that interval.
+// wakeSenders has the changes sent, and returns after syncInterval. Urgent changes do not wait for that: a new assignment,
+// because members receive nothing during a handover, and the acknowledgements of fewGroups.
 func (c *Coordinator) wakeSenders(ctx context.Context, wakers *sync.Map) {
 	ctx, cancel := context.WithTimeout(ctx, syncInterval)
 	defer cancel()
@@ -208,7 +208,7 @@ func (c *Coordinator) wakeSenders(ctx context.Context, wakers *sync.Map) {
 		}
 		sys.Sleep(ctx, quickInterval)
 		select {
-		case <-c.Positions.handedOver:
+		case <-c.Positions.urgent:
 		case <-ctx.Done():
 		}
 	}

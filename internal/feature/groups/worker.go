@@ -22,6 +22,10 @@ const (
 	// the workers of all logs.
 	roundInterval = 300 * time.Millisecond
 	batchDelay    = 10 * time.Millisecond
+	// A failover repeats the messages whose acknowledgements were not replicated. With at most fewGroups it is cheap to report them
+	// sooner, so activeInterval replaces roundInterval while members are active.
+	activeInterval = roundInterval / 2
+	fewGroups      = 32
 	// quickInterval replaces roundInterval for a consumer in transition, for at most transitionTime. A handover has
 	// several steps, and its members receive nothing until the last one.
 	quickInterval  = 60 * time.Millisecond
@@ -80,7 +84,8 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	cancelled := w.subscribe(ctx, maxPendingRequests, group.CancelSubject(w.ID.Stream(), "*"))
 	deadLetter := w.subscribe(ctx, maxPendingRequests, group.DeadLetterSubject(w.ID.Stream(), "*"))
 	presence := w.subscribe(ctx, maxAnnouncements, group.Joined(w.ID.Stream(), "*"), group.Left("*"))
-	ticker := time.NewTicker(roundInterval)
+	interval := roundInterval
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
 		definitions, changed := c.Positions.Definitions()
@@ -93,6 +98,10 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 			discard = presence // they concern the groups of other logs
 		}
 		all = false
+		if next := w.interval(); next != interval {
+			interval = next
+			ticker.Reset(interval)
+		}
 		var quick <-chan time.Time
 		if len(w.changing) > 0 {
 			quick = time.After(quickInterval)
@@ -114,6 +123,14 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// interval returns the time between full rounds.
+func (w *logWorker) interval() time.Duration {
+	if len(w.all) <= fewGroups && time.Since(w.activeAt) < time.Second {
+		return activeInterval
+	}
+	return roundInterval
 }
 
 // noteChange makes the next round examine a consumer, even if it is a partial one.
