@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -24,6 +25,13 @@ import (
 func TestSlowCopyRuleInEveryKindOfRegion(t *testing.T) {
 	t.Parallel()
 	forEachRegionKind(t, nil, checkCopyRule)
+}
+
+func TestSlowJetStreamConsumersSkipDuplicatesAtAFailover(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.mustExecute("eu-west", admin.DowngradeGroupsRequest{Region: "eu-west"})
+	checkDuplicatesAfterFailover(t, w)
 }
 
 // With multi-master, the other copy is usually stored at another broker.

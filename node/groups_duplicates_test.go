@@ -107,7 +107,10 @@ func consumeUntilDone(ctx context.Context, c jetstream.Consumer, work func(jetst
 // not skip those still in flight, or a different message with the same ID.
 func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	parallel.Long(t)
-	w := newDeployment(t, nil, "us-east", "eu-west")
+	checkDuplicatesAfterFailover(t, newDeployment(t, nil, "us-east", "eu-west"))
+}
+
+func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
 	did := &processedBodies{done: map[string][]string{}}
 	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
 		t.Fatal(err)
@@ -164,7 +167,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 }
 
 // All members are in us-east, which fails before it has replicated the last messages that they processed. Neither the
-// search for duplicates nor a region without members may delay the other regions' messages by its 10 s timeout.
+// wait for those messages nor a region without members may delay the other regions' messages by its 10 s timeout.
 func TestGroupResumesAfterProcessingUnreplicatedMessages(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, nil, threeRegions...)

@@ -141,7 +141,7 @@ func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 	c.startMember(w, "eu-west", "ORDERS")
 	c.awaitInOrder(t, 10)
 
-	// While the group is paused, it does not search for duplicates.
+	// While the group is paused, it skips no duplicates.
 	west := w.client("eu-west")
 	need(west.PauseConsumer(t.Context(), "ORDERS", "LEDGER", time.Now().Add(time.Hour)))(t)
 	w.send("eu-west", numbers(11, 20))

@@ -58,7 +58,6 @@
 //
 // Each log waits until the preceding one is finished, so members must fetch from all origins. If logs would wait for
 // each other, one proceeds. A consumer stops exactly at a recorded boundary, and pauses within 0.3 s of a decision.
-// Duplicates are skipped only before the oldest unacknowledged message.
 //
 // # Retention
 //

@@ -15,7 +15,7 @@
 // Dead-Letter-Message-Id has the producer's ID, because a republished message gets a new one. Original headers of more
 // than 64 KiB are stored before the body, with their length in Dead-Letter-Header-Bytes.
 //
-// In the search for duplicates across origins, a dead letter counts as processed, whereas a message that a reset has
+// For copies in other origins' logs, a dead letter counts as processed, whereas a message that a reset has
 // skipped does not.
 //
 // # Retries
