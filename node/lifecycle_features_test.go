@@ -15,7 +15,7 @@ import (
 
 // infrastructure lists the packages below internal/feature that keep no state for applications on top of logs.
 var infrastructure = strings.Fields(`
-	alerts broadcast controllog delayed/machine export failover ha/master ha/placement migrate natslink profiles queues
+	alerts broadcast controllog delayed/machine export failover groups/legacy ha/master ha/placement migrate natslink profiles queues
 	recovery recovery/machine replication rocketmq rocketmq/remoting sequences`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
