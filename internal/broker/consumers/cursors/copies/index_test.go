@@ -92,6 +92,13 @@ func find(t *testing.T, x *Index, q Query) []copyrule.Location {
 	return x.Find(t.Context(), q)
 }
 
+// inspect calls check while the background work is locked out.
+func inspect(x *Index, check func()) {
+	x.loading <- struct{}{}
+	defer func() { <-x.loading }()
+	check()
+}
+
 // The parts grow independently, so that one can be hours behind another, and groups read at any position.
 func TestIndexFindsEveryCopyWithinTheWindow(t *testing.T) {
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
@@ -127,9 +134,11 @@ func TestIndexFindsEveryCopyWithinTheWindow(t *testing.T) {
 			}
 			time.Sleep(time.Duration(random.IntN(600)) * time.Millisecond)
 		}
-		if copies < 100 || len(log.warnings) > 0 {
-			t.Errorf("found %d copies, with the warnings %q", copies, log.warnings)
-		}
+		inspect(x, func() {
+			if copies < 100 || len(log.warnings) > 0 {
+				t.Errorf("found %d copies, with the warnings %q", copies, log.warnings)
+			}
+		})
 	})
 }
 
@@ -144,15 +153,17 @@ func TestIndexReadsNewEntriesOnceAndIsFreedWhenUnused(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		synctest.Wait()
-		if log.reads > messages*11/10 || x.table.used > 800 {
-			t.Errorf("the index has read %d entries of %d, and keeps %d", log.reads, messages, x.table.used)
-		}
+		inspect(x, func() {
+			if log.reads > messages*11/10 || x.table.used > 800 {
+				t.Errorf("the index has read %d entries of %d, and keeps %d", log.reads, messages, x.table.used)
+			}
+		})
 		time.Sleep(copyrule.Window + time.Second)
-		synctest.Wait()
-		if x.loader.following || x.table.used > 0 {
-			t.Errorf("the unused index keeps %d entries; following: %t", x.table.used, x.loader.following)
-		}
+		inspect(x, func() {
+			if x.loader.following || x.table.used > 0 {
+				t.Errorf("the unused index keeps %d entries; following: %t", x.table.used, x.loader.following)
+			}
+		})
 	})
 }
 
@@ -172,10 +183,11 @@ func TestFullIndexKeepsTheNearestMessagesAndReports(t *testing.T) {
 			}
 			time.Sleep(2 * time.Millisecond)
 		}
-		synctest.Wait()
-		if len(x.table.slots) > 4096 || len(log.warnings) != 1 || !strings.Contains(log.warnings[0], "nearest in time") {
-			t.Errorf("the table has %d slots, and the warnings are %q", len(x.table.slots), log.warnings)
-		}
+		inspect(x, func() {
+			if len(x.table.slots) > 4096 || len(log.warnings) != 1 || !strings.Contains(log.warnings[0], "nearest in time") {
+				t.Errorf("the table has %d slots, and the warnings are %q", len(x.table.slots), log.warnings)
+			}
+		})
 	})
 }
 
@@ -191,9 +203,12 @@ func TestLongReadDelaysOneQueryAndEndsInTheBackground(t *testing.T) {
 		far := log.append(east, 0, began)
 		nearFound := find(t, x, near)
 		find(t, x, far)
-		if took := time.Since(began); len(nearFound) != 1 || took > recentTimeout+log.delay || len(log.warnings) != 1 {
-			t.Errorf("found %v after %s, with the warnings %q", nearFound, took, log.warnings)
-		}
+		took := time.Since(began)
+		inspect(x, func() {
+			if len(nearFound) != 1 || took > recentTimeout+log.delay || len(log.warnings) != 1 {
+				t.Errorf("found %v after %s, with the warnings %q", nearFound, took, log.warnings)
+			}
+		})
 		time.Sleep(20 * time.Second)
 		if found := find(t, x, far); len(found) != 1 {
 			t.Errorf("the distant copy has the candidates %v", found)
