@@ -8,6 +8,8 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/geo/gateway"
+	"geomq/internal/base/serving"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/export"
@@ -151,4 +153,9 @@ func (l memberLister) Members(group string) (all []admin.Member, err error) {
 		all = append(all, m)
 	}
 	return all, nil
+}
+
+// Report implements api.LogReporter.
+func (b backend) Report(ready bool) (*serving.Report, gateway.Isolation) {
+	return b.Availability.Report(ready)
 }

@@ -40,7 +40,7 @@ func (n *Node) newShared() service.Shared {
 func (n *Node) newStatus() *status.Collector {
 	return status.New(status.Deps{
 		Shared: &n.shared, Workers: &n.workers, Decisions: &n.decisions, History: n.recent,
-		Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
+		Placement: n.placement, Balancer: n.balancer, Confirmations: n.confirmations, Extend: statusNode{n}.show,
 	})
 }
 
@@ -68,7 +68,7 @@ func (n *Node) newQueues() *queues.Manager {
 func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Shared: &n.shared, Settings: n.settings, Workers: &n.workers, Decisions: &n.decisions, Registry: n.membership,
-		Readiness: n.status, Restart: &n.restart, Clients: &n.clients,
+		Readiness: n.status, Restart: &n.restart, Clients: &n.clients, Availability: &n.status.Availability,
 	})
 }
 

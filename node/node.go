@@ -305,6 +305,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.status.ServeFailbackChecks)) })
 	n.tasks.Go(func() { supervisor{n}.runWorkers(workCtx) })
 	n.tasks.Go(func() { n.failover.Run(workCtx) })
+	n.tasks.Go(func() { report(failed, n.status.Availability.Run(workCtx)) })
 	n.tasks.Go(func() { n.signalReady(workCtx) })
 	n.tasks.Go(func() { n.ledger.RunRetention(workCtx) })
 	n.tasks.Go(func() { n.replicas.WatchLag(workCtx) })

@@ -12,7 +12,6 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/geo/users"
 	"geomq/internal/admin/gatewayhttp"
@@ -203,6 +202,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 func (n *Node) closeCycles() {
 	n.shared.Store.Placement, n.shared.Store.Recovery = n.queues, n.recovery
 	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
+	n.status.Failover = n.failover
 	n.recovery.Limits = n.replicas.Tuning
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status
@@ -226,9 +226,8 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
 		Collectors: append(gatewayhttp.Collectors(n.gateway), n.latency), Clients: &n.clients,
-		Isolation: func() gateway.Isolation { return n.confirmations.Isolation("") },
-		Profiles:  profiles.Handler,
-		Latency:   func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
+		Profiles: profiles.Handler,
+		Latency:  func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status

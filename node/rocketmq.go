@@ -71,8 +71,7 @@ func flushCommits(commits *rocketmq.Commits) {
 type rocketMQNode struct{ n *Node }
 
 func (r rocketMQNode) Config() *configs.Config          { return r.n.config() }
-func (r rocketMQNode) Started() <-chan struct{}         { return r.n.ready }
-func (r rocketMQNode) Ready() error                     { return r.n.status.Ready() }
+func (r rocketMQNode) Ready() error                     { return r.n.status.Usable() }
 func (r rocketMQNode) Announce(address string)          { r.n.members.SetRocketMQ(address) }
 func (r rocketMQNode) Nodes() []gossip.Node             { return r.n.members.Nodes() }
 func (r rocketMQNode) States() states.Table             { return r.n.States() }
@@ -82,11 +81,12 @@ func (r rocketMQNode) Conn() *nats.Conn { return r.n.shared.Broker.Conn() }
 
 func (r rocketMQNode) Drained() bool { return r.n.failover.Gate.For(logs.GateDrained) != "" }
 
-func (r rocketMQNode) Isolated(log geo.LogName) string {
-	if state := r.n.confirmations.Isolation(log); state.Refuses {
-		return state.Why
-	}
-	return ""
+func (r rocketMQNode) Started() bool {
+	return r.n.shared.Role.Settled() && (r.n.status.Open() || r.Ready() == nil)
+}
+
+func (r rocketMQNode) Refusal(region geo.Region, log *configs.Log) string {
+	return r.n.status.Availability.Refusal(region, log)
 }
 
 func (r rocketMQNode) Silent() []geo.Region { return r.n.failover.Silent() }

@@ -17,6 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/logwriter"
 	"geomq/internal/base/sys"
@@ -175,12 +176,17 @@ type gatewayEnv struct {
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
 func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reload func() (*configs.Gateway, error), log *slog.Logger) error {
 	self := admin.Gateway{Region: cfg.Region, Passthrough: cfg.TLS.Cert == ""}
-	env.self = func() admin.Gateway { return self }
+	var g *gateway.Gateway
+	env.self = func() admin.Gateway {
+		current := self
+		current.Moved = api.MovedClientsOf(g.Status())
+		return current
+	}
 	own, err := gatewayConfig(cfg, env, log)
 	if err != nil {
 		return err
 	}
-	g, err := gateway.New(own)
+	g, err = gateway.New(own)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -25,8 +26,8 @@ Exit codes:
   0  every region is safe to lose, and no problem is urgent
   1  the deployment could not be queried
   3  a region is not safe to lose, or is not known to be
-  4  all are, but a log is not open, a replica or slave has stopped replicating,
-     messages are corrupt, or a disk is full
+  4  all are, but a log refuses publishes, a replica or slave has stopped
+     replicating, messages are corrupt, or a disk is full
 
 With --watch the exit code is 0 after Ctrl-C.`,
 		Example: `  geomq status
@@ -63,6 +64,9 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if masters := masterTable(st); masters.Len() > 0 {
 		lines = append(append(lines, ""), masters.Lines(out)...)
 	}
+	if moved := movedLines(st); len(moved) > 0 {
+		lines = append(append(lines, ""), moved...)
+	}
 	if waiting := delayedLines(st); len(waiting) > 0 {
 		lines = append(append(lines, ""), waiting...)
 	}
@@ -79,6 +83,22 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	}
 	if notes := linkNotes(out, withoutHalted(st)); len(notes) > 0 {
 		lines = append(append(lines, ""), notes...)
+	}
+	return lines
+}
+
+// movedLines says where each gateway has moved clients, and why.
+func movedLines(st *admin.Status) (lines []string) {
+	for _, g := range st.Gateways {
+		if g.Moved == nil {
+			continue
+		}
+		var targets []string
+		for _, region := range slices.Sorted(maps.Keys(g.Moved.Connections)) {
+			targets = append(targets, fmt.Sprintf("%s to %s", plural(g.Moved.Connections[region], "connection"), region))
+		}
+		line := fmt.Sprintf("gateway %s of %s has moved %s: %s", g.Address, g.Region, joined(targets), g.Moved.Why)
+		lines = append(lines, term.Clean(line))
 	}
 	return lines
 }

@@ -13,6 +13,8 @@ type Close struct {
 	Cause   Cause
 	// Trip is the backend's round-trip time, or 0 if unknown.
 	Trip time.Duration
+
+	logs logSet // selects the connections if the Cause is optional
 }
 
 // Changed reports a change of a backend's state, once per change.
@@ -37,7 +39,7 @@ const (
 	CauseLapsed Cause = "lapsed"
 	// CauseDrained means that the backend is draining, shutting down, or no longer listed.
 	CauseDrained Cause = "drained"
-	// CauseUnready means that the backend is not serving its logs.
+	// CauseUnready means that the backend is not ready, or that another region serves the client's logs better.
 	CauseUnready Cause = "unready"
 	// CauseFailback means failback: a preferred region has been healthy for long enough.
 	CauseFailback Cause = "home"
@@ -58,6 +60,9 @@ const (
 
 // urgent reports whether connections are closed without waiting for messages in flight.
 func (c Cause) urgent() bool { return c == CauseDead || c == CauseFenced || c == CauseLapsed }
+
+// optional reports whether a connection could stay at its backend.
+func (c Cause) optional() bool { return c == CauseUnready || c == CauseFailback }
 
 // Causes returns all causes.
 func Causes() []Cause {

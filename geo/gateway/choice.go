@@ -23,13 +23,40 @@ type rank struct {
 
 // Choose returns the backends to try for a new connection, best first. It omits those that must not be used.
 func (m *Machine) Choose() []Backend {
-	candidates := slices.DeleteFunc(slices.Clone(m.backends), func(h *health) bool { return h.state.tier() == never })
-	slices.SortStableFunc(candidates, m.better)
+	candidates := m.route(allLogs)
 	backends := make([]Backend, len(candidates))
 	for i, h := range candidates {
 		backends[i] = h.Backend
 	}
 	return backends
+}
+
+// route is like candidates, but puts another region first if that serves the given logs better.
+func (m *Machine) route(logs logSet) []*health {
+	candidates := m.candidates()
+	if len(candidates) == 0 {
+		return nil
+	}
+	best := m.compareOffers(candidates[0], nil, logs)
+	if best == candidates[0] {
+		return candidates
+	}
+	var first, rest []*health
+	for _, h := range candidates {
+		if h.equivalent(best) {
+			first = append(first, h)
+		} else {
+			rest = append(rest, h)
+		}
+	}
+	return append(first, rest...)
+}
+
+// candidates returns the backends that may be used, best first, regardless of their logs.
+func (m *Machine) candidates() []*health {
+	candidates := slices.DeleteFunc(slices.Clone(m.backends), func(h *health) bool { return h.state.tier() == never })
+	slices.SortStableFunc(candidates, m.better)
+	return candidates
 }
 
 // better compares two backends for a new connection.

@@ -11,6 +11,9 @@ import (
 // transient.
 const retryDelay = 250 * time.Millisecond
 
+// moveRetryDelay is the pause after an attempt to move a session that has then stayed.
+const moveRetryDelay = 2 * time.Second
+
 // connectBackend connects p to a backend, waiting up to Config.Patience for one to become available.
 func (g *Gateway) connectBackend(ctx context.Context, p *session) (*backendConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.cfg.Patience+g.cfg.DialTimeout)
@@ -81,10 +84,15 @@ func (g *Gateway) reserve(p *session, tried []string, cancelDial context.CancelF
 }
 
 // reserveNext chooses a backend that has not been tried for a client that is being moved, and counts the connection.
-func (g *Gateway) reserveNext(tried []string) (Backend, bool) {
+func (g *Gateway) reserveNext(p *session, tried []string) (Backend, bool) {
 	g.mu.Lock()
-	for _, b := range g.machine.Choose() {
-		if slices.Contains(tried, b.Name) || !g.machine.acceptsPublishes(b.Name) {
+	var targets []*health
+	if from := g.backendOf(p); from != nil {
+		targets = g.machine.targets(from, p.logs())
+	}
+	for _, h := range targets {
+		b := h.Backend
+		if slices.Contains(tried, b.Name) {
 			continue
 		}
 		after := g.stepLocked(Opened{Backend: b.Name})
@@ -94,6 +102,29 @@ func (g *Gateway) reserveNext(tried []string) (Backend, bool) {
 	}
 	g.mu.Unlock()
 	return Backend{}, false
+}
+
+// keep ends the attempt to move a session, unless a reconnect would get it to a better backend. It reports whether the
+// session stays.
+func (g *Gateway) keep(p *session) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	from := g.backendOf(p)
+	if from == nil || p.isClosed() || g.machine.mayReconnect(from, p.logs()) {
+		return false
+	}
+	from.ending = max(from.ending-1, 0)
+	p.ending = false
+	p.keptUntil = time.Now().Add(moveRetryDelay)
+	return true
+}
+
+// backendOf returns a session's backend, or nil if the session has finished. The caller must hold g.mu.
+func (g *Gateway) backendOf(p *session) *health {
+	if _, registered := g.sessions[p]; !registered {
+		return nil
+	}
+	return g.machine.backend(p.backend)
 }
 
 // moved records that a session has left its backend for the one that reserveNext has chosen.

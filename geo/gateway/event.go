@@ -1,6 +1,10 @@
 package gateway
 
-import "time"
+import (
+	"time"
+
+	"geomq/internal/base/serving"
+)
 
 // Event is an input to a Machine.
 type Event interface{ event() }
@@ -44,6 +48,8 @@ type Readiness struct {
 	// Until is when the backend's write lease expires unless it is renewed, or zero if it needs none. A lease from the
 	// Directory takes precedence.
 	Until time.Time
+
+	report *serving.Report // nil if the node serves no clients, or runs 0.4.0
 }
 
 // Opened reports the start of a connection attempt. Exactly one Closed follows.
@@ -53,7 +59,9 @@ type Opened struct{ Backend string }
 type Closed struct{ Backend string }
 
 // Tick advances the time. It is sent every Options.Beat.
-type Tick struct{}
+type Tick struct {
+	connections *census // optional
+}
 
 func (Listed) event()    {}
 func (Answered) event()  {}

@@ -24,7 +24,8 @@ type Gateway struct {
 	group     sync.WaitGroup // sessions
 	closing   sync.Once
 	throttles throttleSet
-	changed   sys.Notifier // notified when a backend changes state
+	index     atomic.Pointer[logIndex] // never nil
+	changed   sys.Notifier             // notified when a backend changes state
 
 	mu          sync.Mutex // guards the fields below
 	machine     *Machine
@@ -48,11 +49,13 @@ func New(cfg Config) (*Gateway, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gateway at %s: %w", cfg.Listen, err)
 	}
-	return &Gateway{
+	g := &Gateway{
 		cfg: cfg, id: rand.Text(), listener: listener.(*net.TCPListener), dialer: dialer{timeout: cfg.DialTimeout, tls: cfg.TLS},
 		machine: NewMachine(cfg.Terms), sessions: map[*session]struct{}{}, counters: map[string]*counters{},
 		closed: map[Cause]uint64{},
-	}, nil
+	}
+	g.index.Store(newLogIndex(nil))
+	return g, nil
 }
 
 // Addr returns the host:port on which the gateway listens.
@@ -87,8 +90,34 @@ func (g *Gateway) tickLoop(ctx context.Context) {
 		for _, backend := range g.flowing() {
 			g.step(Flowed{Backend: backend})
 		}
-		g.step(Tick{})
+		g.mu.Lock()
+		after := g.stepLocked(Tick{connections: g.census()})
+		g.mu.Unlock()
+		after()
 	}
+}
+
+// census counts the sessions that may be better off at another backend. The caller must hold g.mu until the machine's
+// actions have selected their sessions.
+func (g *Gateway) census() *census {
+	counts := census{}
+	for _, h := range g.machine.backends {
+		if g.machine.mayRelocate(h) {
+			counts[h.Name] = map[logSet]int{}
+		}
+	}
+	if len(counts) == 0 {
+		return &counts
+	}
+	now := time.Now()
+	for p := range g.sessions {
+		p.counted = nil
+		if counts[p.backend] != nil && !p.ending && now.After(p.keptUntil) {
+			p.counted = new(p.logs())
+			counts[p.backend][*p.counted]++
+		}
+	}
+	return &counts
 }
 
 // flowing returns the backends that have sent data to clients since the last call.

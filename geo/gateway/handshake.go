@@ -157,7 +157,9 @@ func (s *session) forwardFirst(w *upstreamWriter) error {
 		if !w.takeTurn() { // a move must not overtake the login
 			return errEnded
 		}
-		s.tracker.Store(newTracker(original))
+		t := newTracker(original)
+		t.usage.index = &s.gateway.index
+		s.tracker.Store(t)
 	}
 	if err := forward(w, slices.Concat(line, in.rest())); err != nil {
 		return err

@@ -33,17 +33,20 @@ type health struct {
 	healthy         time.Duration // time since its last failure
 	rtt             time.Duration // smoothed, or 0 if unknown
 	ready           readiness
-	// isolation is the latest report, and connected debounces whether there is one. avoided is set if clients are better
-	// off in another region.
-	isolation Isolation
-	connected readiness
-	avoided   bool
+	answers         answerSet
+	// The next three fields are updated at each Tick. trouble is that of answers, and avoided is set if another region serves
+	// all logs better. reserve overrides a Standing of Draining; see masterIsTroubled.
+	trouble string
+	avoided bool
+	reserve bool
 	// lease is the lease expiry that the backend reported, or zero. awake is how long it has answered probes since the
 	// expiry.
 	lease time.Time
 	awake time.Duration
 
 	state State
+	// shown is the state for operators, which is StateUnready while the backend is avoided. why and since belong to it.
+	shown State
 	why   string
 	since time.Time
 
@@ -86,8 +89,7 @@ func (r *readiness) refuses() bool { return r.known && !r.accepted }
 // updateReadiness records a response from the backend's admin API.
 func (h *health) updateReadiness(e Readiness) {
 	h.ready.report(e.Ready, e.Why)
-	h.isolation = e.Isolation
-	h.connected.report(e.Isolation.Why == "", e.Isolation.Why)
+	h.answers.update(e)
 	h.lease, h.awake = e.Until, 0
 	h.stopping = e.Stopping
 }
@@ -116,13 +118,10 @@ func (h *health) advance(elapsed time.Duration, opts Options) {
 		h.idle += elapsed
 	}
 	h.ready.advance(elapsed, opts.DeadAfter)
-	h.connected.advance(elapsed, opts.DeadAfter)
+	h.answers.clock += elapsed
 	switch h.state {
 	case StateUp, StateRecovering, StateReturning, StateUnready:
 		h.healthy += elapsed
-	}
-	if h.avoided { // clients return only after Options.HomeAfter
-		h.healthy = 0
 	}
 	if h.healthy >= failureResetAfter {
 		h.failures = 0
@@ -156,7 +155,7 @@ func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 		return StateDead, h.deadReason(opts)
 	case !h.listed:
 		return StateDraining, "it is no longer listed"
-	case h.Standing == Draining:
+	case h.Standing == Draining && !h.reserve:
 		return StateDraining, orElse(h.Why, "it is being drained")
 	case h.leaving || h.stopping:
 		return StateDraining, "its server is shutting down"
@@ -166,8 +165,6 @@ func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 		return StateUnknown, "no probe has been answered yet"
 	case h.ready.refuses():
 		return StateUnready, orElse(h.ready.why, "its node is not ready")
-	case h.avoided:
-		return StateUnready, h.connected.why
 	case h.Standing == Returning:
 		return StateReturning, orElse(h.Why, "its region is still catching up")
 	case h.healthy < h.probation():
@@ -177,7 +174,7 @@ func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 	case h.silent >= max(opts.DeadAfter/2, h.rtt*5/4): // without credentials, each probe takes a whole handshake
 		return StateSuspect, "a probe is unanswered"
 	}
-	return StateUp, ""
+	return StateUp, h.trouble
 }
 
 // dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
@@ -209,22 +206,48 @@ func (h *health) probation() time.Duration {
 	return min(probation<<min(h.failures-1, 10), maxProbation)
 }
 
-// updateState re-evaluates the state and counts failures. It returns the previous state.
+// updateState re-evaluates the state and counts failures. It returns the previous shown state.
 func (h *health) updateState(now time.Time, opts Options) (from State, changed bool) {
 	to, why := h.evaluate(now, opts)
-	from = h.state
-	if isFailed(to) && !isFailed(from) && h.answeredOnce {
+	if isFailed(to) && !isFailed(h.state) && h.answeredOnce {
 		h.failures++
 	}
 	if isFailed(to) {
 		h.healthy = 0
 		h.stopping = false // it has stopped
 	}
+	h.state = to
+	if h.avoided && to.tier() < 2 {
+		to, why = StateUnready, h.trouble
+	}
+	from = h.shown
 	h.why = why
 	if to != from {
-		h.state, h.since = to, now
+		h.shown, h.since = to, now
 	}
 	return from, to != from
+}
+
+// responds reports whether the backend may take clients, although its node may not be ready.
+func (h *health) responds() bool { return h.state.tier() <= 2 }
+
+// evicts reports whether the backend's clients must leave, whatever logs they use.
+func (h *health) evicts() bool { return h.state == StateDead || h.state.tier() == never }
+
+// drained reports whether the backend itself says that its region is drained.
+func (h *health) drained() bool { return h.answers.detailed && h.answers.report.Drained }
+
+// equivalent reports whether h is as good a choice as other.
+func (h *health) equivalent(other *health) bool {
+	return h == other || (h.Region == other.Region && h.state.tier() == 0)
+}
+
+// take counts up to wanted connections as closing, within the rate limit, and returns their number.
+func (h *health) take(wanted int) int {
+	count := max(min(wanted, int(h.allowance)), 0)
+	h.allowance -= float64(count)
+	h.ending += count
+	return count
 }
 
 func isFailed(s State) bool { return s == StateDead || s == StateRefusing }

@@ -3,6 +3,9 @@ package gateway
 import (
 	"slices"
 	"time"
+
+	"geomq/geo"
+	"geomq/internal/base/serving"
 )
 
 // Machine decides where new connections go and which connections must close. It is not safe for concurrent use.
@@ -10,11 +13,15 @@ type Machine struct {
 	opts     Options
 	backends []*health // by name
 	order    []rank    // regions by round-trip time
-	last     time.Time // time of the last event
+	// reports has the last report of each region, even after its backends are no longer listed.
+	reports map[geo.Region]*serving.Report
+	last    time.Time // time of the last event
 }
 
 // NewMachine returns a Machine with no backends.
-func NewMachine(opts Options) *Machine { return &Machine{opts: opts.withDefaults()} }
+func NewMachine(opts Options) *Machine {
+	return &Machine{opts: opts.withDefaults(), reports: map[geo.Region]*serving.Report{}}
+}
 
 // Step applies an event and returns the resulting actions. now must not decrease between calls. Events about unknown
 // backends are ignored.
@@ -25,7 +32,7 @@ func (m *Machine) Step(now time.Time, event Event) []Action {
 	} else {
 		m.apply(event)
 	}
-	return m.reconcile(now)
+	return m.reconcile(now, event)
 }
 
 // advance accounts for the time since the last event. It is capped, because a suspended gateway cannot have received
@@ -51,7 +58,14 @@ func (m *Machine) apply(event Event) {
 	case Missed:
 		m.with(e.Backend, func(h *health) { h.missed = orElse(e.Why, "could not connect") })
 	case Readiness:
-		m.with(e.Backend, func(h *health) { h.updateReadiness(e) })
+		m.with(e.Backend, func(h *health) {
+			h.updateReadiness(e)
+			if e.report != nil {
+				m.reports[h.Region] = e.report
+			}
+		})
+	case Tick:
+		m.settle()
 	case Opened:
 		m.with(e.Backend, func(h *health) { h.open++ })
 	case Closed:
@@ -82,117 +96,99 @@ func (m *Machine) list(entries []Entry) {
 	for _, e := range entries {
 		h := m.backend(e.Name)
 		if h == nil {
-			h = &health{state: StateUnknown, since: m.last}
+			h = &health{state: StateUnknown, shown: StateUnknown, since: m.last}
 			m.backends = append(m.backends, h)
 		}
 		if h.NATS != e.NATS && h.NATS != "" {
-			*h = health{state: h.state, why: h.why, since: h.since, open: h.open, ending: h.ending}
+			*h = health{state: h.state, shown: h.shown, why: h.why, since: h.since, open: h.open, ending: h.ending}
 		}
 		h.Entry, h.listed = e, true
 	}
 	slices.SortFunc(m.backends, func(a, b *health) int { return compare(a.Name, b.Name) })
 }
 
-// reconcile re-evaluates every backend and returns the resulting actions.
-func (m *Machine) reconcile(now time.Time) []Action {
+// settle applies the backends' answers about their logs.
+func (m *Machine) settle() {
+	for _, h := range m.backends {
+		h.answers.settle(h.ready.latest, m.opts)
+		h.trouble = h.answers.trouble()
+	}
+	troubled := m.masterIsTroubled()
+	for _, h := range m.backends {
+		h.reserve = troubled && h.Region != m.opts.Region && h.answers.detailed && !h.drained()
+		h.avoided = h.trouble != "" && m.compareOffers(h, nil, allLogs) != h
+	}
+}
+
+// reconcile re-evaluates every backend after an event, and returns the resulting actions.
+func (m *Machine) reconcile(now time.Time, event Event) []Action {
 	var actions []Action
 	for _, h := range m.backends {
-		h.avoided = h.connected.refuses() && m.hasBetterRegion(h)
 		if from, changed := h.updateState(now, m.opts); changed {
-			actions = append(actions, Changed{Backend: h.Name, From: from, To: h.state, Why: h.why})
+			actions = append(actions, Changed{Backend: h.Name, From: from, To: h.shown, Why: h.why})
 		}
 	}
 	m.rank()
+	tick, isTick := event.(Tick)
 	for _, h := range m.backends {
-		if c, ok := m.toClose(h); ok {
-			h.ending += c.Count
-			actions = append(actions, c)
+		switch {
+		case h.evicts():
+			if c := m.evict(h); c.Count > 0 {
+				actions = append(actions, c)
+			}
+		case isTick:
+			actions = append(actions, m.relocate(h, tick.connections)...)
 		}
 	}
 	m.backends = slices.DeleteFunc(m.backends, func(h *health) bool { return !h.listed && h.open == 0 })
 	return actions
 }
 
-// hasBetterRegion reports whether another region is up, and less isolated than that of h. If all are equally isolated, as
-// after a partition between two, clients stay where they are, and can still consume and use other logs.
-func (m *Machine) hasBetterRegion(h *health) bool {
-	return slices.ContainsFunc(m.backends, func(other *health) bool {
-		available := other.Region != h.Region && other.state == StateUp && other.connected.known
-		return available && h.isolation.WorseThan(other.isolation)
-	})
-}
-
-// toClose returns how many of h's connections must close now.
-func (m *Machine) toClose(h *health) (Close, bool) {
-	cause, immediate := m.closeCause(h)
-	count := h.open - h.ending
-	if cause == "" {
+// evict returns the connections to close now at a backend that all clients must leave, and counts them as closing.
+func (m *Machine) evict(h *health) Close {
+	c := Close{Backend: h.Name, Count: h.open - h.ending, Trip: h.rtt}
+	switch {
+	case h.state == StateFenced:
+		c.Cause = CauseFenced
+	case h.state == StateLapsed:
+		c.Cause = CauseLapsed
+	case !m.hasAlternative(h):
 		h.allowance = 0 // tokens accrue only while clients are being moved
+		return Close{}
+	case h.state == StateDead:
+		c.Cause = CauseDead
+	default:
+		c.Cause = CauseDrained
+		c.Count = h.take(c.Count)
+		return c
 	}
-	if !immediate {
-		count = min(count, int(h.allowance))
-	}
-	if cause == "" || count <= 0 {
-		return Close{}, false
-	}
-	if !immediate {
-		h.allowance -= float64(count)
-	}
-	return Close{Backend: h.Name, Count: count, Cause: cause, Trip: h.rtt}, true
+	h.ending = h.open
+	return c
 }
 
-// closeCause returns why h's connections must close, or "" if they may stay, and whether all must close at once.
-func (m *Machine) closeCause(h *health) (cause Cause, immediate bool) {
-	switch h.state {
-	case StateFenced:
-		return CauseFenced, true
-	case StateLapsed:
-		return CauseLapsed, true
-	}
-	if !m.hasAlternative(h) {
-		return "", false
-	}
-	switch h.state {
-	case StateDead:
-		return CauseDead, true
-	case StateDraining:
-		return CauseDrained, false
-	case StateUnready:
-		return CauseUnready, false
-	}
-	if m.shouldFailBack(h) {
-		return CauseFailback, false
-	}
-	return "", false
-}
-
-// hasAlternative reports whether another backend can take h's clients. If all backends stalled together, as on an
-// overloaded machine, the first to recover takes no clients until the others have had time to answer too. A region
-// that is catching up takes only the clients of an unready backend, which rejects their publishes.
+// hasAlternative reports whether another backend can take h's clients.
 func (m *Machine) hasAlternative(h *health) bool {
-	return slices.ContainsFunc(m.backends, func(other *health) bool {
-		if other == h {
-			return false
-		}
-		stable := other.healthy >= m.opts.DeadAfter
-		switch other.state {
-		case StateUp:
-			return true
-		case StateRecovering:
-			return stable
-		case StateReturning:
-			return stable && h.state == StateUnready
-		}
-		return false
-	})
+	return slices.ContainsFunc(m.backends, func(other *health) bool { return m.canReplace(other, h) })
 }
 
-// shouldFailBack reports whether a more preferred region has been healthy long enough to take h's clients. Round-trip
-// times are ignored, because they vary and would make clients flap.
-func (m *Machine) shouldFailBack(h *health) bool {
-	return !m.opts.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other.state == StateUp && other.healthy >= m.opts.HomeAfter && m.comparePreference(other, h) < 0
-	})
+// canReplace reports whether other can take h's clients. If all backends stalled together, as on an overloaded machine,
+// the first to recover takes no clients until the others have had time to answer too.
+func (m *Machine) canReplace(other, h *health) bool {
+	if other == h {
+		return false
+	}
+	stable := other.healthy >= m.opts.DeadAfter
+	switch other.state {
+	case StateUp:
+		return true
+	case StateRecovering:
+		return stable
+	case StateReturning: // it is catching up, but accepts the publishes that h rejects
+		return stable && h.state == StateUnready
+	case StateUnready: // some of its logs may work
+		return stable && h.state == StateDead && other.Region != h.Region && other.answers.detailed
+	}
+	return false
 }
 
 // movable returns how many connections could be moved away from a backend, and from its region. It reports whether the
@@ -212,12 +208,6 @@ func (m *Machine) movable(name string) (atBackend, inRegion int, moving bool) {
 		}
 	}
 	return atBackend, inRegion, h.state == StateDraining && (atBackend > 0 || inRegion > 0)
-}
-
-// acceptsPublishes reports whether a backend is considered able to serve clients.
-func (m *Machine) acceptsPublishes(name string) bool {
-	h := m.backend(name)
-	return h != nil && h.state.tier() < 2
 }
 
 // Serves reports whether any backend is considered able to serve clients.

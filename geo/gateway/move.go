@@ -35,7 +35,7 @@ var errUnreadable = errors.New("its TLS is passed through, or it has not logged 
 // leave moves the client to another backend. If that is not possible, it closes the connection gracefully.
 func (s *session) leave(cause Cause, rtt time.Duration) {
 	err := s.move(cause)
-	if err == nil {
+	if err == nil || (cause.optional() && s.gateway.keep(s)) {
 		return
 	}
 	if !errors.Is(err, errUnreadable) { // which applies to every client
@@ -87,7 +87,7 @@ func (s *session) connectNext(t *tracker) (*backendConn, error) {
 	tried := []string{s.current().backend.Name}
 	err := errNoBackend
 	for !s.isClosed() {
-		b, ok := g.reserveNext(tried)
+		b, ok := g.reserveNext(s, tried)
 		if !ok {
 			break
 		}

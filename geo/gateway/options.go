@@ -34,3 +34,11 @@ func (t Options) withDefaults() Options {
 	t.Beat = cmp.Or(t.Beat, 250*time.Millisecond)
 	return t
 }
+
+// home returns the most preferred region, or "".
+func (t Options) home() geo.Region {
+	if t.Region == "" && len(t.Prefer) > 0 {
+		return t.Prefer[0]
+	}
+	return t.Region
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/geo/certs"
+	"geomq/internal/base/serving"
 	"geomq/internal/base/sys"
 )
 
@@ -34,16 +35,20 @@ func (g *Gateway) watchReady(ctx context.Context, b Backend, report func(Event))
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	defer client.CloseIdleConnections()
-	address := strings.TrimSuffix(b.Admin, "/") + "/readyz"
+	poller := readyPoller{client: client, address: strings.TrimSuffix(b.Admin, "/") + "/readyz"}
 	every := readyInterval
 	for ctx.Err() == nil {
 		clients, moving := g.clientsReport(b.Name)
-		if event, reported, ok := checkReady(ctx, client, address, clients); ok {
+		previous := poller.version
+		if event, reported, ok := poller.check(ctx, clients); ok {
 			event.Backend, every = b.Name, readyInterval
 			if !event.Until.IsZero() {
 				every = min(readyInterval, max(time.Until(event.Until)/4, readyInterval/10)) // poll again before the lease expires
 			}
 			report(event)
+			if poller.version != previous {
+				g.indexLogs()
+			}
 			g.throttles.update(b, reported, time.Now())
 		}
 		if _, movingNow := g.clientsReport(b.Name); moving || movingNow {
@@ -54,30 +59,71 @@ func (g *Gateway) watchReady(ctx context.Context, b Backend, report func(Event))
 	}
 }
 
-func checkReady(ctx context.Context, client *http.Client, address, clients string) (event Readiness, reported []Throttle, ok bool) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
-	if err != nil {
-		return event, nil, false
-	}
-	request.Header.Set(clientsHeader, clients)
+// indexLogs lets sessions recognise the logs of all reports.
+func (g *Gateway) indexLogs() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.index.Store(newLogIndex(g.machine.reports))
+}
+
+// readyPoller requests the readiness of one backend, and its report whenever that has changed.
+type readyPoller struct {
+	client  *http.Client
+	address string
+	report  *serving.Report
+	version string // of report
+}
+
+func (p *readyPoller) check(ctx context.Context, clients string) (event Readiness, reported []Throttle, ok bool) {
 	sentAt := time.Now()
-	response, err := client.Do(request)
-	if err != nil {
-		return event, nil, false
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize))
+	response, text, err := p.get(ctx, "", http.Header{clientsHeader: {clients}})
 	if err != nil {
 		return event, nil, false
 	}
 	switch response.StatusCode {
 	case http.StatusOK:
 		event = Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt), Isolation: parseIsolation(response.Header)}
-		return event, parseThrottles(response.Header), true
+		reported = parseThrottles(response.Header)
 	case http.StatusServiceUnavailable:
-		return Readiness{Why: "its node is not ready: " + reason(text), Stopping: response.Header.Get(stoppingHeader) != ""}, nil, true
+		event = Readiness{Why: "its node is not ready: " + reason(text), Stopping: response.Header.Get(stoppingHeader) != ""}
+	default:
+		return event, nil, false
 	}
-	return event, nil, false
+	if version := response.Header.Get(serving.VersionHeader); version != "" {
+		p.refresh(ctx, version)
+		event.report = p.report
+	}
+	return event, reported, true
+}
+
+// refresh fetches the report unless it has that version. After a failure, the previous one applies until the next check.
+func (p *readyPoller) refresh(ctx context.Context, version string) {
+	if version == p.version {
+		return
+	}
+	response, text, err := p.get(ctx, "?"+serving.Parameter+"=true", http.Header{})
+	var report serving.Report
+	if err != nil || response.StatusCode != http.StatusOK || json.Unmarshal(text, &report) != nil {
+		return
+	}
+	p.report = &report
+	p.version = response.Header.Get(serving.VersionHeader)
+}
+
+// get returns a response, whose body it has read and closed.
+func (p *readyPoller) get(ctx context.Context, query string, header http.Header) (*http.Response, []byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.address+query, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	request.Header = header
+	response, err := p.client.Do(request)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize))
+	return response, text, err
 }
 
 // leaseExpiry returns when the lease in a response expires, or zero if there is none. It counts from the time of the

@@ -28,6 +28,9 @@ type session struct {
 	backend    string
 	ending     bool
 	cancelDial context.CancelFunc
+	// These are guarded by Gateway.mu too. A census skips the session until keptUntil, and sets counted to its logs otherwise.
+	keptUntil time.Time
+	counted   *logSet
 
 	// lastTraffic is when data was last forwarded. It is updated only while tracker is nil.
 	lastTraffic atomic.Pointer[time.Time]

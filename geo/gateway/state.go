@@ -10,7 +10,8 @@ const (
 	StateUp State = "up"
 	// StateSuspect means that the last probe or connection attempt failed.
 	StateSuspect State = "doubtful"
-	// StateUnready means that its server responds, but its node reports that it is not ready.
+	// StateUnready means that its server responds, but its node reports that it is not ready, or another
+	// region serves its logs better.
 	StateUnready State = "unready"
 	// StateReturning means that it is healthy, but its region is still catching up.
 	StateReturning State = "returning"

@@ -57,7 +57,7 @@ func (g *Gateway) Status() Status {
 	for _, h := range g.machine.backends {
 		f := g.count(h.Name)
 		st.Backends = append(st.Backends, BackendStatus{
-			Name: h.Name, Region: h.Region, NATS: h.NATS, Admin: h.Admin, State: h.state, Why: h.why, Since: h.since,
+			Name: h.Name, Region: h.Region, NATS: h.NATS, Admin: h.Admin, State: h.shown, Why: h.why, Since: h.since,
 			RoundTrip: float64(h.rtt.Microseconds()) / 1000, Connections: h.open, Opened: f.opened, DialFailures: f.failed,
 			Received: f.received.Load(), Sent: f.sent.Load(), Closed: maps.Clone(f.closed), Became: maps.Clone(f.became),
 		})

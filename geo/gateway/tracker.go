@@ -35,6 +35,7 @@ type tracker struct {
 	fromBackend   framer
 	sawPong       bool // the backend has answered a PING
 	requests      requestSet
+	usage         usage
 	subscriptions map[string]*subscription // by the client's ID for them
 	bySubject     map[string]*subscription // the latest one for each subject
 	// readers are keyed by pushKey, by "STREAM.NAME", or by "STREAM" if the server chooses a pull consumer's name.
@@ -258,6 +259,9 @@ func (t *tracker) noteRequest(subject, reply []byte) {
 type clientObserver struct{ *tracker }
 
 func (t clientObserver) operation(op op, args [][]byte) {
+	if len(args) > 0 && (op == opPub || op == opHPub || op == opSub) {
+		t.usage.note(args[0])
+	}
 	switch {
 	case op == opPub && len(args) == 3, op == opHPub && len(args) == 4:
 		t.noteRequest(args[0], args[1])

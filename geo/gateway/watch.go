@@ -142,6 +142,9 @@ func (g *Gateway) closeSessions(c Close) []func() {
 		if p.backend != c.Backend || p.ending {
 			continue
 		}
+		if c.Cause.optional() && (p.counted == nil || *p.counted != c.logs) {
+			continue
+		}
 		left--
 		p.ending = true
 		if p.cancelDial != nil {
@@ -186,7 +189,7 @@ func (g *Gateway) logChange(c Changed) {
 	case StateRecovering:
 		text = "backend is responding again; it gets clients once it has been stable for a while"
 	case StateUnready:
-		level, text = slog.LevelWarn, "backend is not serving its logs; moving clients: run geomq status on that node"
+		level, text = slog.LevelWarn, "backend is not serving all its logs; moving the clients that another backend serves better: run geomq status on that node"
 	case StateReturning:
 		text = "backend's region must catch up before it gets new clients"
 	case StateRefusing:

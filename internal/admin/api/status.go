@@ -60,6 +60,8 @@ type Status struct {
 	// Gateways lists the nodes' gateways, and the standalone ones that have polled a node within the last hour.
 	Gateways     []Gateway     `json:"gateways,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
+	// Refusals lists the logs whose publishes fail in a region that is otherwise working.
+	Refusals []Refusal `json:"refusals,omitempty"`
 	// Findings are problems that the nodes reported. Verdict.Troubles includes them.
 	Findings []Problem `json:"findings,omitempty"`
 	// LossAccepted is the time of the newest loss.accepted event that the node knows, or zero. It is used only for metrics.

@@ -3,6 +3,7 @@ package apiclient
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"log/slog"
 	"net/url"
 	"slices"
@@ -189,8 +190,13 @@ func distinct(texts []string) []string {
 
 // gatewayQuery returns the parameters with which a standalone gateway registers whenever it polls a node.
 func gatewayQuery(g api.Gateway) url.Values {
-	return url.Values{
+	query := url.Values{
 		"gateway": {g.Address}, "gateway_region": {string(g.Region)}, "gateway_passthrough": {strconv.FormatBool(g.Passthrough)},
 		"gateway_issuer": {g.Authorities.Issuer}, "gateway_trusted": {g.Authorities.Trusted},
 	}
+	if g.Moved != nil {
+		moved, _ := json.Marshal(g.Moved) // plain data
+		query.Set("gateway_moved", string(moved))
+	}
+	return query
 }

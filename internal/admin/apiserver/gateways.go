@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"encoding/json"
 	"maps"
 	"net"
 	"net/http"
@@ -17,6 +18,8 @@ import (
 const (
 	// gatewayRetention is how long a node remembers a standalone gateway that has stopped polling it.
 	gatewayRetention = time.Hour
+	// movedRetention is how long its report of moved clients is shown.
+	movedRetention = 10 * time.Second
 	// maxGateways limits the standalone gateways that a node remembers.
 	maxGateways = 1000
 )
@@ -25,6 +28,7 @@ const (
 func gatewayOf(r *http.Request, nodeHost string) (api.Gateway, bool) {
 	const maxAddress = 300
 	const maxAuthorities = 400
+	const maxMoved = 8000
 	query := r.URL.Query()
 	g := api.Gateway{Address: query.Get("gateway"), Host: hostOf(r.RemoteAddr), Passthrough: query.Get("gateway_passthrough") == "true"}
 	if _, _, err := net.SplitHostPort(g.Address); err != nil || len(g.Address) > maxAddress {
@@ -37,6 +41,10 @@ func gatewayOf(r *http.Request, nodeHost string) (api.Gateway, bool) {
 	g.Region, _ = geo.ParseRegion(query.Get("gateway_region")) // a gateway need not have a region
 	if issuer, trusted := query.Get("gateway_issuer"), query.Get("gateway_trusted"); len(issuer)+len(trusted) <= maxAuthorities {
 		g.Authorities = certs.Authorities{Issuer: issuer, Trusted: trusted}
+	}
+	var moved api.MovedClients
+	if text := query.Get("gateway_moved"); len(text) <= maxMoved && json.Unmarshal([]byte(text), &moved) == nil {
+		g.Moved = &moved
 	}
 	return g, true
 }
@@ -53,21 +61,25 @@ func dialAddress(listen, host string) string {
 // gatewayRegistry remembers the standalone gateways that poll this node. The zero value is ready to use.
 type gatewayRegistry struct {
 	mu   sync.Mutex
-	seen map[api.Gateway]time.Time // time of the last poll
+	seen map[string]registration // by assess.GatewayKey
+}
+
+// registration is a gateway's last poll.
+type registration struct {
+	api.Gateway
+	at time.Time
 }
 
 func (r *gatewayRegistry) register(g api.Gateway, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == nil {
-		r.seen = map[api.Gateway]time.Time{}
+		r.seen = map[string]registration{}
 	}
 	r.expire(now)
-	if _, known := r.seen[g]; !known { // it may have reloaded its CAs
-		maps.DeleteFunc(r.seen, func(earlier api.Gateway, _ time.Time) bool { return assess.GatewayKey(earlier) == assess.GatewayKey(g) })
-	}
-	if _, known := r.seen[g]; known || len(r.seen) < maxGateways {
-		r.seen[g] = now
+	key := assess.GatewayKey(g)
+	if _, known := r.seen[key]; known || len(r.seen) < maxGateways {
+		r.seen[key] = registration{g, now}
 	}
 }
 
@@ -76,16 +88,19 @@ func (r *gatewayRegistry) list(now time.Time) []api.Gateway {
 	defer r.mu.Unlock()
 	r.expire(now)
 	var all []api.Gateway
-	for g, seen := range r.seen {
-		g.SilentSeconds = now.Sub(seen).Seconds()
-		all = append(all, g)
+	for _, g := range r.seen {
+		g.SilentSeconds = now.Sub(g.at).Seconds()
+		if now.Sub(g.at) > movedRetention {
+			g.Moved = nil
+		}
+		all = append(all, g.Gateway)
 	}
 	return all
 }
 
 // expire forgets the gateways that have been silent for gatewayRetention. The caller must hold r.mu.
 func (r *gatewayRegistry) expire(now time.Time) {
-	maps.DeleteFunc(r.seen, func(_ api.Gateway, seen time.Time) bool { return now.Sub(seen) > gatewayRetention })
+	maps.DeleteFunc(r.seen, func(_ string, g registration) bool { return now.Sub(g.at) > gatewayRetention })
 }
 
 // knownGateways returns the node's own gateway, and the standalone gateways that poll it.
@@ -95,7 +110,8 @@ func (s *Server) knownGateways(st *api.Status) []api.Gateway {
 		return assess.DedupeGateways(all)
 	}
 	if host := s.ownHost(); host != "" {
-		all = append(all, api.Gateway{Address: dialAddress(s.cfg.Gateway().Listen, host), Host: host, Region: st.Region, Node: st.Node})
+		own := s.cfg.Gateway()
+		all = append(all, api.Gateway{Address: dialAddress(own.Listen, host), Host: host, Region: st.Region, Node: st.Node, Moved: api.MovedClientsOf(own)})
 	}
 	return assess.DedupeGateways(all)
 }

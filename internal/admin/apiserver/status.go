@@ -10,17 +10,27 @@ import (
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
+	"geomq/internal/base/serving"
 )
 
 func serveHealth(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }
 
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Get(serving.Parameter) == "true" {
+		s.serveReport(w)
+		return
+	}
 	if s.cfg.Clients != nil && s.cfg.Clients.Exchange(r.Header, w.Header()) {
 		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, "it is shutting down")
 		return
 	}
 	left, elected := s.cfg.Backend.Lease() // read first, so that Ready detects an expiry in between
-	if err := s.cfg.Backend.Ready(); err != nil {
+	err := s.cfg.Backend.Ready()
+	report, isolation := s.report(err == nil)
+	if report != nil {
+		w.Header().Set(serving.VersionHeader, report.Version())
+	}
+	if err != nil {
 		if r.URL.Query().Get("gateway") == "true" && s.cfg.Gateway != nil && failedOver(s.cfg.Gateway()) {
 			io.WriteString(w, "ready: the gateway sends clients to another region\n")
 			return
@@ -31,13 +41,32 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	for _, throttle := range s.cfg.Backend.Brakes() {
 		w.Header().Add(gateway.ThrottleHeader, throttle.String())
 	}
-	if s.cfg.Isolation != nil {
-		s.cfg.Isolation().AddTo(w.Header())
-	}
+	isolation.AddTo(w.Header())
 	if elected {
 		w.Header().Set(gateway.LeaseHeader, left.String())
 	}
 	io.WriteString(w, "ready\n")
+}
+
+// serveReport responds with the node's answer for each log.
+func (s *Server) serveReport(w http.ResponseWriter) {
+	report, _ := s.report(s.cfg.Backend.Ready() == nil)
+	if report == nil {
+		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, "the node serves no clients; /readyz has the reason")
+		return
+	}
+	w.Header().Set(serving.VersionHeader, report.Version())
+	api.WriteJSON(w, http.StatusOK, report)
+}
+
+func (s *Server) report(ready bool) (report *serving.Report, isolation gateway.Isolation) {
+	if reporter, ok := s.cfg.Backend.(api.LogReporter); ok {
+		report, isolation = reporter.Report(ready)
+	}
+	if s.cfg.Isolation != nil {
+		isolation = s.cfg.Isolation()
+	}
+	return report, isolation
 }
 
 // failedOver reports whether a gateway serves clients although no broker of its own region does. While one does, or

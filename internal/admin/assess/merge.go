@@ -34,6 +34,7 @@ func Merge(own api.Status, peers []api.Node, responses []Response) api.Status {
 	out.Problems = slices.Clone(own.Problems)
 	out.Disks = slices.Clone(own.Disks)
 	out.Findings = slices.Clone(own.Findings)
+	out.Refusals = slices.Clone(own.Refusals)
 	out.Drains = slices.Clone(own.Drains)
 	out.Twins = slices.Clone(own.Twins)
 	out.Certificates = slices.Clone(own.Certificates)
@@ -160,6 +161,12 @@ func mergePeer(s *api.Status, response Response) {
 	for _, t := range response.Status.Findings {
 		if t.Region == response.Node.Region && !slices.Contains(s.Findings, t) {
 			s.Findings = append(s.Findings, t)
+		}
+	}
+	for _, r := range response.Status.Refusals {
+		known := slices.ContainsFunc(s.Refusals, func(other api.Refusal) bool { return other.Region == r.Region && other.Log == r.Log })
+		if r.Region == response.Node.Region && !known {
+			s.Refusals = append(s.Refusals, r)
 		}
 	}
 	mergeClientStreams(s, response.Node.Region, response.Status.Own)

@@ -51,6 +51,7 @@ func findProblems(s api.Status) []api.Problem {
 	all = append(all, retiredLogs(&s)...)
 	all = append(all, bucketProblems(&s)...)
 	all = append(all, subjectProblems(&s)...)
+	all = append(all, refusalProblems(&s, all)...)
 	slices.SortStableFunc(all, func(a, b api.Problem) int {
 		switch {
 		case a.Grave == b.Grave:
@@ -60,6 +61,24 @@ func findProblems(s api.Status) []api.Problem {
 		}
 		return 1
 	})
+	return all
+}
+
+// refusalProblems reports the logs that refuse publishes, unless a known problem gives the details.
+func refusalProblems(s *api.Status, known []api.Problem) (all []api.Problem) {
+	for _, r := range s.Refusals {
+		explained := slices.ContainsFunc(known, func(p api.Problem) bool {
+			id, _ := geo.ParseCommitLog(p.Log) // zero unless p is about a log
+			return p.Grave && p.Region == r.Region && id.Origin == r.Region && id.Log == r.Log
+		})
+		if explained {
+			continue
+		}
+		all = append(all, api.Problem{
+			Kind: api.ProblemRefusing, Grave: true, Region: r.Region, Log: fmt.Sprintf("%s@%s", r.Log, r.Region),
+			Text: fmt.Sprintf("%s refuses publishes in %s, because %s; if a link lags, geomq link explain shows why", r.Log, r.Region, r.Why),
+		})
+	}
 	return all
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/jserr"
 	"geomq/internal/base/sys"
@@ -169,20 +168,4 @@ func (q *queue) expectReplicas() {
 func (q *queue) holdsOlderThan(limit time.Time) (holds bool) {
 	q.inspect(func(t *tracker, _ time.Time) { holds = len(t.held) > 0 && t.held[0].at.Before(limit) })
 	return holds
-}
-
-// isolation reports whether the queue has links to too few regions.
-func (q *queue) isolation() (state gateway.Isolation) {
-	q.inspect(func(t *tracker, now time.Time) {
-		if !t.holder || t.outage(now) != unreachable {
-			return
-		}
-		state.Refuses = !t.allowsAsync(now)
-		effect := "has no RPO 0"
-		if state.Refuses {
-			effect = "refuses publishes"
-		}
-		state.Why = fmt.Sprintf("%s %s, because %s", q.id.Log, effect, t.explain(unreachable, now))
-	})
-	return state
 }

@@ -16,8 +16,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/serving"
 	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/mirror"
@@ -119,7 +119,6 @@ func (s *Service) configure(q *queue) {
 	next := policy{
 		Confirm: log.Confirm,
 		others:  slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == s.region }),
-		holder:  slices.Contains(log.Regions, s.region),
 		flush:   log.Flush == configs.FlushSync,
 		silence: max(missedHeartbeats*s.Configured.Link.Heartbeat, time.Second),
 	}
@@ -277,27 +276,20 @@ func (s *Service) Flush() {
 	}
 }
 
-// Isolation reports whether a log has links to too few regions. An empty name selects the log that is affected most. A
-// single queue without links, such as a former one, does not count.
-func (s *Service) Isolation(name geo.LogName) (worst gateway.Isolation) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var byLog map[geo.LogName]gateway.Isolation // that of its least affected queue
-	for id, q := range s.queues {
-		if !q.Enabled() || (name != "" && id.Log != name) {
-			continue
-		}
-		if byLog == nil {
-			byLog = map[geo.LogName]gateway.Isolation{}
-		}
-		if known, seen := byLog[id.Log]; !seen || known.Why != "" {
-			byLog[id.Log] = q.isolation()
-		}
+// State reports whether other regions confirm the messages of one of this region's CommitLogs.
+func (s *Service) State(id geo.CommitLog) (state serving.Confirmation) {
+	q := s.find(id)
+	if q == nil || !q.Enabled() {
+		return state
 	}
-	for _, state := range byLog {
-		if state.WorseThan(worst) {
-			worst = state
+	q.inspect(func(t *tracker, now time.Time) {
+		state.Async = t.allowsAsync(now)
+		switch {
+		case t.outage(now) == unreachable:
+			state.Unreachable = t.explain(unreachable, now)
+		case t.isSlow(now):
+			state.Slow = fmt.Sprintf("other regions keep taking longer than %s to confirm its messages", t.Timeout)
 		}
-	}
-	return worst
+	})
+	return state
 }

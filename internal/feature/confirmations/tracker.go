@@ -17,8 +17,6 @@ const maxHeldBytes = 16 << 20
 type policy struct {
 	configs.Confirm
 	others []geo.Region // the regions that may confirm
-	// holder is false once this region no longer holds the log.
-	holder bool
 	// flush is set if a replica counts only if it syncs its entries to disk.
 	flush bool
 	// silence is how long a replica's report counts. The replica may have lost its disk since.
@@ -81,6 +79,9 @@ type tracker struct {
 	heldBytes int
 	// acknowledged is the highest offset that a confirmation has released, and overdue the highest that has timed out.
 	acknowledged, overdue geo.Offset
+	// lagBegan and lagSeen are the first and the last time at which replicas were lagging, without a longer pause than
+	// lagMemory in between.
+	lagBegan, lagSeen time.Time
 }
 
 // counts reports whether a region's replica can confirm messages.
@@ -208,8 +209,23 @@ func (t *tracker) advance(now time.Time) (released, expired []heldAck) {
 	if len(expired) > 0 {
 		t.timedOutAt = now
 	}
+	if t.outage(now) == lagging {
+		if now.Sub(t.lagSeen) > t.lagMemory() {
+			t.lagBegan = now
+		}
+		t.lagSeen = now
+	}
 	return released, expired
 }
+
+// isSlow reports whether the replicas lag persistently. Behind a link that is too slow, a log alternates between refusing
+// messages, and storing messages that will time out. Most publishes fail in both phases.
+func (t *tracker) isSlow(now time.Time) bool {
+	return now.Sub(t.lagSeen) <= t.lagMemory() && t.lagSeen.Sub(t.lagBegan) >= t.Timeout
+}
+
+// lagMemory is the time in which producers retry, and their messages time out again.
+func (t *tracker) lagMemory() time.Duration { return 2*t.Timeout + time.Second }
 
 // holdLimit returns how long an acknowledgement is held. If the log may continue asynchronously, its leader needs time to
 // record that after the first timeout, and producers should not fail meanwhile.

@@ -189,3 +189,30 @@ func TestGroupsReceiveConfirmedMessagesAndWaitForACatchUpAfterAnOutage(t *testin
 		confirm(4, 4, false)
 	}
 }
+
+func TestLogIsSlowWhileConfirmationsKeepTimingOut(t *testing.T) {
+	tr := newTracker(1, configs.FallbackRefuse)
+	now := start
+	// publish confirms an offset after a delay, and reports whether the log is slow then.
+	publish := func(offset geo.Offset, delay time.Duration) bool {
+		tr.hold(broker.HeldAck{Offset: offset}, now)
+		for end := now.Add(delay); now.Before(end); now = now.Add(100 * time.Millisecond) {
+			tr.observe(report{region: "eu-west", last: offset - 1}, now)
+			tr.advance(now)
+		}
+		tr.observe(report{region: "eu-west", last: offset}, now)
+		tr.advance(now)
+		return tr.isSlow(now)
+	}
+	late := tr.Timeout + time.Second
+	if publish(1, late) {
+		t.Error("one late confirmation has made the log slow")
+	}
+	if !publish(2, late) || tr.admit(now) != noObstacle {
+		t.Error("between two refusals, the log must be slow and still admit messages")
+	}
+	now = now.Add(tr.lagMemory())
+	if publish(3, time.Second) || publish(4, late) {
+		t.Error("the log is still slow after it has recovered")
+	}
+}

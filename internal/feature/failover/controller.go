@@ -35,13 +35,22 @@ const (
 // Deps are the dependencies of a Controller.
 type Deps struct {
 	*service.Shared
-	Settings  Settings
-	Workers   Workers
-	Readiness logs.Readiness
-	Restart   Restarter
-	Decisions *Decisions
-	Registry  *Registry
-	Clients   *gateway.Clients
+	Settings     Settings
+	Workers      Workers
+	Readiness    logs.Readiness
+	Restart      Restarter
+	Decisions    *Decisions
+	Registry     *Registry
+	Clients      *gateway.Clients
+	Availability Availability
+}
+
+// Availability knows which logs each region refuses. Heartbeats pass the result of Refused to the other regions' Observe.
+type Availability interface {
+	Refused() []geo.LogName
+	Observe(geo.Region, []geo.LogName)
+	// Regression names a log that a region refuses although the local one does not, or returns "".
+	Regression(geo.Region) string
 }
 
 // Settings provides the node's running configuration.

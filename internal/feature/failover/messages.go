@@ -27,6 +27,8 @@ type Message struct {
 	Observation *states.HealthReport `json:"sight,omitempty"`
 	// Stall describes the sender's disk while it does not complete writes.
 	Stall string `json:"stall,omitempty"`
+	// Refused lists the logs whose publishes the sender's region refuses. It is nil if the sender does not know them.
+	Refused []geo.LogName `json:"refused,omitzero"`
 	// Decisions are those that the sender knows. The control logs carry them too, but their replicas may lag.
 	Decisions states.Table `json:"decisions,omitempty"`
 	// Gone informs a region that it was removed from the deployment.
@@ -39,7 +41,7 @@ type Message struct {
 // heartbeat periodically exchanges views with another region.
 func (c *Controller) heartbeat(ctx context.Context, to geo.Region) {
 	for {
-		c.send(ctx, to, Message{Observation: c.observation(), Stall: c.Stall.Reason()})
+		c.send(ctx, to, Message{Observation: c.observation(), Stall: c.Stall.Reason(), Refused: c.Availability.Refused()})
 		if !sys.Sleep(ctx, heartbeatInterval) {
 			return
 		}
@@ -90,6 +92,7 @@ func (c *Controller) Handle(text []byte, handleGroups func([]byte) []byte) (answ
 	m := c.NewMessage()
 	m.Observation, m.Groups = c.observation(), groups
 	m.Stall = c.Stall.Reason()
+	m.Refused = c.Availability.Refused()
 	m.Gone = c.gone(c.receive(received))
 	answer, _ = json.Marshal(m) // cannot fail
 	return answer
@@ -122,6 +125,7 @@ func (c *Controller) receive(m Message) (from geo.Region) {
 	if m.Observation != nil {
 		c.evaluator.step(states.Reported{From: m.Region, Sight: *m.Observation})
 		c.stalls.observe(m)
+		c.Availability.Observe(m.Region, m.Refused)
 	}
 	if len(m.Vote) > 0 {
 		if l, err := decodeVoteMessage(m.Vote); err == nil && l.From == vote.PeerID(m.Region) {

@@ -44,6 +44,7 @@ func (rec *recovery) show(decision machine.Decision) {
 			return
 		}
 		s.Recovery = &shown
+		s.New = rec.machine.IsNew()
 	})
 }
 

@@ -94,7 +94,12 @@ func (n nameServer) brokers(req *request, name string, home geo.Region) ([]broke
 			queues[region] = max(n.node.Spread(t.log, region).Queues, 1)
 		}
 	}
-	route := n.server.routes.listeners().brokers(queues, n.node.States(), home)
+	route := n.server.routes.listeners().brokers(queues, n.node.States(), home, func(serving geo.Region) geo.Region {
+		if t.name == "" || t.isDeadLetters() {
+			return serving
+		}
+		return acceptingRegion(n.node, serving, &t.log, true)
+	})
 	if t.name == "" {
 		return route, nil
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/states"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/rocketmq/remoting"
 )
@@ -41,58 +39,6 @@ const (
 	// maxForwardBytes limits a request with several messages. It shares its connection with the regions' heartbeats.
 	maxForwardBytes = 512 << 10
 )
-
-// destination returns the region that must store the messages for origin's broker, or "" if they must wait.
-func (s *Server) destination(origin geo.Region, log configs.Log) geo.Region {
-	node := s.cfg.Node
-	decided := node.States()
-	// The client still has the route from before origin's failback. Stored here, its messages would have no order with
-	// those that it sends to origin after its next refresh.
-	if origin != s.region && decided.Of(origin).State == states.Up {
-		return origin
-	}
-	serving := decided.ServingRegion(s.region, log.Regions)
-	decision := decided.Of(serving)
-	if decision.State != states.Draining {
-		return serving
-	}
-	if serving == s.region && !node.Drained() { // a drain moves other clients before it closes the logs
-		return serving
-	}
-	if s.drain.elapsed(decision) < drainHold {
-		return ""
-	}
-	for _, next := range slices.Concat([]geo.Region{node.Successor(serving)}, slices.Sorted(slices.Values(log.Regions))) {
-		if slices.Contains(log.Regions, next) && decided.Of(next).State == states.Up {
-			return next
-		}
-	}
-	return serving // no other region has the log
-}
-
-// drainTimer measures how long sends have been waiting for a drain. The zero value is ready to use.
-type drainTimer struct {
-	mu    sync.Mutex
-	began map[geo.Region]drainStart
-}
-
-type drainStart struct {
-	term uint64
-	at   time.Time
-}
-
-// elapsed returns the time since its first call for a decision.
-func (d *drainTimer) elapsed(decision states.Decision) time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.began == nil {
-		d.began = map[geo.Region]drainStart{}
-	}
-	if d.began[decision.Region].term != decision.Term {
-		d.began[decision.Region] = drainStart{decision.Term, time.Now()}
-	}
-	return time.Since(d.began[decision.Region].at)
-}
 
 // logNamed returns a configured log, or the zero value.
 func (s *Server) logNamed(name geo.LogName) configs.Log {
@@ -125,8 +71,9 @@ func (r sendResult) ack() client.Ack {
 // because a one-way send must not be abandoned when its client leaves.
 func (s *session) store(log configs.Log, messages []client.Message, done func([]sendResult)) {
 	server := s.server
-	if why := server.cfg.Node.Isolated(log.Name); why != "" { // the producer would retry, and use up the client's time for other brokers
-		done(slices.Repeat([]sendResult{{Code: remoting.Unavailable, Reason: why}}, len(messages)))
+	if why := refusal(server.cfg.Node, server.region, &log); why != "" { // the producer would retry, and use up the client's time for other brokers
+		refused := sendResult{Code: remoting.Unavailable, Reason: why, Retry: server.destination(server.region, log) != server.region}
+		done(slices.Repeat([]sendResult{refused}, len(messages)))
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), sendTimeout)
@@ -285,7 +232,7 @@ func (s *session) storeDeadLetter(ctx context.Context, letter deadLetter) error 
 	id, _ := geo.ParseCommitLog(letter.Stream) // a group has parts only on logs
 	log := s.server.logNamed(id.Log.Base())
 	for {
-		to := s.server.destination(s.server.region, log)
+		to := s.server.servingRegion(s.server.region, log)
 		if to == s.server.region {
 			return s.requestDeadLetter(ctx, letter)
 		}
@@ -327,7 +274,7 @@ func (s *Server) serveForwarded(ctx context.Context, data []byte) ([]sendResult,
 	if !slices.Contains(log.Regions, s.region) {
 		return nil, fmt.Errorf("%s has no log %s", s.region, request.Log)
 	}
-	if s.destination(s.region, log) != s.region {
+	if s.servingRegion(s.region, log) != s.region {
 		return nil, fmt.Errorf("%s is %s", s.region, s.cfg.Node.States().Of(s.region).State)
 	}
 	if !s.beginTask() {

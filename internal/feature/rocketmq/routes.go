@@ -86,7 +86,8 @@ type broker struct {
 //
 // Producers hash keys over the writable queues, so a failover must not change their number or order. It moves a region's
 // queues to the listener of the region that serves the log for it, which is where ordered groups expect those keys.
-func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home geo.Region) (route []broker) {
+// accepting returns the replacement for a region that refuses the log's publishes, and otherwise that region.
+func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home geo.Region, accepting func(geo.Region) geo.Region) (route []broker) {
 	holders := slices.Sorted(maps.Keys(queues))
 	regions := slices.DeleteFunc(slices.Clone(holders), func(r geo.Region) bool {
 		return l[r].address == "" && l[decided.ServingRegion(r, holders)].address == ""
@@ -103,7 +104,7 @@ func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home
 		default:
 			own.write = 0
 		}
-		serving := decided.ServingRegion(region, holders)
+		serving := accepting(decided.ServingRegion(region, holders))
 		if address := l[serving].address; serving != region && address != "" && own.write > 0 {
 			route = append(route, broker{name: own.name + failoverSuffix, address: address, write: own.write})
 			own.write = 0

@@ -10,6 +10,8 @@ import (
 	"geomq/geo/states"
 )
 
+func allAccept(region geo.Region) geo.Region { return region }
+
 func TestRoutes(t *testing.T) {
 	var r routes
 	r.update([]gossip.Node{
@@ -33,7 +35,7 @@ func TestRoutes(t *testing.T) {
 		{"home is down", failedOver(states.Down), "b", "[{a a 4 0} {b+ c 0 128} {c c 4 1}]"},
 		{"home without a listener", nil, "d", "[{a a 4 4} {b b 4 4} {c c 4 4}]"},
 	} {
-		if got := fmt.Sprint(r.listeners().brokers(map[geo.Region]int{"a": 4, "b": 4, "c": 4, "d": 4}, c.decided, c.home)); got != c.want {
+		if got := fmt.Sprint(r.listeners().brokers(map[geo.Region]int{"a": 4, "b": 4, "c": 4, "d": 4}, c.decided, c.home, allAccept)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -43,7 +45,7 @@ func TestRouteSkipsFailoverRegionWithoutTheLog(t *testing.T) {
 	var r routes
 	r.update([]gossip.Node{{Region: "a", RocketMQ: "a"}, {Region: "b", RocketMQ: "b"}, {Region: "c", RocketMQ: "c"}})
 	decided := states.Table{"a": {Region: "a", State: states.Down, StandIn: "b"}}
-	if got, want := fmt.Sprint(r.listeners().brokers(map[geo.Region]int{"a": 2, "c": 2}, decided, "")), "[{a+ c 0 2} {c c 2 2}]"; got != want {
+	if got, want := fmt.Sprint(r.listeners().brokers(map[geo.Region]int{"a": 2, "c": 2}, decided, "", allAccept)), "[{a+ c 0 2} {c c 2 2}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -27,8 +27,8 @@ import (
 type Node interface {
 	// Config returns the running configuration.
 	Config() *configs.Config
-	// Started is closed once the node has learned the states of regions, and serves requests.
-	Started() <-chan struct{}
+	// Started reports whether the node has learned the states of regions, and serves requests.
+	Started() bool
 	// Ready returns an error if clients should use another node of the region.
 	Ready() error
 	// Announce sets the address that gossip shows for this node's listener, or "" while it does not serve.
@@ -37,8 +37,8 @@ type Node interface {
 	States() states.Table
 	// Drained reports whether a drain has closed the region's logs.
 	Drained() bool
-	// Isolated returns why a log refuses all publishes for lack of other regions that confirm them, or "".
-	Isolated(geo.LogName) string
+	// Refusal returns why a region does not accept the publishes to a log, or "".
+	Refusal(geo.Region, *configs.Log) string
 	// Silent returns the regions that do not answer.
 	Silent() []geo.Region
 	// Successor returns the region that would take over for a region now, or "".
@@ -208,9 +208,7 @@ func (s *Server) logRefusal(address string, err error) {
 // watch announces the listener while the node is ready, and keeps the routes current.
 func (s *Server) watch(ctx context.Context) {
 	node := s.cfg.Node
-	select {
-	case <-node.Started():
-	case <-ctx.Done():
+	if !sys.Poll(ctx, 20*time.Millisecond, node.Started) {
 		return
 	}
 	for {

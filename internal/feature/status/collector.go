@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/serving"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -25,11 +26,13 @@ const (
 // Deps are the dependencies of a Collector.
 type Deps struct {
 	*service.Shared
-	Workers   Workers
-	Decisions peers.Decisions
-	History   History
-	Placement Placement
-	Balancer  Balancer
+	Workers       Workers
+	Decisions     peers.Decisions
+	History       History
+	Placement     Placement
+	Balancer      Balancer
+	Confirmations Confirmations
+	Failover      Failover
 	// Extend lets other features add to the status.
 	Extend func(status *api.Status, held []broker.Held)
 }
@@ -58,14 +61,33 @@ type Balancer interface {
 	Drained() time.Time
 }
 
+// Confirmations reports whether other regions confirm the messages of a queue.
+type Confirmations interface {
+	State(geo.CommitLog) serving.Confirmation
+}
+
+// Failover reports the regions that are unreachable, and whether the local one is drained.
+type Failover interface {
+	Silent() []geo.Region
+	Drained() bool
+}
+
 // Collector builds the status of its node.
 type Collector struct {
 	Deps
-	refresher refresher
+	Availability Availability
+	facts        factSource
+	refresher    refresher
 }
 
 // New returns a Collector.
-func New(deps Deps) *Collector { return &Collector{Deps: deps} }
+func New(deps Deps) *Collector {
+	c := &Collector{Deps: deps}
+	c.facts.Deps = &c.Deps
+	c.Availability.collector = c
+	c.Availability.regions = map[geo.Region]refusals{}
+	return c
+}
 
 // Close stops background work. No status may be requested afterwards.
 func (c *Collector) Close() { c.refresher.close() }
@@ -77,6 +99,7 @@ func (c *Collector) collectAll() api.Status {
 	all := c.Workers.StatusLogs()
 	status, held := c.local(all, c.refresher.start(all, c.Records))
 	status.Links = c.Links()
+	status.Refusals = c.Availability.show()
 	c.Extend(&status, held)
 	return status
 }

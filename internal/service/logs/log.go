@@ -55,6 +55,7 @@ type State struct {
 	Fenced     string         // why an open log accepts no writes
 	Err        error          // why recovery failed
 	Recovery   *api.Opening   // at the origin, until recovery is complete
+	New        bool           // during recovery: no reachable region knows of a message
 	Began      time.Time      // when recovery started
 	Migration  *api.Migration // progress of the migration of an existing stream
 	Incomplete string         // human-readable: what recovery could not complete

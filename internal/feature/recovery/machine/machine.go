@@ -131,6 +131,9 @@ func (m *Machine) MayHaveLostRecords() bool { return m.needsNewEpoch() }
 // because the region that reported it may be unreachable when an interrupted recovery restarts.
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
+// IsNew reports whether neither the origin nor any region that has responded knows of an entry.
+func (m *Machine) IsNew() bool { return m.facts.Fresh && m.floor() == 0 }
+
 // Responders returns the regions that have responded.
 func (m *Machine) Responders() (resp []geo.Region) {
 	for _, h := range m.holders {

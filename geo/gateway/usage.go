@@ -1,0 +1,127 @@
+package gateway
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"geomq/geo"
+	"geomq/internal/base/schedule"
+	"geomq/internal/base/serving"
+)
+
+// logSet is a set of logs, as their sorted names with spaces in between.
+type logSet string
+
+// allLogs is the logSet of a connection that the gateway cannot read, or that has not used any log yet.
+const allLogs = logSet("")
+
+func (s logSet) names() (names []geo.LogName) {
+	for name := range strings.FieldsSeq(string(s)) {
+		names = append(names, geo.LogName(name))
+	}
+	return names
+}
+
+// logIndex finds the logs that a subject refers to. It is immutable.
+type logIndex struct {
+	names  map[string]bool
+	topics map[string][]logTopic // by their first token
+}
+
+type logTopic struct {
+	log   string
+	topic geo.Topic
+}
+
+func newLogIndex(reports map[geo.Region]*serving.Report) *logIndex {
+	index := &logIndex{names: map[string]bool{}, topics: map[string][]logTopic{}}
+	for _, report := range reports {
+		for name, log := range report.Logs {
+			index.names[string(name)] = true
+			for _, topic := range log.Topics {
+				first, _, _ := strings.Cut(string(topic), ".")
+				if entry := (logTopic{string(name), topic}); !slices.Contains(index.topics[first], entry) {
+					index.topics[first] = append(index.topics[first], entry)
+				}
+			}
+		}
+	}
+	return index
+}
+
+// usage records the logs that a connection has published to, subscribed to, or named in an API request. It is not safe
+// for concurrent use.
+type usage struct {
+	index *atomic.Pointer[logIndex] // the gateway's
+	used  map[string]bool
+	logs  logSet // the keys of used
+}
+
+// note records the subject of a publish or a subscription.
+func (u *usage) note(subject []byte) {
+	if u.index == nil || bytes.HasPrefix(subject, []byte("$JS.ACK.")) {
+		return
+	}
+	index := u.index.Load()
+	first, rest, _ := bytes.Cut(subject, []byte("."))
+	switch string(first) {
+	case "$JS", "geomq", "GEOMQ":
+		u.noteRequest(index, rest)
+	case "*", ">":
+		for _, topics := range index.topics {
+			u.noteTopics(topics, subject)
+		}
+	default:
+		u.noteTopics(index.topics[string(first)], subject)
+	}
+	if delayed, is := bytes.CutPrefix(subject, []byte(schedule.Before)); is {
+		u.note(delayed)
+	}
+}
+
+func (u *usage) noteTopics(topics []logTopic, subject []byte) {
+	for _, t := range topics {
+		if !u.used[t.log] && t.topic.Overlaps(geo.Topic(subject)) {
+			u.add(t.log)
+		}
+	}
+}
+
+// noteRequest records the first token of an API subject that names a log or one of its streams.
+func (u *usage) noteRequest(index *logIndex, subject []byte) {
+	for token := range bytes.SplitSeq(subject, []byte(".")) {
+		if bytes.ContainsRune(token, '@') {
+			id, _ := geo.ParseCommitLog(string(token)) // zero for a client's own stream
+			token = []byte(id.Log)
+		}
+		if index.names[string(token)] {
+			u.add(string(token))
+			return
+		}
+	}
+}
+
+func (u *usage) add(log string) {
+	if u.used[log] {
+		return
+	}
+	if u.used == nil {
+		u.used = map[string]bool{}
+	}
+	u.used[log] = true
+	u.logs = logSet(strings.Join(slices.Sorted(maps.Keys(u.used)), " "))
+}
+
+// logs returns the logs that the client has used.
+func (s *session) logs() logSet {
+	t := s.tracker.Load()
+	if t == nil {
+		return allLogs
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.usage.logs
+}
