@@ -111,7 +111,17 @@ func checkUnconfirmed(t *testing.T, w *deployment) {
 	w.awaitRefusal(js, "second") // it may be stored, but its duplicate is not confirmed either
 	w.awaitConfirmState("eu-west", admin.ConfirmRefusing, true)
 
-	w.remoting("us-east").call(remoting.SendMessageV2, remoting.Fields{"a": "shop", "b": "orders"}, "x", remoting.Unavailable)
+	producer := w.remoting("us-east")
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		reply, err := producer.try(remoting.SendMessageV2, remoting.Fields{"a": "shop", "b": "orders"}, "x")
+		if err != nil || reply.Code != remoting.Success {
+			return fmt.Errorf("the send was answered with %+v (%v)", reply, err)
+		}
+		return nil
+	})
+	if w.lastOffset("us-east", "ORDERS@eu-west") == 0 {
+		t.Error("a RocketMQ send was acknowledged, but not forwarded to eu-west and confirmed")
+	}
 	if answer := w.decide("us-east", schedule.CommitHeader, transaction); answer.Error == nil || answer.Error.ErrCode != schedule.CodeOutcomePending {
 		t.Errorf("a commit was answered with %+v, although no other region has its message", answer)
 	}

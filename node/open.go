@@ -202,7 +202,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 func (n *Node) closeCycles() {
 	n.shared.Store.Placement, n.shared.Store.Recovery = n.queues, n.recovery
 	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
-	n.status.Failover = n.failover
+	n.status.Controller = n.failover
 	n.recovery.Limits = n.replicas.Tuning
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status

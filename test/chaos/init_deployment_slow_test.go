@@ -63,6 +63,7 @@ type generatedOptions struct {
 	groups     []string                   // further groups of the team shop
 	binary     string                     // of the servers, instead of this version
 	gatewayTLS string                     // the value of --gateway-tls
+	south      bool                       // a third region replaces the witness
 }
 
 // withTwoQueues is an edit that makes the RocketMQ log cheaper to run.
@@ -77,8 +78,12 @@ func startGenerated(t *testing.T, options generatedOptions) *generated {
 	g.binary = cmp.Or(options.binary, testkit.Binary(t))
 	g.terminatesTLS = options.gatewayTLS == "terminate"
 	g.writeUsers(options.groups)
+	third, thirdFlag := "office", "--witness"
+	if options.south {
+		third, thirdFlag = "south", "--region"
+	}
 	g.mustRun("init", "--dir", "deployment", "--users", "users.yaml", "--rocketmq", "--gateway-tls", options.gatewayTLS,
-		"--region", "east="+g.host(11)+","+g.host(12)+","+g.host(13), "--region", "west="+g.host(21), "--witness", "office="+g.host(31),
+		"--region", "east="+g.host(11)+","+g.host(12)+","+g.host(13), "--region", "west="+g.host(21), thirdFlag, third+"="+g.host(31),
 		"--gateway", "east="+g.host(41), "--gateway", "west="+g.host(42), "--log", "ORDERS=orders.>", "--log", "PAYMENTS=payments.>")
 	for _, team := range teams {
 		g.mustRun("cert", team.name, "--dir", "deployment/authority")
@@ -88,7 +93,7 @@ func startGenerated(t *testing.T, options generatedOptions) *generated {
 	g.addNode("east-2", "east", 12, options.edit)
 	g.addNode("east-3", "east", 13, options.edit)
 	g.addNode("west-1", "west", 21, options.edit)
-	g.addNode("office-1", "office", 31, options.edit)
+	g.addNode(third+"-1", third, 31, options.edit)
 	g.addGateway("east", 41)
 	g.addGateway("west", 42)
 	for _, s := range g.servers {

@@ -7,9 +7,21 @@ import "testing"
 // TestSlowInitLab runs the init mix in CI, always with the same faults. TestSlowCampaign draws others.
 func TestSlowInitLab(t *testing.T) {
 	gate := mix{name: initMix.name, custom: func(t *testing.T, r *result) {
-		runInitLab(t, r, func(l *initLab) []fault {
-			return []fault{l.drill("east"), l.hangDisks("region", l.nodes("west")), l.kill("region", l.nodes("east"))}
+		runInitLab(t, r, generatedOptions{}, func(l *initLab) {
+			l.round(l.drill("east"))
+			l.round(l.hangDisks("region", l.nodes("west")))
+			l.round(l.kill("region", l.nodes("east")))
 		})
 	}}
 	gate.run(t, 1, 0)
+}
+
+func TestSlowInitLabWithConfirmedLogs(t *testing.T) {
+	gate := mix{name: initConfirmMix.name, custom: func(t *testing.T, r *result) {
+		runInitLab(t, r, confirmOptions(r.Seed), func(l *initLab) {
+			l.round(l.refuseEverywhereButSouth())
+			l.round(l.refuse("RMQ", "east"))
+		})
+	}}
+	gate.run(t, 2, 0)
 }

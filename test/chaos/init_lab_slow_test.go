@@ -30,9 +30,18 @@ const (
 
 // initMix injects one fault at a time into the deployment that `geomq init` generates. During each fault, every
 // application must publish and process new messages. At the end, each must have processed all that were acknowledged.
-var initMix = mix{name: "init", custom: func(t *testing.T, r *result) { runInitLab(t, r, nil) }}
+var initMix = mix{name: "init", custom: func(t *testing.T, r *result) {
+	var options generatedOptions
+	if runtime.NumCPU() < 4 { // with a third region, eight queues keep two cores busy and time publishes out
+		options.edit = withTwoQueues
+	}
+	runInitLab(t, r, options, func(l *initLab) {
+		l.round(l.changeMembership())
+		l.injectRandom(initFaults)
+	})
+}}
 
-// initFaults are the faults of the init mix. A seed begins with the fault of its number, so that consecutive seeds cover all.
+// initFaults are the faults of the init mix.
 var initFaults = []func(*initLab) fault{
 	func(l *initLab) fault { return l.kill("region", l.nodes("east")) },
 	func(l *initLab) fault { return l.kill("region", l.nodes("west")) },
@@ -57,13 +66,8 @@ type initLab struct {
 	apps     []labApp
 }
 
-// runInitLab injects the given faults, or else a membership change and then random ones for at least r.Seconds,
-// and checks the applications.
-func runInitLab(t *testing.T, r *result, faults func(*initLab) []fault) {
-	var options generatedOptions
-	if faults == nil && runtime.NumCPU() < 4 { // with a third region, eight queues keep two cores busy and time publishes out
-		options.edit = withTwoQueues
-	}
+// runInitLab starts the deployment and its applications, calls inject, and checks the applications.
+func runInitLab(t *testing.T, r *result, options generatedOptions, inject func(*initLab)) {
 	l := &initLab{generated: startGenerated(t, options), rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
 	var producers sync.WaitGroup
 	producing, stopProducers := context.WithCancel(t.Context())
@@ -78,19 +82,22 @@ func runInitLab(t *testing.T, r *result, faults func(*initLab) []fault) {
 	}
 	l.awaitProgress("the start")
 
-	if faults != nil {
-		for _, f := range faults(l) {
-			l.round(f)
-		}
-	} else {
-		l.round(l.changeMembership())
-		end := time.Now().Add(time.Duration(r.Seconds * float64(time.Second)))
-		for next := int(r.Seed % uint64(len(initFaults))); time.Now().Before(end) && !t.Failed(); next = l.rng.IntN(len(initFaults)) {
-			l.round(initFaults[next](l))
-		}
-	}
+	checkOutages := l.watchOutages()
+	inject(l)
 	l.awaitProgress("the end")
+	checkOutages()
 	l.check()
+}
+
+// injectRandom injects random faults for at least the run's duration. A seed begins with the fault of its number, so that
+// consecutive seeds cover all.
+func (l *initLab) injectRandom(faults []func(*initLab) fault) {
+	end := time.Now().Add(time.Duration(l.result.Seconds * float64(time.Second)))
+	next := int(l.result.Seed % uint64(len(faults)))
+	for time.Now().Before(end) && !l.t.Failed() {
+		l.round(faults[next](l))
+		next = l.rng.IntN(len(faults))
+	}
 }
 
 func (l *initLab) fail(format string, args ...any) {

@@ -222,3 +222,14 @@ func TestRegionThatIsNotAddedYetNeedsNoRestart(t *testing.T) {
 		t.Errorf("the advice is %q", advice)
 	}
 }
+
+func TestRefusalIsCriticalAndReportedOnce(t *testing.T) {
+	s := api.Status{Refusals: []api.Refusal{{Region: "us-east", Log: "ORDERS", Why: "its confirmations are slow"}}}
+	if got := Critical(&s); len(got) != 1 || !strings.Contains(got[0].Text, "ORDERS refuses publishes in us-east, because its confirmations are slow") {
+		t.Errorf("the problems are %+v", got)
+	}
+	s.Logs = []api.Log{{Log: "ORDERS", Stream: "ORDERS-1@us-east", Origin: "us-east", Region: "us-east", State: api.LogFenced}}
+	if got := Critical(&s); len(got) != 1 || got[0].Kind != api.ProblemLog {
+		t.Errorf("with a fenced queue, the problems are %+v", got)
+	}
+}

@@ -19,12 +19,19 @@ type manualClock struct{ now time.Duration }
 
 func (c *manualClock) Now() time.Duration { return c.now }
 
+// noRefusals is the Availability of a deployment whose logs all work.
+type noRefusals struct{}
+
+func (noRefusals) Refused() []geo.LogName            { return nil }
+func (noRefusals) Observe(geo.Region, []geo.LogName) {}
+func (noRefusals) Regression(geo.Region) string      { return "" }
+
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	registry, c := twoRegionRegistry(t), &manualClock{}
 	ctrl := New(Deps{
 		Shared:   &service.Shared{Config: registry.File(), Stall: diskstall.New(diskstall.Config{}), Gate: logs.NewGate(), Role: logs.StandaloneRole{}},
-		Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
+		Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry, Availability: noRefusals{},
 	})
 	ctrl.evaluator = newEvaluator(ctrl, c)
 	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})

@@ -42,7 +42,7 @@ func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
 		return nil, worst
 	}
 	all := c.facts.logs(ready)
-	report := &serving.Report{Drained: c.Failover.Drained(), Logs: map[geo.LogName]serving.Log{}}
+	report := &serving.Report{Drained: c.Controller.Drained(), Logs: map[geo.LogName]serving.Log{}}
 	for _, log := range c.Configured.Logs() {
 		facts := all[log.Name]
 		if facts == nil {

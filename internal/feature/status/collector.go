@@ -32,7 +32,7 @@ type Deps struct {
 	Placement     Placement
 	Balancer      Balancer
 	Confirmations Confirmations
-	Failover      Failover
+	Controller    Controller
 	// Extend lets other features add to the status.
 	Extend func(status *api.Status, held []broker.Held)
 }
@@ -66,8 +66,8 @@ type Confirmations interface {
 	State(geo.CommitLog) serving.Confirmation
 }
 
-// Failover reports the regions that are unreachable, and whether the local one is drained.
-type Failover interface {
+// Controller reports the regions that are unreachable, and whether the local one is drained.
+type Controller interface {
 	Silent() []geo.Region
 	Drained() bool
 }

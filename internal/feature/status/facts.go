@@ -84,7 +84,7 @@ func (s *factSource) waitsForOutage(recovery *api.Opening) bool {
 }
 
 func (s *factSource) areSilent(regions []geo.Region) bool {
-	silent := s.Failover.Silent()
+	silent := s.Controller.Silent()
 	for _, region := range regions {
 		if region != s.Config.Region && !slices.Contains(silent, region) {
 			return false

@@ -1,0 +1,189 @@
+package gateway
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/internal/base/serving"
+)
+
+// answers are a region's answers for the logs A and B, as one letter each: works, degraded, refuses, closed, or - if it
+// does not store the log.
+type answers string
+
+func (a answers) readiness(backend string) Readiness {
+	kinds := map[rune]serving.Answer{
+		'w': serving.Full(), 'd': {Accepts: true, Delivers: true, Degraded: true}, 'r': {Delivers: true}, 'c': {},
+	}
+	e := Readiness{Backend: backend, Ready: true, report: &serving.Report{Logs: map[geo.LogName]serving.Log{}}}
+	for i, letter := range a {
+		if answer, stored := kinds[letter]; stored {
+			e.report.Logs[geo.LogName(rune('A'+i))] = serving.Log{Answer: answer}
+		}
+		e.Ready = e.Ready && letter != 'c'
+	}
+	return e
+}
+
+var threeBackends = []Backend{east(1), west(1), {Name: "south-1", Region: "ap-south", NATS: "10.2.0.1:4222"}}
+
+func newThreeRegions(t *testing.T) *driver {
+	return newDriver(t, Options{Region: "us-east", Prefer: []geo.Region{"us-west"}, HomeAfter: 10 * time.Second}, threeBackends...)
+}
+
+func (dr *driver) report(all ...answers) {
+	for i, a := range all {
+		dr.step(a.readiness(threeBackends[i].Name))
+	}
+}
+
+func (dr *driver) wantDestination(from string, logs logSet, want string) {
+	if to, _ := dr.m.destination(dr.m.backend(from), logs); to.Name != want {
+		dr.t.Fatalf("a client of %q at %s belongs at %s, not at %s", logs, from, want, to.Name)
+	}
+}
+
+func TestClientsMoveAccordingToTheirLogs(t *testing.T) {
+	for name, c := range map[string]struct {
+		regions      []answers
+		a, b, unseen string // the backends for clients of A, of B, and with unknown logs
+	}{
+		"a log continues asynchronously":  {[]answers{"wd", "w-", "w-"}, "east-1", "east-1", "east-1"},
+		"one log refuses":                 {[]answers{"wr", "ww", "ww"}, "east-1", "west-1", "west-1"},
+		"the next region refuses too":     {[]answers{"wr", "wr", "ww"}, "east-1", "south-1", "south-1"},
+		"no region serves both":           {[]answers{"wr", "-w", "w-"}, "east-1", "west-1", "east-1"},
+		"all refuse":                      {[]answers{"wr", "wr", "wr"}, "east-1", "east-1", "east-1"},
+		"the region is cut off":           {[]answers{"dr", "ww", "ww"}, "west-1", "west-1", "west-1"},
+		"an unready node has a local log": {[]answers{"wc", "-w", "-w"}, "east-1", "west-1", "east-1"},
+		"others store further logs":       {[]answers{"w-", "ww", "ww"}, "east-1", "east-1", "east-1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dr := newThreeRegions(t)
+			dr.connect()
+			dr.report(c.regions...)
+			dr.run(time.Minute)
+			for logs, want := range map[logSet]string{"A": c.a, "B": c.b, "A B": c.unseen, allLogs: c.unseen} {
+				dr.wantDestination("east-1", logs, want)
+				dr.wantDestination(want, logs, want)
+			}
+			if dr.open["east-1"] == 0 {
+				dr.connect()
+			}
+			if dr.open[c.unseen] != 1 {
+				t.Errorf("a connection with unknown logs is at %v", dr.open)
+			}
+		})
+	}
+}
+
+// A client that cannot be moved is disconnected, and its next connection is routed without knowing its logs.
+func TestReconnectNeverMakesAClientWorseOffAndNeverRepeats(t *testing.T) {
+	var all []answers
+	for _, a := range "wrc-" {
+		for _, b := range "wdr-" {
+			all = append(all, answers([]rune{a, b}))
+		}
+	}
+	for i := range len(all) * len(all) * len(all) {
+		regions := []answers{all[i%len(all)], all[i/len(all)%len(all)], all[i/len(all)/len(all)]}
+		dr := newDriver(t, Options{Region: "us-east", HomeAfter: time.Millisecond}, threeBackends...)
+		dr.report(regions...)
+		next := dr.m.backend(dr.m.Choose()[0].Name)
+		for _, from := range dr.m.backends {
+			for _, logs := range []logSet{"A", "B", allLogs} {
+				if !dr.m.mayReconnect(from, logs) {
+					continue
+				}
+				if from == next {
+					t.Fatalf("with %v, a client of %q reconnects to %s for ever", regions, logs, from.Name)
+				}
+				for _, name := range dr.m.namesOf(logs, from) {
+					if from.answers.report.Logs[name].Accepts && !next.answers.report.Logs[name].Accepts {
+						t.Fatalf("with %v, a client of %q loses %s between %s and %s", regions, logs, name, from.Name, next.Name)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestOnlyTheClientsOfARecoveredLogWaitBeforeTheyFailBack(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("wr", "ww", "ww")
+	dr.run(time.Minute)
+	dr.report("ww")
+	dr.run(5 * time.Second)
+	dr.wantDestination("west-1", "A", "east-1")
+	dr.wantDestination("west-1", "B", "west-1")
+	dr.run(6 * time.Second)
+	dr.wantDestination("west-1", "B", "east-1")
+}
+
+func TestEndOfAPartitionMovesNoClients(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("wr", "wr", "w-")
+	dr.run(time.Minute)
+	dr.report("wr", "ww")
+	dr.run(time.Second)
+	dr.wantDestination("east-1", "B", "east-1")
+}
+
+func TestClientsOfADeadRegionFindTheirLogs(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("ww", "w-", "-w")
+	dr.answers["east-1"] = false
+	dr.run(time.Minute)
+	dr.wantDestination(dr.connect(), "A", "west-1")
+	dr.wantDestination(dr.connect(), "B", "south-1")
+}
+
+func TestClientsStayIfAnOlderNodeMayLackTheirLog(t *testing.T) {
+	dr := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
+	dr.entry("west-1").MissingLogs = 1
+	dr.list()
+	dr.step(Readiness{Backend: "east-1", Ready: true, Isolation: Isolation{Why: "no link"}})
+	dr.step(Readiness{Backend: "west-1", Ready: true})
+	dr.run(time.Minute)
+	dr.wantDestination("east-1", allLogs, "east-1")
+}
+
+func TestClientsLeaveAMasterThatRefusesTheirLog(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.entry("east-1").Until = dr.now.Add(time.Hour)
+	dr.entry("west-1").Standing = Draining
+	dr.entry("south-1").Standing = Draining
+	dr.list()
+	dr.report("wr", "ww", "ww")
+	dr.m.reports["us-west"].Drained = true
+	dr.run(time.Minute)
+	dr.wantDestination("east-1", "B", "south-1")
+	dr.report("ww")
+	dr.run(time.Minute)
+	dr.want("south-1", StateDraining)
+}
+
+func TestTrackerRecordsTheLogsThatAClientUses(t *testing.T) {
+	var index atomic.Pointer[logIndex]
+	index.Store(newLogIndex(map[geo.Region]*serving.Report{"us-east": {Logs: map[geo.LogName]serving.Log{
+		"A": {Topics: []geo.Topic{"shop.a.>"}}, "B": {Topics: []geo.Topic{"shop.b.*", "b"}},
+	}}}))
+	for text, want := range map[string]logSet{
+		"PUB shop.a.x 0\r\n\r\n":                                  "A",
+		"HPUB later.shop.b.x reply 0 0\r\n\r\n":                   "B",
+		"PUB b 0\r\n\r\nPUB shop.a.x 0\r\n\r\n":                   "A B",
+		"SUB shop.> 1\r\n":                                        "A B",
+		"SUB *.a.x 1\r\n":                                         "A",
+		"PUB $JS.API.CONSUMER.MSG.NEXT.A.B reply 0\r\n\r\n":       "A",
+		"PUB $JS.hub.API.STREAM.INFO.B-3@us-east reply 0\r\n\r\n": "B",
+		"SUB _INBOX.x.* 1\r\nPUB shop.c 0\r\n\r\nPUB A 0\r\n\r\n": allLogs,
+	} {
+		tr := newTracker([]byte("CONNECT {}\r\n"))
+		tr.usage.index = &index
+		tr.observeClient([]byte(text), false)
+		if tr.usage.logs != want {
+			t.Errorf("%q uses %q, not %q", text, want, tr.usage.logs)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+//go:build slow
+
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/feature/rocketmq/remoting"
+	"geomq/internal/testkit"
+)
+
+// awaitStoredIn publishes until a message is stored in a stream.
+func awaitStoredIn(t *testing.T, js jetstream.JetStream, subject, stream string) {
+	t.Helper()
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		ack, err := js.Publish(t.Context(), subject, nil)
+		if err == nil && ack.Stream != stream {
+			return fmt.Errorf("%s is stored in %s, not in %s", subject, ack.Stream, stream)
+		}
+		return err
+	})
+}
+
+// ORDERS refuses publishes in us-east, and eu-west does not store LOCAL.
+func TestSlowGatewayMovesOnlyTheClientsThatGain(t *testing.T) {
+	t.Parallel()
+	configure := func(c *configs.Config) {
+		c.Listen.Gateway = testkit.FreePort(t)
+		c.Gateway.HomeAfter = time.Second
+		c.Logs = append(c.Logs, configs.Log{Name: "LOCAL", Topics: []geo.Topic{"local.>"}, Regions: []geo.Region{"us-east"}})
+	}
+	t.Run("confirm with a master and a slave", func(t *testing.T) {
+		w := newPairDeployment(t, configure, withConfirm)
+		_, slave := w.master()
+		checkSelectiveMoves(t, w, slave, "eu-west-1")
+	})
+	t.Run("max_unreplicated in a cluster", func(t *testing.T) {
+		w, brokers := newCluster(t, configure, func(c *configs.Config) {
+			c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 5, Regions: 1, Action: configs.ActionRefuse}
+		})
+		w.makeLeader(brokers[0]) // only the leader measures the backlog
+		checkSelectiveMoves(t, w, brokers[1], "eu-west")
+	})
+}
+
+func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
+	address := w.nodes[east].Gateway()
+	movedConn, moved := dialGateway(t, address)
+	bothConn, both := dialGateway(t, address)
+	awaitStoredIn(t, moved, "orders.x", "ORDERS@us-east")
+	awaitStoredIn(t, both, "orders.x", "ORDERS@us-east")
+	awaitStoredIn(t, both, "local.x", "LOCAL@us-east")
+	// This client cannot be moved, and a reconnect would end in us-east again.
+	verboseConn := need(nats.Connect(address, func(o *nats.Options) error {
+		o.Verbose = true
+		return nil
+	}))(t)
+	defer verboseConn.Close()
+	awaitStoredIn(t, need(jetstream.New(verboseConn))(t), "orders.x", "ORDERS@us-east")
+	reconnects := func() uint64 {
+		return movedConn.Stats().Reconnects + bothConn.Stats().Reconnects + verboseConn.Stats().Reconnects
+	}
+	before := reconnects()
+
+	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
+	awaitStoredIn(t, moved, "orders.x", "ORDERS@eu-west")
+	api := need(admin.NewClient(w.nodes[west].Admin()))(t)
+	defer api.Close()
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		st, err := api.Status(ctx, admin.ScopeAll)
+		shown := slices.ContainsFunc(st.Gateways, func(g admin.Gateway) bool {
+			return g.Moved != nil && g.Moved.Connections["eu-west"] == 1 && strings.Contains(g.Moved.Why, "ORDERS refuses publishes")
+		})
+		if !shown || len(st.Refusals) != 1 || !st.Verdict.Critical() {
+			return fmt.Errorf("the status has the gateways %+v and the refusals %+v (%v)", st.Gateways, st.Refusals, err)
+		}
+		return nil
+	})
+	need(both.Publish(t.Context(), "local.x", nil, jetstream.WithRetryAttempts(0)))(t)
+
+	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Resume: true})
+	awaitStoredIn(t, moved, "orders.x", "ORDERS@us-east")
+	if after := reconnects(); after != before {
+		t.Errorf("the clients have reconnected %d times", after-before)
+	}
+}
+
+func TestSlowNewLogThatWaitsLeavesAClusterReady(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t, withRocketMQ)
+	w.stop("eu-west")
+	for _, broker := range brokers {
+		w.stop(broker)
+		cfg := w.cfgs[broker]
+		cfg.Logs = append(slices.Clone(cfg.Logs), configs.Log{Name: "PAY", Topics: []geo.Topic{"pay.>"}, Confirm: configs.Confirm{Regions: 1}})
+		cfg.FillDefaults()
+	}
+	w.start(brokers...)
+	for _, broker := range brokers {
+		w.await(broker)
+		awaitStoredIn(t, w.client(broker), "orders.x", "ORDERS@us-east")
+	}
+	w.remoting(brokers[0]).call(remoting.SendMessageV2, remoting.Fields{"a": "shop", "b": "orders"}, "x", remoting.Success)
+	if ack, err := w.client(brokers[0]).Publish(t.Context(), "pay.x", nil); err == nil {
+		t.Errorf("the new log has acknowledged %+v", ack)
+	}
+	w.start("eu-west")
+	w.await("eu-west")
+	w.reload(func(c *configs.Config) {
+		c.Logs = append(c.Logs, configs.Log{Name: "PAY", Topics: []geo.Topic{"pay.>"}})
+	}, "eu-west")
+	awaitStoredIn(t, w.client(brokers[0]), "pay.x", "PAY@us-east")
+}
