@@ -98,11 +98,18 @@ func (m *Machine) wantsFailback() (alone, wanted bool) {
 	return false, !m.lags() && !m.cfg.Terms.Stay && m.now-m.healthySince >= m.failbackDelay(m.cfg.Self)
 }
 
-// failoverRegionFailed reports whether the other of two voters has taken over this region and then failed, and the
-// options allow failback without its vote.
+// failoverRegionFailed reports whether the other of two voters has failed after it took over this region, or during a
+// drain that has since been undone, and the options allow failback without its vote.
 func (m *Machine) failoverRegionFailed() bool {
+	if !m.mayDecideAlone() {
+		return false
+	}
+	failed := func(region geo.Region) bool { return m.failed(region, 2*m.cfg.Terms.DownAfter) }
 	s := m.decided.Of(m.cfg.Self)
-	return m.mayDecideAlone() && s.State.Away() && m.failed(s.StandIn, 2*m.cfg.Terms.DownAfter)
+	if s.State == Draining {
+		return m.returning() && slices.ContainsFunc(m.cfg.Regions, failed)
+	}
+	return s.State.Away() && failed(s.StandIn)
 }
 
 func (m *Machine) mayDecideAlone() bool {

@@ -91,8 +91,6 @@ type Controller struct {
 	health    healthCheck
 	closed    closedLogs // owned by observe
 
-	draining sync.Mutex // held during a drain of the local region
-
 	mu       sync.Mutex // guards the fields below
 	deciders map[geo.Region]*decider
 	read     map[geo.Region]geo.Offset // how far each region's control log has been read
@@ -183,6 +181,7 @@ func (c *Controller) vote(ctx context.Context) {
 				deciders.Start(region)
 				c.decider(region).changeVoters()
 			}
+			c.cancelInterruptedDrain()
 			_, changed := c.Settings.Now()
 			select {
 			case <-changed:
@@ -303,6 +302,9 @@ func (c *Controller) Successor(region geo.Region) (next geo.Region) {
 // Drained reports whether the region was drained since this node started. A restart ends a drain.
 func (c *Controller) Drained() bool {
 	s, since := c.evaluator.decided(), c.Started
+	if c.evaluator.isCancelled(s) {
+		return false
+	}
 	if abandoned := c.evaluator.abandonedAt(); abandoned.After(since) {
 		since = abandoned
 	}

@@ -42,6 +42,14 @@
 //   - Its disk is stalled; see package diskstall.
 //   - One of the region's logs has been closed for 30 s, and the region has not failed over yet.
 //
+// # Drains
+//
+// A drain chooses its target last. It stops waiting for a region that fails, and hands over to the next one in the
+// failover order. It is undone if none is left, or if the failure leaves one of its logs without a serving region.
+//
+// Only the node that votes can complete a drain. If that node finds its region draining but runs no drain, it records
+// the cancellation, upon which all nodes of the region reopen their logs, and claims the failback.
+//
 // # Membership
 //
 // Adding or removing a region writes a numbered record, so it needs no vote. These records override the configuration

@@ -20,15 +20,20 @@ import (
 // DrainRegion implements api.Operator.
 func (cmds *Commands) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
 	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
-	if err := cmds.may(ctx); err != nil {
+	return d.execute(ctx)
+}
+
+// execute checks and runs the drain, and describes its outcome.
+func (d *drain) execute(ctx context.Context) (api.Outcome, error) {
+	req := d.req
+	if err := d.may(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	if !req.DryRun {
-		end, err := cmds.beginDrain()
-		if err != nil {
-			return api.Outcome{}, err
+		if !d.ctrl.evaluator.beginDrain() {
+			return api.Outcome{}, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", api.ErrRefused, req.Region)
 		}
-		defer end()
+		defer d.ctrl.evaluator.endDrain()
 	}
 	if err := d.check(); err != nil {
 		return api.Outcome{}, err
@@ -40,29 +45,27 @@ func (cmds *Commands) DrainRegion(ctx context.Context, req api.DrainRegionReques
 	if d.late != nil {
 		text = fmt.Sprintf("%s has handed its work over to %s, but %v: before you stop it, wait until geomq group show names another region", req.Region, d.to, d.late)
 	}
+	if len(d.failed) > 0 {
+		text += fmt.Sprintf("; %s failed during the drain, and will fetch any missing entries from the other regions", geo.Names(d.failed))
+	}
 	if req.DryRun {
 		text = fmt.Sprintf("%s would hand its work over to %s", req.Region, d.to)
 	}
 	return api.Outcome{Entries: d.entries, Text: text}, nil
 }
 
-// beginDrain serialises drains of the local region, including their checks. Otherwise a second drain that fails would
-// reopen the logs that the first has closed.
-func (cmds *Commands) beginDrain() (end func(), err error) {
-	if !cmds.ctrl.draining.TryLock() {
-		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", api.ErrRefused, cmds.ctrl.Config.Region)
-	}
-	return cmds.ctrl.draining.Unlock, nil
-}
-
 // drain is one operation that hands over the local region's work.
 type drain struct {
 	*Commands
-	req     api.DrainRegionRequest
-	steps   lifecycle.Steps
-	to      geo.Region // the failover region
-	entries uint64     // entries that other regions lacked
-	late    error      // why consumer groups have not moved, or nil
+	req   api.DrainRegionRequest
+	steps lifecycle.Steps
+	// discardsDisks is set for a removal or a rebuild, in which only the operator may decide to skip a region.
+	discardsDisks bool
+
+	failed  []geo.Region // regions that have failed during the drain, which no longer waits for them
+	to      geo.Region   // the failover region
+	entries uint64       // entries that other regions lacked
+	late    error        // why consumer groups have not moved, or nil
 }
 
 // check verifies that there is a failover region, and that all regions that must catch up are reachable.
@@ -75,16 +78,12 @@ func (d *drain) check() error {
 	if now.State != states.Up {
 		return fmt.Errorf("%w: %s%s", api.ErrRefused, now, drainHint(now))
 	}
-	var silent []geo.Region
-	var ok bool
-	ctrl.evaluator.query(func(m *states.Machine) {
-		d.to, ok = m.Successor(region)
-		silent = m.Silent()
-	})
-	if !ok {
-		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", api.ErrRefused, region)
+	target, reasons := d.target()
+	if target == "" {
+		return d.noTarget(reasons)
 	}
-	for _, silent := range silent {
+	d.to = target
+	for _, silent := range ctrl.Silent() {
 		if slices.Contains(ctrl.regions(), silent) && !slices.Contains(d.req.Without, silent) {
 			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", api.ErrRefused, silent, silent)
 		}
@@ -110,8 +109,9 @@ func (d *drain) run(ctx context.Context) (err error) {
 	ctrl, region := d.ctrl, d.req.Region
 	var closing states.Decision // zero if nothing was closed, as in a dry run
 	defer func() {
-		if err != nil {
+		if err != nil && !d.req.DryRun {
 			ctrl.evaluator.abandon()
+			err = fmt.Errorf("%w; the drain of %s is undone", err, region)
 		}
 	}()
 	if !d.req.DryRun {
@@ -127,7 +127,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		return d.until(ctx, closing, func() (bool, error) { return d.closed(ctx), nil })
+		return d.until(ctx, closing, func() bool { return d.closed(ctx) })
 	})
 	for _, own := range ctrl.Workers.Logs() {
 		if err != nil {
@@ -145,16 +145,34 @@ func (d *drain) run(ctx context.Context) (err error) {
 	}
 	return d.steps.Do(ctx, "hand over to "+string(d.to), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		_, err := d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
-			if now.Term != closing.Term {
-				return now, fmt.Errorf("%w: %s", errSuperseded, now)
+			if err := d.checkCurrent(closing); err != nil {
+				return now, err
 			}
 			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: lifecycle.WithReason("it was drained", d.req.Reason)}, nil
 		})
 		if err == nil {
+			err = d.awaitDrained(ctx, closing)
+		}
+		if err == nil {
 			d.late = ctrl.Features.HandOver(ctx)
+			if now := ctrl.Decisions.Of(region); now.State == states.Drained {
+				d.to = now.StandIn // another region has taken over if the first has failed meanwhile
+			}
 		}
 		return cmp.Or(err, context.Cause(ctx))
 	})
+}
+
+// awaitDrained waits until the handover is in the control log. A node that stops voting just after it has won the vote
+// does not know whether it has written the decision.
+func (d *drain) awaitDrained(ctx context.Context, closing states.Decision) error {
+	if err := lifecycle.Until(ctx, func() bool { return d.checkCurrent(closing) != nil }); err != nil {
+		return err
+	}
+	if d.ctrl.evaluator.decided().State == states.Drained {
+		return nil
+	}
+	return d.checkCurrent(closing)
 }
 
 // closed reports whether all logs of the region reject producers, and all accepted messages are stored.
@@ -169,17 +187,29 @@ func (d *drain) closed(ctx context.Context) bool {
 	})
 }
 
-// until waits for done. It fails if the drain is superseded or no failover region remains.
-func (d *drain) until(ctx context.Context, closing states.Decision, done func() (bool, error)) error {
+// checkCurrent returns an error if the decision that began the drain was cancelled or superseded.
+func (d *drain) checkCurrent(closing states.Decision) error {
+	if d.ctrl.evaluator.isCancelled(closing) {
+		return fmt.Errorf("%w: another node has replaced %s as the voter of %s: repeat the command", api.ErrRefused, d.ctrl.Config.Node, d.req.Region)
+	}
+	if now := d.ctrl.Decisions.Of(d.req.Region); now.Term != closing.Term {
+		return fmt.Errorf("%w: %s", errSuperseded, now)
+	}
+	return nil
+}
+
+// until waits for done. It fails if the drain has ended or cannot complete.
+func (d *drain) until(ctx context.Context, closing states.Decision, done func() bool) error {
 	for {
-		if now := d.ctrl.Decisions.Of(d.req.Region); now.Term != closing.Term {
-			return fmt.Errorf("%w: %s", errSuperseded, now)
-		}
-		if _, err := d.ctrl.evaluator.successor(); err != nil {
+		if err := d.checkCurrent(closing); err != nil {
 			return err
 		}
-		if ok, err := done(); ok || err != nil {
+		d.noteFailures()
+		if err := d.checkTargets(); err != nil {
 			return err
+		}
+		if done() {
+			return nil
 		}
 		if !sys.Sleep(ctx, lifecycle.PollInterval) {
 			return context.Cause(ctx)
@@ -191,13 +221,13 @@ func (d *drain) until(ctx context.Context, closing states.Decision, done func() 
 // state may be stale, and two regions that are drained at once would then hand over to each other.
 func (d *drain) successor(ctx context.Context, closing states.Decision) (next geo.Region, err error) {
 	ctrl := d.ctrl
-	err = d.until(ctx, closing, func() (bool, error) {
-		asked, err := ctrl.evaluator.successor()
-		if err != nil || asked == "" || !ctrl.readAll(ctx, asked) {
-			return false, err
+	err = d.until(ctx, closing, func() bool {
+		asked, _ := d.target()
+		if asked == "" || !ctrl.readAll(ctx, asked) {
+			return false
 		}
-		next, err = ctrl.evaluator.successor()
-		return next == asked, err
+		next, _ = d.target()
+		return next == asked
 	})
 	return next, err
 }
@@ -208,10 +238,10 @@ func (d *drain) awaitReplicas(ctx context.Context, closing states.Decision, own 
 	d.entries += lag
 	name := "replicate " + own.ID.Stream() + " to all regions"
 	return d.steps.Do(ctx, name, lag, behind, func(ctx context.Context, _ func(uint64)) error {
-		return d.until(ctx, closing, func() (bool, error) {
+		return d.until(ctx, closing, func() bool {
 			left, behind := d.lag(ctx, own)
 			d.steps.Report(api.Step{Name: name, State: api.StepRunning, Done: lag - min(left, lag), Total: lag, Note: behind})
-			return left == 0, nil
+			return left == 0
 		})
 	})
 }
@@ -224,10 +254,7 @@ func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who str
 		return 1, ""
 	}
 	var behind []geo.Region
-	for _, region := range own.Regions() {
-		if region == d.req.Region || slices.Contains(d.req.Without, region) {
-			continue
-		}
+	for _, region := range d.awaited(own) {
 		queries, cancel := wan.WithTimeout(ctx, logs.QueryTimeout, d.ctrl.Network, region)
 		there, _, err := mirror.QueryHolder(queries, d.ctrl.Network, region, own.ID, d.req.Region)
 		cancel()
@@ -257,7 +284,7 @@ func waitsFor(behind, silent []geo.Region) string {
 		text += resumeHint + ", or repeat the command with --without " + strings.ReplaceAll(geo.Names(lagging), " ", "")
 	}
 	if len(away) > 0 {
-		text += fmt.Sprintf("; no response from %s: cancel, and drain --without %s", geo.Names(away), strings.ReplaceAll(geo.Names(away), " ", ""))
+		text += "; no response from " + geo.Names(away)
 	}
 	return text
 }

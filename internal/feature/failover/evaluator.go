@@ -2,7 +2,6 @@ package failover
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/admin/api"
 	"geomq/internal/base/lease"
 )
 
@@ -28,6 +26,10 @@ type evaluator struct {
 	ordered bool
 	// abandoned is when a drain was cancelled. Earlier decisions do not close the logs.
 	abandoned time.Time
+	// draining is set while this node runs a drain.
+	draining bool
+	// cancelled is the term of the last drain whose cancellation is in the control log.
+	cancelled uint64
 }
 
 func newEvaluator(ctrl *Controller, c lease.Clock) *evaluator {
@@ -87,6 +89,9 @@ func (ev *evaluator) publish() {
 func (ev *evaluator) tick() {
 	away := ev.ctrl.Drained() || ev.ctrl.Registry.Of(ev.ctrl.Config.Region).Gone
 	ev.mu.Lock()
+	if !ev.draining && ev.ownDecision().State == states.Up {
+		ev.ordered = false // another node may have run the failback
+	}
 	own := ev.own
 	own.Ordered = away || ev.ordered
 	own.Fault = cmp.Or(ev.fault, own.Fault)
@@ -120,14 +125,45 @@ func (ev *evaluator) query(fn func(*states.Machine)) {
 	fn(ev.machine)
 }
 
-// successor returns the failover region according to local state, or "" while another draining region is about to
-// yield. The error wraps api.ErrRefused.
-func (ev *evaluator) successor() (next geo.Region, err error) {
-	ev.query(func(m *states.Machine) { next, err = m.DrainTarget() })
-	if err != nil {
-		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", api.ErrRefused, err, ev.ctrl.Config.Region)
+// beginDrain reports whether a drain may begin. Drains are serialised, including their checks. Otherwise a second drain
+// that fails would reopen the logs that the first has closed.
+func (ev *evaluator) beginDrain() bool {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	if ev.draining {
+		return false
 	}
-	return next, nil
+	ev.draining = true
+	return true
+}
+
+func (ev *evaluator) endDrain() {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	ev.draining = false
+}
+
+// interruptedDrain returns the local region's state, and reports whether it is draining although this node runs no
+// drain. That is only meaningful on the node that votes, because no other can complete a drain.
+func (ev *evaluator) interruptedDrain() (own states.Decision, interrupted bool) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	own = ev.ownDecision()
+	return own, own.State == states.Draining && !ev.draining
+}
+
+// setCancelled records that the drain of the local region that began with closing was cancelled.
+func (ev *evaluator) setCancelled(closing states.Decision) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	ev.cancelled = closing.Term
+}
+
+// isCancelled reports whether a decision about the local region began a drain that was cancelled.
+func (ev *evaluator) isCancelled(own states.Decision) bool {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	return own.State == states.Draining && own.Term == ev.cancelled
 }
 
 // abandon ends a drain and reopens the local logs, even without a majority. The region then reclaims its work.
@@ -140,9 +176,15 @@ func (ev *evaluator) abandon() {
 
 // decided returns the voted state of the local region. Decisions also reflects this node's interpretation: until the
 // next tick, a node that did not run the drain treats the region as returning.
-func (ev *evaluator) decided() (own states.Decision) {
-	ev.query(func(m *states.Machine) { own = m.Decided().Of(ev.ctrl.Config.Region) })
-	return own
+func (ev *evaluator) decided() states.Decision {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	return ev.ownDecision()
+}
+
+// ownDecision is like decided, but mu must be held.
+func (ev *evaluator) ownDecision() states.Decision {
+	return ev.machine.Decided().Of(ev.ctrl.Config.Region)
 }
 
 func (ev *evaluator) abandonedAt() time.Time {

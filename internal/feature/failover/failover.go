@@ -100,7 +100,8 @@ func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, rep
 		return api.Outcome{}, err
 	}
 	before := ctrl.Decisions.Of(req.Region)
-	if !before.State.Away() {
+	_, interrupted := ctrl.evaluator.interruptedDrain()
+	if !before.State.Away() && !interrupted {
 		return api.Outcome{}, fmt.Errorf("%w: %s: there is nothing to fail back", api.ErrRefused, before)
 	}
 	var unfit string

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -108,6 +109,23 @@ func stateRecord(s states.Decision) control.Record {
 	}
 }
 
+// cancelledDrainKey is the key of the record that cancels a drain of the region that writes it. Its payload repeats the
+// decision that began the drain, so it has no effect in older releases.
+const cancelledDrainKey = string(control.RegionState) + "/drain/cancelled"
+
+// cancelInterruptedDrain cancels a drain that has failed, or whose node has crashed or no longer votes. The record
+// reopens the logs on all nodes of the region, even if no majority is left to vote on the failback.
+func (c *Controller) cancelInterruptedDrain() {
+	closing, interrupted := c.evaluator.interruptedDrain()
+	if !interrupted || c.evaluator.isCancelled(closing) {
+		return
+	}
+	record := stateRecord(closing)
+	record.Key = cancelledDrainKey
+	record.Text = fmt.Sprintf("the drain of %s was interrupted: its logs are reopened", closing.Region)
+	c.Events.Record(record) // the next call repeats it until it has been read
+}
+
 // Read processes a control log record about regions.
 func (c *Controller) Read(from geo.Region, r control.Record) {
 	switch r.Kind {
@@ -135,6 +153,9 @@ func (c *Controller) readDecision(r control.Record) {
 	if err != nil || s.Region == "" {
 		c.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
 		return
+	}
+	if r.Key == cancelledDrainKey && s.Region == c.Config.Region {
+		c.evaluator.setCancelled(s)
 	}
 	c.evaluator.step(states.Decided{Standing: s})
 }

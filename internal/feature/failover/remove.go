@@ -101,7 +101,9 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 		return 0, err
 	}
 	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
-		out, err := o.Commands.DrainRegion(ctx, api.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
+		req := api.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}
+		d := &drain{Commands: o.Commands, req: req, steps: s, discardsDisks: true}
+		out, err := d.execute(ctx)
 		if err != nil {
 			return 0, err
 		}
