@@ -15,8 +15,8 @@
 //     is available. Leases come from the Directory or the backend's /readyz.
 //   - Clients of draining, less preferred or unready backends are moved at Options.Rate per second, and only while
 //     another backend is available. A moved client keeps its connection and its subscriptions, and receives the replies
-//     to its requests (move.go). One that cannot be moved is disconnected after those replies, so that it does not resend
-//     stored messages elsewhere. A change in round-trip times never moves clients.
+//     to its requests (move.go). One that cannot be moved is disconnected after those replies and its acknowledgements, so
+//     that no message is stored or processed twice. A change in round-trip times never moves clients.
 //   - One lost probe moves no clients. A flapping backend must stay healthy for increasing periods before it is used
 //     again. Time during which the gateway itself was paused does not count against backends.
 //   - Clients cannot discover addresses that bypass the gateway; see below.
@@ -40,16 +40,42 @@
 //
 // # Moving clients
 //
-// move.go lists the steps. The gateway remembers up to 4 MiB of subscriptions per client, and waits at most 2 s for the
-// replies to its requests. Core NATS messages that are published between the end of the old connection and the new
-// subscriptions do not reach the client.
+// A move hides the reconnect on which an application may rely. A client is therefore moved only if all of its state is
+// known to continue at the new backend. Otherwise it is closed, and reconnects. move.go lists the steps of both. This is the
+// state that a connection can have:
 //
-// Some clients are disconnected instead:
+//	State                                    Treatment
+//	a login by password, token, certificate  repeated
+//	a login by nkey                          closed: the signature is valid for one connection
+//	verbose mode                             closed: the gateway's own commands would cause a +OK
+//	subscriptions, queues, message limits    repeated
+//	a PING, publishes without a reply        completed by the old backend before it closes its side
+//	requests, publishes with a reply         awaited for 2 s, otherwise closed
+//	batch gets, filtered fetches             the same, until their last reply
+//	atomic and fast-ingest batches           their commit is awaited for 5 s, otherwise closed
+//	requests that the client has to answer   routed within a cluster; otherwise stopped, and awaited for 5 s
+//	pull requests to a group                 ended with a status for each inbox, so that the client pulls again
+//	a push subscription to a group           repeated; heartbeats and flow control start anew
+//	a group's deliveries, policy explicit    any backend accepts an ack, nak, term or progress report, also for packs
+//	a group's deliveries, policy all         the gateway acknowledges them when the client acknowledges a later one
+//	a group's deliveries, policy none        forwarded before the old connection ends
+//	any other consumer, or its deliveries    closed: ordered consumers, watchers, consumers of parts and local streams
+//	a local stream or bucket                 moved within a cluster, otherwise closed
+//	other JetStream requests or operations   closed unless listed as stateless: snapshots, +NXT, a second CONNECT
+//	more than 4 MiB of such state            closed
+//	TLS passthrough                          closed at a moment without traffic, because no state is visible
 //
-//   - With TLS passthrough the gateway cannot see requests, so it waits for a moment without traffic.
-//   - The signature of an nkey is valid for only one connection.
-//   - A client in verbose mode would receive a +OK for each of the gateway's own commands.
-//   - JetStream cannot cancel a pull request, except on a virtual stream.
+// The gateway learns of streams and consumers from the responses to the client's own requests. After a reconnect, a client
+// may use a consumer without looking it up. The answer to a cancellation then tells whether a pull consumer is a group. A
+// push consumer remains unknown, so its first delivery or heartbeat prevents a move. A push consumer counts until the client
+// unsubscribes. A pull consumer counts until the client deletes it, or has not used it for its inactive threshold.
+//
+// Clients lose the acknowledgements that they write during a disconnect, and only groups accept them in another region.
+// Before it closes a connection, the gateway therefore ends the subscriptions of its consumers, drops its pull requests, and
+// waits up to 5 s for the outstanding acknowledgements. The client can still publish meanwhile.
+//
+// As in a reconnect, core NATS messages that are published between the end of the old connection and the new subscriptions
+// do not reach the client. That includes further replies to a request that has several responders.
 //
 // After a disconnect, nats.go does not resend what it has just written, and waits 2 to 3 s if it has only one address.
 // With nats.js, an application learns of a lost publish only when it times out. A timeout of 1 s in js.publish
@@ -61,9 +87,6 @@
 //   - The gateway cannot resend lost publishes after a reconnect. The client may reconnect to another gateway, and
 //     nats.go fails its asynchronous publishes at any disconnect.
 //   - If pull requests were ended with "409 Leadership Change", nats.js would wait for missed heartbeats.
-//   - A client with an ordered consumer is disconnected instead of moved. Libraries recreate such a consumer after a
-//     reconnect, but otherwise only after missed heartbeats. A push consumer, such as a watcher, counts until the client
-//     unsubscribes. A pull consumer counts until the client deletes it, or has not used it for its inactive threshold.
 //
 // With each request for /readyz, a gateway reports how many clients it could move away from that node and from its
 // region. A stopping node waits until the first number is zero, and a region that is being drained closes its logs when

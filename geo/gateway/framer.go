@@ -27,6 +27,9 @@ type observer interface {
 // atBoundary reports whether the data so far ends with a complete operation.
 func (f *framer) atBoundary() bool { return !f.broken && f.payload == 0 && len(f.line) == 0 }
 
+// size returns the size of the message that the current control line announces.
+func (f *framer) size() int { return f.payload - len("\r\n") }
+
 // next consumes p up to the end of a control line or a message, and returns the number of bytes consumed.
 func (f *framer) next(p []byte, o observer) int {
 	if f.broken {
@@ -108,10 +111,13 @@ const (
 	opOther op = iota
 	opPub
 	opHPub
-	opMsg // MSG or HMSG
+	opMsg
+	opHMsg
 	opSub
 	opUnsub
+	opPing
 	opPong
+	opConnect
 )
 
 // parseOp returns the operation that has this name. Like servers, it ignores case.
@@ -121,12 +127,18 @@ func parseOp(name []byte) op {
 		return opPub
 	case "HPUB":
 		return opHPub
-	case "MSG", "HMSG":
+	case "MSG":
 		return opMsg
+	case "HMSG":
+		return opHMsg
 	case "SUB":
 		return opSub
 	case "UNSUB":
 		return opUnsub
+	case "CONNECT":
+		return opConnect
+	case "PING":
+		return opPing
 	case "PONG":
 		return opPong
 	}
@@ -136,4 +148,4 @@ func parseOp(name []byte) op {
 	return opOther
 }
 
-func (o op) hasPayload() bool { return o == opPub || o == opHPub || o == opMsg }
+func (o op) hasPayload() bool { return o == opPub || o == opHPub || o == opMsg || o == opHMsg }

@@ -17,7 +17,8 @@ type info struct {
 	TLSVerify    bool `json:"tls_verify"`
 	LameDuck     bool `json:"ldm"`
 
-	Nonce string `json:"nonce"`
+	Nonce   string `json:"nonce"`
+	Cluster string `json:"cluster"`
 }
 
 var (

@@ -15,9 +15,13 @@ import (
 // that leaves a working backend therefore keeps its connection, and the gateway replaces the backend behind it:
 //
 //  1. It logs in at the new backend with the client's CONNECT line.
-//  2. It holds back the client's data, ends its pull requests, and waits for the replies to its requests.
-//  3. It closes its side of the old connection, and forwards what the old backend still sends.
-//  4. It repeats the subscriptions at the new backend, and releases the client's data.
+//  2. It lets the client commit its batches. If it leaves its cluster, it also stops requests to it, and lets it answer.
+//  3. It holds back the client's data, ends its pull requests, and waits for the replies to its requests.
+//  4. It closes its side of the old connection, and forwards what the old backend still sends.
+//  5. It repeats the subscriptions at the new backend, and releases the client's data.
+//
+// If the connection has state that would not continue there, the gateway stops its deliveries, waits for its
+// acknowledgements and for the replies to its requests, and closes it.
 
 const (
 	// maxHold limits each wait during which a client's data is held back. Clients time out after 5 s.
@@ -28,13 +32,15 @@ const (
 	minQuiet    = 80 * time.Millisecond
 	quietRTTs   = 4
 	quietRounds = 4
+	// settleInterval is how often the gateway checks whether a client has sent its answers.
+	settleInterval = 10 * time.Millisecond
 )
 
 var errUnreadable = errors.New("its TLS is passed through, or it has not logged in yet")
 
 // leave moves the client to another backend. If that is not possible, it closes the connection gracefully.
 func (s *session) leave(cause Cause, rtt time.Duration) {
-	err := s.move(cause)
+	err := s.move(cause, rtt)
 	if err == nil || (cause.optional() && s.gateway.keep(s)) {
 		return
 	}
@@ -44,41 +50,64 @@ func (s *session) leave(cause Cause, rtt time.Duration) {
 	s.closeGracefully(cause, rtt)
 }
 
-// closeGracefully lets the client receive its outstanding replies, and ends the session. Otherwise the client would
-// resend its messages to another region, which cannot deduplicate them.
+// closeGracefully lets the client acknowledge its messages and receive its outstanding replies, and ends the session.
+// Otherwise those messages would be redelivered, and the client would resend its own to another region.
 func (s *session) closeGracefully(cause Cause, rtt time.Duration) {
 	defer s.end(cause)
 	t := s.tracker.Load()
 	if t == nil {
-		s.closeWhenQuiet(cause, max(minQuiet, quietRTTs*rtt))
+		s.closeWhenQuiet(cause, quietPeriod(rtt))
 		return
 	}
-	if s.holdClient() {
-		s.awaitReplies(t)
+	if s.holdClient() == nil {
+		s.closeHeld(t, cause, rtt)
 	}
 }
 
+// closeHeld is like closeGracefully, for a client whose data is held back.
+func (s *session) closeHeld(t *tracker, cause Cause, rtt time.Duration) {
+	defer s.end(cause)
+	if s.settle(t, t.settle(true), rtt) != nil {
+		return
+	}
+	if s.awaitReplies(t) {
+		_ = s.retire(s.upstream) // the client reconnects in any case
+	} else if !s.isClosed() {
+		s.gateway.cfg.Log.Info("a client leaves its backend with unanswered requests", "client", s.client.RemoteAddr(), "waited", maxHold)
+	}
+}
+
+func quietPeriod(rtt time.Duration) time.Duration { return max(minQuiet, quietRTTs*rtt) }
+
 // move continues the session at another backend. After an error, the session has either ended or is unchanged.
-func (s *session) move(cause Cause) error {
+func (s *session) move(cause Cause, rtt time.Duration) error {
 	t := s.tracker.Load()
 	if t == nil {
 		return errUnreadable
 	}
-	if why := t.obstacle(); why != "" {
+	if why := t.obstacle(false); why != "" {
 		return errors.New(why)
 	}
 	next, err := s.connectNext(t)
 	if err != nil {
 		return err
 	}
-	if err := s.switchTo(next, t); err != nil {
-		next.tcp.Close()
-		s.gateway.step(Closed{Backend: next.backend.Name})
+	obstacle, err := s.prepare(next, t, rtt)
+	if obstacle == "" && err == nil {
+		err = s.switchTo(next, t)
+	}
+	if obstacle == "" && err == nil {
+		s.gateway.moved(s, next.backend, cause)
+		return nil
+	}
+	next.tcp.Close()
+	s.gateway.step(Closed{Backend: next.backend.Name})
+	if err != nil {
 		s.end(cause)
 		return err
 	}
-	s.gateway.moved(s, next.backend, cause)
-	return nil
+	s.closeHeld(t, cause, rtt)
+	return errors.New(obstacle)
 }
 
 // connectNext logs in at the best other backend that accepts the client. The machine counts it as an open connection.
@@ -130,21 +159,60 @@ func (s *session) logIn(b Backend, t *tracker) (f *backendConn, err error) {
 	return f, nil
 }
 
-// switchTo replaces the session's backend connection. After an error the session must be ended.
-func (s *session) switchTo(next *backendConn, t *tracker) error {
-	if !s.holdClient() {
-		return errors.New("it has not completed its message")
+// prepare holds back the client's data, and ends the state that cannot continue at next. It returns an obstacle if some
+// remains. After an error the session must be ended.
+func (s *session) prepare(next *backendConn, t *tracker, rtt time.Duration) (obstacle string, err error) {
+	if err := s.holdClient(); err != nil {
+		return "", err
 	}
 	old := s.upstream
+	sameCluster := old.info.Cluster != "" && old.info.Cluster == next.info.Cluster && old.backend.Region == next.backend.Region
+	var stop []byte
+	if !sameCluster { // otherwise the client's replies are routed to their requesters
+		stop = t.settle(false)
+	}
+	if err := s.settle(t, stop, rtt); err != nil {
+		return "", err
+	}
 	if err := writeWithin(old.stream, t.cancellations(), maxHold); err != nil {
+		return "", err
+	}
+	if !s.awaitReplies(t) {
+		t.abandonRequests()
+		return "the backend has not answered its requests", nil
+	}
+	if !sameCluster && t.usesLocalStream() {
+		return "it uses a stream that is not replicated", nil
+	}
+	return t.obstacle(true), nil
+}
+
+// settle sends operations that stop messages to the client, and lets the client continue until it has answered the earlier
+// ones. The client's data must be held back, and is held back again unless there is an error.
+func (s *session) settle(t *tracker, stop []byte, rtt time.Duration) error {
+	if len(stop) == 0 && t.settled() {
+		return nil
+	}
+	if err := writeWithin(s.upstream.stream, stop, maxHold); err != nil {
 		return err
 	}
-	s.awaitReplies(t)
-	if why := t.obstacle(); why != "" { // a cancellation has failed, or the client has continued during the login
+	s.releaseClient()
+	if len(stop) > 0 {
+		sys.Sleep(s.ctx, min(quietPeriod(rtt), maxHold)) // messages may be in flight, and a server does not confirm an UNSUB
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, answerTimeout)
+	defer cancel()
+	sys.Poll(ctx, settleInterval, t.settled)
+	return s.holdClient()
+}
+
+// switchTo replaces the backend connection of a prepared session. After an error the session must be ended.
+func (s *session) switchTo(next *backendConn, t *tracker) error {
+	if err := s.retire(s.upstream); err != nil {
+		return err
+	}
+	if why := t.obstacle(true); why != "" { // the backend's last messages have revealed a consumer
 		return errors.New(why)
-	}
-	if err := s.retire(old); err != nil {
-		return err
 	}
 	subscriptions, complete := t.restart()
 	if !complete {
@@ -170,37 +238,43 @@ func (s *session) switchTo(next *backendConn, t *tracker) error {
 	if err := writeWithin(next.stream, subscriptions, s.gateway.cfg.HandshakeTimeout); err != nil {
 		return err
 	}
-	s.leaving.Store(false)
-	<-s.turn
+	s.releaseClient()
 	return nil
 }
 
-// holdClient takes the session's turn, which stops the client's data between two operations. It reports false if the
-// client does not reach the end of one in time.
-func (s *session) holdClient() bool {
+// holdClient takes the session's turn, which stops the client's data between two operations. It fails if the client does
+// not reach the end of one in time.
+func (s *session) holdClient() error {
 	s.leaving.Store(true)
 	select {
 	case s.turn <- struct{}{}:
-		return true
+		return nil
 	case <-time.After(maxHold):
+		return errors.New("it has not completed its message")
 	case <-s.ctx.Done():
+		return errEnded
 	}
-	return false
 }
 
-// awaitReplies waits until the client's requests are answered, for at most maxHold.
-func (s *session) awaitReplies(t *tracker) {
+// releaseClient undoes holdClient.
+func (s *session) releaseClient() {
+	s.leaving.Store(false)
+	<-s.turn
+}
+
+// awaitReplies waits for at most maxHold until the client's requests are answered, and reports whether they are.
+func (s *session) awaitReplies(t *tracker) bool {
 	timeout := time.After(maxHold)
 	for !t.idle() {
 		select {
 		case <-t.answered:
 		case <-timeout:
-			s.gateway.cfg.Log.Info("a client leaves its backend with unanswered requests", "client", s.client.RemoteAddr(), "waited", maxHold)
-			return
+			return false
 		case <-s.ctx.Done():
-			return
+			return false
 		}
 	}
+	return true
 }
 
 // retire closes a backend connection after the client has received everything from it. A server that reads the end of

@@ -7,7 +7,7 @@ import (
 
 const (
 	// requestPeriod is how long a request is remembered at least. Some are never answered.
-	requestPeriod = 3 * time.Second
+	requestPeriod = 15 * time.Second
 	// maxRequests limits the requests that are remembered for one period.
 	maxRequests = 1 << 16
 )
@@ -34,19 +34,22 @@ func (s *requestSet) add(reply []byte) {
 	}
 }
 
-// remove forgets the request that a message with this subject answers.
-func (s *requestSet) remove(subject []byte) {
+// remove forgets the request that a message with this subject answers, and reports whether there was one.
+func (s *requestSet) remove(subject []byte) bool {
 	if s.empty() {
-		return
+		return false
 	}
 	key := maphash.Bytes(requestSeed, subject)
-	if len(s.queue) > 0 && s.queue[0] == key {
+	inOrder := len(s.queue) > 0 && s.queue[0] == key
+	if inOrder {
 		s.queue = s.queue[1:]
 	} else {
 		s.flushQueue()
 	}
+	others := len(s.current) + len(s.previous)
 	delete(s.current, key)
 	delete(s.previous, key)
+	return inOrder || len(s.current)+len(s.previous) < others
 }
 
 // flushQueue moves the queued requests to current.

@@ -13,21 +13,45 @@ const movableConnect = `CONNECT {"verbose":false,"headers":true}` + "\r\n"
 // observed returns a tracker that has seen the lines in chunks of that size. A line that begins with "<" is the backend's.
 func observed(connect string, chunk int, lines ...string) *tracker {
 	t := newTracker([]byte(connect))
+	observe(t, chunk, lines...)
+	return t
+}
+
+// observe passes further lines to a tracker, and returns the data that it forwards to the backend.
+func observe(t *tracker, chunk int, lines ...string) string {
+	var forwarded []byte
 	for _, line := range lines {
 		text, fromBackend := strings.CutPrefix(line, "<")
 		for part := range slices.Chunk([]byte(text+"\r\n"), chunk) {
 			if fromBackend {
 				t.observeBackend(part)
-			} else {
-				t.observeClient(part, false)
+				continue
+			}
+			for len(part) > 0 {
+				data, n, _ := t.observeClient(part, false)
+				forwarded = append(forwarded, data...)
+				part = part[n:]
 			}
 		}
 	}
-	return t
+	return string(forwarded)
+}
+
+// message completes a control line with a body.
+func message(line, body string) string { return fmt.Sprintf("%s %d\r\n%s", line, len(body), body) }
+
+// headerOnly completes a control line with a header, of which text follows the version.
+func headerOnly(line, text string) string {
+	header := "NATS/1.0" + text + "\r\n\r\n"
+	return message(fmt.Sprint(line, " ", len(header)), header)
 }
 
 func TestTrackerFollowsTheProtocolInAnyChunks(t *testing.T) {
-	const create = "PUB $JS.API.CONSUMER.CREATE.ORDERS.c.orders.> r 22\r\n" + `{"ack_policy": "none"}`
+	batch := headerOnly("HPUB a", "\r\nNats-Batch-Id: b")
+	commit := headerOnly("HPUB a", "\r\nNats-Batch-Id: b\r\nNats-Batch-Commit: 1")
+	const fastStart, fastEnd = "PUB a in.b.10.ok.1.0.$FI 0\r\n", "PUB a in.b.10.ok.2.2.$FI 0\r\n"
+	const fastReply, reply = "<MSG in.b.10.ok.2.2.$FI 1", "<MSG r 1 0\r\n"
+	getBatch := message("PUB $JS.API.DIRECT.GET.ORDERS r", `{"seq":1,"batch":5}`)
 	for name, c := range map[string]struct {
 		lines    []string
 		busy     bool
@@ -46,17 +70,26 @@ func TestTrackerFollowsTheProtocolInAnyChunks(t *testing.T) {
 		"a queue subscription":       {lines: []string{"SUB a q 1", "SUB b 2", "UNSUB 2"}, restart: "SUB a q 1\r\n"},
 		"a limited subscription":     {lines: []string{"SUB a 1", "UNSUB 1 3", "<MSG a 1 0\r\n"}, restart: "SUB a  1\r\nUNSUB 1 2\r\n"},
 		"an exhausted subscription":  {lines: []string{"SUB a 1", "UNSUB 1 1", "<HMSG a 1 r 2 2\r\nhi"}},
-		"an ordered consumer":        {lines: []string{create, "<MSG r 1 0\r\n"}, obstacle: true},
-		"a deleted ordered consumer": {lines: []string{create, "PUB $JS.API.CONSUMER.DELETE.ORDERS.c r 0\r\n", "<MSG r 1 0\r\n"}},
 		"an invalid size":            {lines: []string{"PUB a -1"}, obstacle: true},
-		"a pull request": {
-			lines:   []string{"SUB in.* 1", "PUB $JS.east.API.CONSUMER.MSG.NEXT.ORDERS.c in.7 0\r\n"},
-			restart: "SUB in.*  1\r\n",
-		},
+		"an unknown operation":       {lines: []string{"RESUME 1"}, obstacle: true},
+		"a second login":             {lines: []string{"CONNECT {}", "CONNECT {}"}, obstacle: true},
+		"an unknown API request":     {lines: []string{"PUB $JS.API.STREAM.SNAPSHOT.A r 0\r\n", reply}, obstacle: true},
+		"a stateless API request":    {lines: []string{"PUB $JS.east.API.INFO r 0\r\n", reply}},
+		"an open atomic batch":       {lines: []string{batch}, obstacle: true},
+		"a committed atomic batch":   {lines: []string{batch, commit}},
+		"an open fast batch":         {lines: []string{fastStart}, obstacle: true},
+		"a committing fast batch":    {lines: []string{fastStart, fastEnd, message(fastReply, `{"type":"ack"}`)}, busy: true},
+		"a committed fast batch":     {lines: []string{fastStart, fastEnd, message(fastReply, `{"stream":"A"}`)}},
+		"a single get":               {lines: []string{message("PUB $JS.API.DIRECT.GET.ORDERS r", `{"seq":1}`), reply}},
+		"a part of a batch get":      {lines: []string{getBatch, reply}, busy: true},
+		"a whole batch get":          {lines: []string{getBatch, reply, headerOnly("<HMSG r 1", " 204 EOB")}},
+		"a waiting fetch":            {lines: []string{"PUB geomq.fetch.g r 0\r\n"}, busy: true},
+		"a finished fetch":           {lines: []string{"PUB geomq.fetch.g r 0\r\n", reply}},
+		"an ack that pulls":          {lines: []string{message("PUB $JS.ACK.A.c.1.1.1.0.0 r", "+NXT"), reply}, obstacle: true},
 	} {
 		for _, chunk := range []int{1, 2, 7, 1000} {
 			tracker := observed(movableConnect, chunk, c.lines...)
-			busy, obstacle := !tracker.idle(), tracker.obstacle()
+			busy, obstacle := !tracker.idle(), tracker.obstacle(true)
 			text, _ := tracker.restart()
 			restart := string(text)
 			if busy != c.busy || (obstacle != "") != c.obstacle || restart != c.restart {
@@ -66,18 +99,23 @@ func TestTrackerFollowsTheProtocolInAnyChunks(t *testing.T) {
 	}
 }
 
-func TestClientIsMovedOnlyIfItsPullsWereCancelled(t *testing.T) {
-	for status, cancelled := range map[string]bool{"408 Request Timeout": false, "408 Request Timeout\r\nGeomq-Cancelled: true": true} {
-		tracker := observed(movableConnect, 1, "SUB in 1", "PUB $JS.API.CONSUMER.MSG.NEXT.ORDERS.c in 0\r\n")
-		if text := string(tracker.cancellations()); !strings.HasPrefix(text, "PUB $JS.API.CONSUMER.MSG.NEXT.ORDERS.c in ") || tracker.idle() {
-			t.Fatalf("the cancellation is %q", text)
-		}
-		header := "NATS/1.0 " + status + "\r\n\r\n"
-		for part := range slices.Chunk(fmt.Appendf(nil, "HMSG in 1 %d %[1]d\r\n%s\r\n", len(header), header), 3) {
-			tracker.observeBackend(part)
-		}
-		if obstacle := tracker.obstacle(); !tracker.idle() || cancelled != (obstacle == "") {
-			t.Errorf("after the status %q, the obstacle is %q", status, obstacle)
+func TestOnlyStreamsOfGeomqExistElsewhere(t *testing.T) {
+	for _, c := range []struct {
+		endpoint, response string
+		local              bool
+	}{
+		{"STREAM.CREATE.JOBS", `{"config":{}}`, true},
+		{"STREAM.INFO.JOBS", `{"error":{"err_code":10059}}`, true},
+		{"CONSUMER.INFO.JOBS.c", `{"error":{"err_code":10059}}`, true},
+		{"STREAM.NAMES", `{"total":0,"streams":null}`, true},
+		{"STREAM.NAMES", `{"total":1,"streams":["ORDERS"]}`, false},
+		{"STREAM.CREATE.ORDERS", `{"config":{"metadata":{"_nats.geomq.virtual":"ORDERS"}}}`, false},
+		{"STREAM.INFO.ORDERS", `{"error":{"err_code":10008}}`, false},
+		{"CONSUMER.INFO.ORDERS.c", `{"error":{"err_code":10014}}`, false},
+	} {
+		tracker := observed(movableConnect, 3, message("PUB $JS.API."+c.endpoint+" r", ""), message("<MSG r 1", c.response))
+		if local := tracker.usesLocalStream(); local != c.local {
+			t.Errorf("after %s with the response %s, usesLocalStream is %t", c.endpoint, c.response, local)
 		}
 	}
 }
@@ -93,7 +131,7 @@ func TestClientIsNotMovedWithoutACompleteRecord(t *testing.T) {
 		"a signed nonce":         observed(`CONNECT {"verbose":false,"headers":true,"sig":"x"}`+"\r\n", 1),
 		"verbose by default":     observed(`CONNECT {"headers":true}`+"\r\n", 1),
 	} {
-		if tracker.obstacle() == "" {
+		if tracker.obstacle(true) == "" {
 			t.Errorf("a client with %s would be moved", name)
 		}
 	}
@@ -135,10 +173,11 @@ func TestClientIsLoggedInOnlyBetweenOperations(t *testing.T) {
 
 func FuzzTracker(f *testing.F) {
 	f.Add("SUB a 1\r\nPUB $JS.API.CONSUMER.CREATE.a b 2\r\nhi\r\nUNSUB 1 2\r\n", "MSG a 1 0\r\n\r\nHMSG 1\r\n")
+	f.Add("SUB in 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.a.b in 0\r\n\r\nHPUB a 1 2\r\nhi", "HMSG in 1 $JS.ACK.a 12 12\r\nNATS/1.0 100")
 	f.Fuzz(func(t *testing.T, fromClient, fromBackend string) {
 		whole := observed(movableConnect, maxLineLength, fromClient, "<"+fromBackend)
 		split := observed(movableConnect, 1, fromClient, "<"+fromBackend)
-		if whole.idle() != split.idle() || whole.obstacle() != split.obstacle() || whole.size != split.size {
+		if whole.idle() != split.idle() || (whole.obstacle(true) == "") != (split.obstacle(true) == "") || whole.size != split.size {
 			t.Error("the result depends on the chunks")
 		}
 	})

@@ -15,15 +15,16 @@ type downstreamWriter struct {
 }
 
 func (w *downstreamWriter) Write(p []byte) (int, error) {
+	t := w.session.tracker.Load()
+	if t != nil {
+		t.observeBackend(p) // before the write, because the client's acknowledgement could otherwise be observed first
+	}
 	n, err := write(w.session.clientStream, p)
 	w.from.counters.sent.Add(int64(n))
-	t := w.session.tracker.Load()
 	if t == nil {
 		w.session.noteTraffic()
 		return n, err
 	}
-	// The session may be closed as soon as a reply has been observed, so the reply must have been written by then.
-	t.observeBackend(p[:n])
 	if err != nil {
 		return n, err
 	}
@@ -49,20 +50,19 @@ func (w *upstreamWriter) Write(p []byte) (written int, err error) {
 			return written, errEnded
 		}
 		part := p[written:]
+		consumed := len(part)
 		atBoundary := true
 		if t := s.tracker.Load(); t != nil {
-			var n int
-			n, atBoundary = t.observeClient(part, s.leaving.Load())
-			part = part[:n]
+			part, consumed, atBoundary = t.observeClient(part, s.leaving.Load())
 		} else {
 			s.noteTraffic()
 		}
 		n, err := write(s.upstream.stream, part)
 		s.upstream.counters.received.Add(int64(n))
-		written += n
 		if err != nil {
 			return written, err
 		}
+		written += consumed
 		if atBoundary {
 			w.hasTurn = false
 			<-s.turn

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo/group"
+	"geomq/internal/base/cancelpull"
 )
 
 // Statuses that JetStream sends to consumers.
@@ -121,7 +123,15 @@ func (r *request) exceeds(cfg *server.ConsumerConfig) string {
 }
 
 // cancels reports whether the request asks to end the earlier ones.
-func (r *request) cancels() bool { return string(r.body) == group.CancelPulls }
+func (r *request) cancels() bool {
+	return string(r.body) == group.CancelPulls || string(r.body) == cancelpull.AllInboxes
+}
+
+// cancelsInboxOf reports whether the request asks to end an earlier pull request that has another inbox.
+func (r *request) cancelsInboxOf(earlier *request) bool {
+	prefix := func(inbox string) string { return inbox[:strings.LastIndexByte(inbox, '.')+1] }
+	return string(r.body) == cancelpull.AllInboxes && earlier.push == nil && prefix(earlier.inbox) == prefix(r.inbox)
+}
 
 func (r *request) limitsBytes() bool { return r.options.MaxBytes > 0 }
 
