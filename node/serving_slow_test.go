@@ -16,6 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
@@ -89,7 +90,7 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 	})
 	need(both.Publish(t.Context(), "local.x", nil, jetstream.WithRetryAttempts(0)))(t)
 
-	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Resume: true})
+	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
 	awaitStoredIn(t, moved, "orders.x", "ORDERS@us-east")
 	if after := reconnects(); after != before {
 		t.Errorf("the clients have reconnected %d times", after-before)
@@ -121,4 +122,32 @@ func TestSlowNewLogThatWaitsLeavesAClusterReady(t *testing.T) {
 		c.Logs = append(c.Logs, configs.Log{Name: "PAY", Topics: []geo.Topic{"pay.>"}})
 	}, "eu-west")
 	awaitStoredIn(t, w.client(brokers[0]), "pay.x", "PAY@us-east")
+}
+
+func TestSlowDrainAvoidsARegionThatRefusesALog(t *testing.T) {
+	t.Parallel()
+	regions := []geo.Region{"us-east", "eu-west", "ap-south"}
+	w := newDeployment(t, withConfirm, regions...)
+	refuseIn := func(origin geo.Region) {
+		for _, to := range regions {
+			if to != origin {
+				w.mustExecute(to, admin.PauseLinksRequest{From: origin, To: to, Log: "ORDERS", Seconds: 3600, Anyway: true})
+			}
+		}
+	}
+	awaitPlan := func(want string) {
+		testkit.Await(t, startTimeout, func(context.Context) error {
+			outcome, err := w.execute("us-east", admin.DrainRegionRequest{Region: "us-east", DryRun: true})
+			if got := fmt.Sprint(outcome.Text, err); !strings.Contains(got, want) {
+				return fmt.Errorf("the plan should contain %q: %s", want, got)
+			}
+			return nil
+		})
+	}
+	w.awaitState("ap-south", states.Up, "ap-south")
+	awaitPlan("over to eu-west")
+	refuseIn("eu-west")
+	awaitPlan("over to ap-south")
+	refuseIn("ap-south")
+	awaitPlan("ORDERS refuses publishes in ap-south")
 }

@@ -54,7 +54,7 @@ func New(cfg Config) (*Gateway, error) {
 		machine: NewMachine(cfg.Terms), sessions: map[*session]struct{}{}, counters: map[string]*counters{},
 		closed: map[Cause]uint64{},
 	}
-	g.index.Store(newLogIndex(nil))
+	g.index.Store(&logIndex{})
 	return g, nil
 }
 

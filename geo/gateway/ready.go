@@ -63,7 +63,7 @@ func (g *Gateway) watchReady(ctx context.Context, b Backend, report func(Event))
 func (g *Gateway) indexLogs() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.index.Store(newLogIndex(g.machine.reports))
+	g.index.Store(newLogIndex(g.machine.reports, g.machine.opts.home()))
 }
 
 // readyPoller requests the readiness of one backend, and its report whenever that has changed.

@@ -166,9 +166,9 @@ func TestClientsLeaveAMasterThatRefusesTheirLog(t *testing.T) {
 
 func TestTrackerRecordsTheLogsThatAClientUses(t *testing.T) {
 	var index atomic.Pointer[logIndex]
-	index.Store(newLogIndex(map[geo.Region]*serving.Report{"us-east": {Logs: map[geo.LogName]serving.Log{
+	complete := newLogIndex(map[geo.Region]*serving.Report{"us-east": {Logs: map[geo.LogName]serving.Log{
 		"A": {Topics: []geo.Topic{"shop.a.>"}}, "B": {Topics: []geo.Topic{"shop.b.*", "b"}},
-	}}}))
+	}}}, "us-east")
 	for text, want := range map[string]logSet{
 		"PUB shop.a.x 0\r\n\r\n":                                  "A",
 		"HPUB later.shop.b.x reply 0 0\r\n\r\n":                   "B",
@@ -179,11 +179,15 @@ func TestTrackerRecordsTheLogsThatAClientUses(t *testing.T) {
 		"PUB $JS.hub.API.STREAM.INFO.B-3@us-east reply 0\r\n\r\n": "B",
 		"SUB _INBOX.x.* 1\r\nPUB shop.c 0\r\n\r\nPUB A 0\r\n\r\n": allLogs,
 	} {
-		tr := newTracker([]byte("CONNECT {}\r\n"))
-		tr.usage.index = &index
-		tr.observeClient([]byte(text), false)
-		if tr.usage.logs != want {
-			t.Errorf("%q uses %q, not %q", text, want, tr.usage.logs)
+		for _, initial := range []*logIndex{complete, {}} {
+			index.Store(initial)
+			tr := newTracker([]byte("CONNECT {}\r\n"))
+			tr.usage.index = &index
+			tr.observeClient([]byte(text), false)
+			index.Store(complete)
+			if got := tr.usage.current(); got != want {
+				t.Errorf("%q uses %q, not %q; the index was complete: %t", text, want, got, initial.complete)
+			}
 		}
 	}
 }

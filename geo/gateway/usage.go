@@ -29,6 +29,8 @@ func (s logSet) names() (names []geo.LogName) {
 type logIndex struct {
 	names  map[string]bool
 	topics map[string][]logTopic // by their first token
+	// complete is set once the logs of the gateway's region are included.
+	complete bool
 }
 
 type logTopic struct {
@@ -36,8 +38,9 @@ type logTopic struct {
 	topic geo.Topic
 }
 
-func newLogIndex(reports map[geo.Region]*serving.Report) *logIndex {
+func newLogIndex(reports map[geo.Region]*serving.Report, home geo.Region) *logIndex {
 	index := &logIndex{names: map[string]bool{}, topics: map[string][]logTopic{}}
+	index.complete = reports[home] != nil
 	for _, report := range reports {
 		for name, log := range report.Logs {
 			index.names[string(name)] = true
@@ -52,12 +55,21 @@ func newLogIndex(reports map[geo.Region]*serving.Report) *logIndex {
 	return index
 }
 
+// These limit usage.early.
+const (
+	maxEarlySubjects = 64
+	maxEarlyLength   = 256
+)
+
 // usage records the logs that a connection has published to, subscribed to, or named in an API request. It is not safe
 // for concurrent use.
 type usage struct {
 	index *atomic.Pointer[logIndex] // the gateway's
 	used  map[string]bool
 	logs  logSet // the keys of used
+	// early has the subjects that the client used before the index was complete. Clients connect as soon as a gateway
+	// listens, and may not repeat those subjects for a long time.
+	early map[string]bool
 }
 
 // note records the subject of a publish or a subscription.
@@ -66,6 +78,12 @@ func (u *usage) note(subject []byte) {
 		return
 	}
 	index := u.index.Load()
+	if !index.complete && len(u.early) < maxEarlySubjects && len(subject) <= maxEarlyLength && !u.early[string(subject)] {
+		if u.early == nil {
+			u.early = map[string]bool{}
+		}
+		u.early[string(subject)] = true
+	}
 	first, rest, _ := bytes.Cut(subject, []byte("."))
 	switch string(first) {
 	case "$JS", "geomq", "GEOMQ":
@@ -104,6 +122,17 @@ func (u *usage) noteRequest(index *logIndex, subject []byte) {
 	}
 }
 
+// current returns the logs that the connection has used.
+func (u *usage) current() logSet {
+	for subject := range u.early {
+		u.note([]byte(subject))
+	}
+	if len(u.early) > 0 && u.index.Load().complete {
+		u.early = nil
+	}
+	return u.logs
+}
+
 func (u *usage) add(log string) {
 	if u.used[log] {
 		return
@@ -123,5 +152,5 @@ func (s *session) logs() logSet {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.usage.logs
+	return t.usage.current()
 }

@@ -99,7 +99,7 @@ func Assess(f Facts) Answer {
 
 	a.Accepts = true
 	a.Why = cmp.Or(confirmation.Unreachable, f.Isolated)
-	if a.Why == "" && f.State != "" && f.State != states.Up { // its groups are served elsewhere
+	if a.Why == "" && f.State.Away() { // its groups are served elsewhere
 		a.Why = "the region is " + string(f.State)
 	}
 	a.Degraded = a.Why != ""

@@ -36,7 +36,7 @@ func allFacts() iter.Seq[Facts] {
 		}
 	}
 	return func(yield func(Facts) bool) {
-		for _, state := range []states.State{states.Up, states.Joining, states.Draining, states.Drained, states.Down, states.Returning} {
+		for _, state := range []states.State{states.Up, states.Suspect, states.Joining, states.Draining, states.Drained, states.Down, states.Returning} {
 			for _, queues := range layouts {
 				for bits := range 1 << 3 {
 					if !yield(Facts{Stored: bits&1 != 0, State: state, Queues: queues, Stopped: when(bits, 1, "paused"), Isolated: when(bits, 2, "cut")}) {

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"geomq/geo"
@@ -21,19 +22,29 @@ func (d *drain) whyUnusable(region geo.Region) string {
 	if !serves {
 		return d.ctrl.Decisions.Of(region).String()
 	}
-	return ""
+	return d.ctrl.Availability.Regression(region)
 }
 
 // target returns the first usable region in the failover order, according to local state. If there is none, it returns
 // the reasons.
+//
+// Gateways do not pass over a region that refuses one log for a region that lacks others. Groups must end up where their
+// members do, so a drain does not either.
 func (d *drain) target() (target geo.Region, reasons []string) {
 	cfg := d.ctrl.Settings.Current()
+	maxMissing := math.MaxInt
 	for _, candidate := range cfg.Placement().FailoverOrder(d.req.Region, cfg.Regions) {
+		if candidate.MissingLogs > maxMissing {
+			return "", append(reasons, fmt.Sprintf("%s stores fewer of its logs", candidate.Region))
+		}
 		why := d.whyUnusable(candidate.Region)
 		if why == "" {
 			return candidate.Region, nil
 		}
 		reasons = append(reasons, why)
+		if why == d.ctrl.Availability.Regression(candidate.Region) {
+			maxMissing = candidate.MissingLogs
+		}
 	}
 	return "", reasons
 }

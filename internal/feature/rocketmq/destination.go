@@ -42,7 +42,9 @@ func acceptingRegion(node Node, serving geo.Region, log *configs.Log, forClient 
 	silent := node.Silent()
 	var unreachable []geo.Region
 	for _, next := range cfg.Placement().FailoverOrder(serving, cfg.Regions) {
-		if decided.Of(next.Region).State != states.Up || node.Refusal(next.Region, log) != "" {
+		state := decided.Of(next.Region).State
+		inService := state == states.Up || state == states.Suspect
+		if !inService || node.Refusal(next.Region, log) != "" {
 			continue
 		}
 		if !slices.Contains(silent, next.Region) {

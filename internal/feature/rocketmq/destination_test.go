@@ -32,6 +32,7 @@ func (v regionView) Refusal(region geo.Region, _ *configs.Log) string {
 func TestRefusedSendsGoToARegionThatAcceptsThem(t *testing.T) {
 	type regions = []geo.Region
 	log := &configs.Log{Confirm: configs.Confirm{Regions: 1}}
+	suspect := states.Table{"b": {State: states.Suspect}, "c": {State: states.Suspect}}
 	for name, c := range map[string]struct {
 		view           regionView
 		forward, route geo.Region
@@ -42,7 +43,7 @@ func TestRefusedSendsGoToARegionThatAcceptsThem(t *testing.T) {
 		"all refuse":           {regionView{refusing: regions{"a", "b", "c"}}, "a", "a"},
 		"b is silent":          {regionView{refusing: regions{"a"}, silent: regions{"b"}}, "c", "c"},
 		"b is down":            {regionView{refusing: regions{"a"}, decided: states.Table{"b": {State: states.Down}}}, "c", "c"},
-		"a is cut off":         {regionView{refusing: regions{"a"}, silent: regions{"b", "c"}}, "a", "b"},
+		"a is cut off":         {regionView{refusing: regions{"a"}, silent: regions{"b", "c"}, decided: suspect}, "a", "b"},
 		"only a could confirm": {regionView{refusing: regions{"a", "c"}, silent: regions{"b", "c"}}, "a", "a"},
 	} {
 		forward, route := acceptingRegion(c.view, "a", log, false), acceptingRegion(c.view, "a", log, true)

@@ -14,7 +14,7 @@ func (c *Collector) Regions() []api.Region {
 	placement := current.Placement()
 	for _, name := range current.Regions {
 		region := api.Region{Name: name, Configured: true, State: api.RegionUnknown, Nodes: []api.Node{}}
-		region.ManualFailover = c.Config.Controller.Takeover == configs.TakeoverManual
+		region.ManualFailover = c.Config.Failover.Takeover == configs.TakeoverManual
 		if current.Role != configs.RoleWitness {
 			region.FailoverOrder = placement.FailoverOrder(name, current.Regions)
 		}
