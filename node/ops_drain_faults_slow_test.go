@@ -20,10 +20,10 @@ import (
 
 // afterClosing returns a report that calls fault once a drain has closed the logs.
 func afterClosing(fault func()) admin.Report {
-	once := sync.OnceFunc(fault)
+	var once sync.Once
 	return func(s admin.Step) {
 		if s.Name == "close the logs to producers" && s.State == admin.StepDone {
-			once()
+			once.Do(fault)
 		}
 	}
 }

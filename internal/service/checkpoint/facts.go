@@ -25,6 +25,8 @@ type Facts struct {
 	Checkpoint Bounds
 	// Others are the other regions that should hold the log.
 	Others []geo.Region
+	// Nodes are those of Others that are nodes of the origin's own region. They confirm nothing.
+	Nodes []geo.Region
 	// QueryTimeout bounds the wait for other regions if the tail is intact, and RecoveryTimeout if it may be lost.
 	QueryTimeout, RecoveryTimeout time.Duration
 	// Confirmers is the number of other regions that have each acknowledged entry, or 0. If the tail may be lost, the log

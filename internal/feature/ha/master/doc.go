@@ -65,6 +65,12 @@
 // A client reads from a slave by connecting to it directly. The metadata of the stream then has the keys
 // geomq.served_by and geomq.behind. A slave normally lags by milliseconds, and stalls if it is partitioned from its master.
 //
+// # Confirmed logs
+//
+// A slave may lack entries that another region has confirmed. A new master therefore waits for those regions like an
+// origin with a new disk, while its term begins with the other logs. It need not wait if it has written the last epoch
+// itself, or has reached the end that its predecessor announced in a handover.
+//
 // # Alternatives
 //
 //   - Raft between all voters would need a log and a leader across oceans for a rare decision.

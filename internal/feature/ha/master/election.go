@@ -57,6 +57,8 @@ type Election struct {
 	peers    map[vote.PeerID]*peer
 	changed  sys.Notifier // notified when the result of Master changes
 	expiry   *time.Timer  // fires when this party's lease ends
+
+	finalEnds []vote.Position // see AnnounceFinalEnds
 }
 
 // newElection restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
@@ -291,6 +293,23 @@ func (e *Election) Blocked(master vote.PeerID) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.peer(master).blocked
+}
+
+// AnnounceFinalEnds tells the other holders that this party writes nothing more in the epochs of these logs.
+func (e *Election) AnnounceFinalEnds(ends []vote.Position) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.finalEnds = ends
+}
+
+// FinalEnds returns the ends that other parties have announced since this one started.
+func (e *Election) FinalEnds() (ends []vote.Position) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.peers {
+		ends = append(ends, p.finalEnds...)
+	}
+	return ends
 }
 
 // Reachable returns the other parties that were seen recently.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type message struct {
 	Blocked bool `json:"shut,omitempty"`
 	// Notes reports that the party supports vote.NoteLog.
 	Notes bool `json:"notes,omitempty"`
+	// FinalEnds are the ends of the logs that the party had open when it last handed over as master.
+	FinalEnds []vote.Position `json:"final_ends,omitempty"`
 	// Problem explains why a request was rejected. The other fields are then unset.
 	Problem string `json:"problem,omitempty"`
 }
@@ -45,6 +48,8 @@ type peer struct {
 	notes    bool          // it supports notes
 	records  []vote.Record // its records during bootstrap; nil until it is first seen
 	problem  string
+
+	finalEnds []vote.Position // the last that it has announced
 }
 
 func newPeer() *peer { return &peer{wake: sys.NewSignal()} }
@@ -168,6 +173,9 @@ func (e *Election) receive(w message, records []vote.Record) {
 	p.problem = ""
 	p.notes = w.Notes
 	p.blocked = w.Blocked
+	if len(w.FinalEnds) > 0 {
+		p.finalEnds = w.FinalEnds
+	}
 	if w.Serves == 0 && !p.serves.IsZero() { // it has resigned
 		p.serves = time.Time{}
 		e.changed.Notify()
@@ -192,6 +200,9 @@ func (e *Election) outgoing(to vote.PeerID) []byte {
 	p := e.peer(to)
 	w := message{From: e.cfg.Self, Target: e.cfg.Target, Terms: e.cfg.Options, Notes: true, Ask: p.ask, Grant: p.grant, Serves: e.machine.LeaseLeft(e.cfg.Clock.Now())}
 	w.Blocked = w.Serves > 0 && e.cfg.Blocked != nil && e.cfg.Blocked()
+	if slices.Contains(e.cfg.Options.Holders, to) {
+		w.FinalEnds = e.finalEnds
+	}
 	p.ask, p.grant = nil, nil
 	select {
 	case <-p.wake: // this message covers it

@@ -31,17 +31,33 @@ func (m *Member) handOver(ctx context.Context) {
 	serves, _ := m.term.now()
 	m.blocked()
 	if serves {
-		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
-		defer cancel()
-		if ends, err := m.fence(ctx); err == nil && !m.awaitSlave(ctx, ends) {
-			m.Log.Warn("no slave has caught up with this master; the missing entries go to the ledger when this node returns")
-		}
+		m.closeLogs(ctx)
 	}
 	m.roles.end()
 	m.resign()
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	m.election.Broadcast(ctx)
+}
+
+// closeLogs fences the logs, announces their ends, and waits for a slave to catch up.
+func (m *Member) closeLogs(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	// The end of a log that is still being recovered is not final, because other regions may have more entries.
+	open := map[string]bool{}
+	for _, l := range m.all() {
+		open[l.ID.Stream()] = l.IsOrigin() && l.Opened()
+	}
+	ends, err := m.fence(ctx)
+	if err != nil {
+		return // the next master recovers the logs as after a crash
+	}
+	final := slices.DeleteFunc(slices.Clone(ends), func(end vote.Position) bool { return !open[end.Log] })
+	m.election.AnnounceFinalEnds(final)
+	if !m.awaitSlave(ctx, ends) {
+		m.Log.Warn("no slave has caught up with this master; the missing entries go to the ledger when this node returns")
+	}
 }
 
 // awaitSlave waits for a slave to reach ends, and reports whether one did.

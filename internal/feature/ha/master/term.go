@@ -27,7 +27,8 @@ type term struct {
 	epoch     uint64 // number of the epochs that the term opens
 	plans     map[string]vote.Plan
 	wanted    map[string]vote.Position // requested reservations, by log
-	requested bool                     // all logs have requested one
+	deferred  map[string]bool          // logs for which the lease does not wait
+	requested bool                     // all other logs have requested a reservation
 	granted   map[string]vote.Position // reservations stored by a majority
 	exhausted map[string]geo.Offset    // the offset for which a producer waits, by log
 	serves    bool                     // the election has reported a valid lease
@@ -43,6 +44,7 @@ func (t *term) begin(opening vote.Opening) {
 	t.serves = false
 	t.plans = map[string]vote.Plan{}
 	t.wanted = map[string]vote.Position{}
+	t.deferred = map[string]bool{}
 	t.granted = nil
 	t.exhausted = map[string]geo.Offset{}
 	for _, plan := range opening.Plans {
@@ -105,6 +107,13 @@ func (t *term) Epoch() uint64 {
 // FillFacts implements logs.Role. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
 // the offsets that they could have used.
 func (t *term) FillFacts(f *checkpoint.Facts) {
+	t.fillFromPlan(f)
+	if f.Confirmers > 0 {
+		t.deferReservation(f.Log)
+	}
+}
+
+func (t *term) fillFromPlan(f *checkpoint.Facts) {
 	t.mu.Lock()
 	plan, planned := t.plans[f.Log.Stream()]
 	t.mu.Unlock()
@@ -121,6 +130,7 @@ func (t *term) FillFacts(f *checkpoint.Facts) {
 	for _, s := range plan.Sources {
 		if string(s.Peer) != t.Config.Node {
 			f.Others = append(f.Others, geo.Region(s.Peer))
+			f.Nodes = append(f.Nodes, geo.Region(s.Peer))
 		}
 	}
 	// The voters' state is newer than this node's checkpoint, which dates from its own last term. After a restore they
@@ -137,16 +147,48 @@ func (t *term) FillFacts(f *checkpoint.Facts) {
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
 	if f.TailSafe || checkpoint.CauseOf(f.UncleanReason) == checkpoint.HandedOver {
+		if hasAllEntries(f, own, t.election.FinalEnds()) {
+			f.Confirmers = 0
+		}
 		f.TailSafe = false
 		f.UncleanReason = checkpoint.HandedOver.Reason()
 		f.RecoveryTimeout = f.QueryTimeout
-		f.Confirmers = 0
 		f.RestoredFrom, f.Backup = time.Time{}, false // this copy has followed a master since
 	}
 }
 
+// hasAllEntries reports whether a copy provably has every entry that earlier masters have acknowledged. own is this
+// node's checkpoint, and finalEnds are the ends that other masters announced when they resigned.
+func hasAllEntries(f *checkpoint.Facts, own checkpoint.Bounds, finalEnds []vote.Position) bool {
+	last := f.Opened.Latest()
+	if f.Own.Epochs.Latest() != last {
+		return false
+	}
+	// Only a master advances its checkpoint, and each term has its own epochs. So this node has written the last one.
+	if f.TailSafe && own.Known && !own.Stale && own.Seen+1 >= last.First {
+		return f.Own.Last >= own.Seen
+	}
+	return slices.ContainsFunc(finalEnds, func(end vote.Position) bool {
+		return end.Log == f.Log.Stream() && end.Epochs.Latest() == last && end.Offset <= f.Own.Last
+	})
+}
+
+// deferReservation lets the term begin without a log that may wait for other regions indefinitely. The voters keep the
+// log's previous reservation until it requests a new one.
+func (t *term) deferReservation(id geo.CommitLog) {
+	t.submitting.Lock()
+	defer t.submitting.Unlock()
+	t.mu.Lock()
+	t.deferred[id.Stream()] = true
+	requested := t.requested
+	t.mu.Unlock()
+	if !requested {
+		t.submit()
+	}
+}
+
 // Reserve implements logs.Role. It blocks until a majority of the voters has stored the log's epochs and a reservation
-// beyond last. The first call of a term also waits for all other logs and for the lease.
+// beyond last. The first call of a term also waits for the lease, which needs all logs that are not deferred.
 func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
 	if !t.want(want) {
@@ -203,6 +245,14 @@ func (t *term) want(r vote.Position) bool {
 		return false
 	}
 	t.wanted[r.Log] = r
+	t.mu.Unlock()
+	t.submit()
+	return true
+}
+
+// submit passes the wanted reservations to the election once they are complete. submitting must be held.
+func (t *term) submit() {
+	t.mu.Lock()
 	positions := slices.Collect(maps.Values(t.wanted))
 	complete := t.complete()
 	requested := t.requested
@@ -215,15 +265,14 @@ func (t *term) want(r vote.Position) bool {
 	case complete:
 		t.election.Submit(vote.Ready{Term: id, Positions: positions})
 	}
-	return true
 }
 
-// complete reports whether all planned logs have requested a reservation. mu must be held.
+// complete reports whether all planned logs have requested a reservation, or are deferred. mu must be held.
 func (t *term) complete() bool {
 	return !slices.ContainsFunc(t.own.all(), func(l *ownLog) bool {
 		_, planned := t.plans[l.ID.Stream()]
 		_, requested := t.wanted[l.ID.Stream()]
-		return planned && !requested
+		return planned && !requested && !t.deferred[l.ID.Stream()]
 	})
 }
 

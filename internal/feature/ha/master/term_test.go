@@ -6,6 +6,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/vote"
+	"geomq/internal/service/checkpoint"
 )
 
 func TestProducersStopAtTheReservation(t *testing.T) {
@@ -40,6 +41,37 @@ func TestProducersStopAtTheReservation(t *testing.T) {
 	master.end()
 	if reserved, raised := master.Reserved(orders, 201); reserved || raised != nil {
 		t.Errorf("I4: after the term, a message beyond the reservation is not dropped: %t, %v", reserved, raised)
+	}
+}
+
+func TestOnlyACompleteCopySkipsTheConfirmingRegions(t *testing.T) {
+	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+	epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 10, First: 100}, {Number: 3, PrevEnd: 150, First: 200}}
+	for name, c := range map[string]struct {
+		laterEpoch, unclean bool
+		checkpoint          checkpoint.Bounds
+		end                 vote.Position
+		want                bool
+	}{
+		"master crashed":               {},
+		"handover":                     {end: reachOf(orders, epochs[:2], 150), want: true},
+		"handover to a lagging slave":  {end: reachOf(orders, epochs[:2], 151)},
+		"earlier handover":             {end: reachOf(orders, epochs[:1], 10)},
+		"handover of another log":      {end: reachOf(geo.ControlLog("us-east"), epochs[:2], 150)},
+		"another master since":         {end: reachOf(orders, epochs[:2], 150), laterEpoch: true},
+		"elected again":                {checkpoint: checkpoint.Bounds{Known: true, Seen: 99}, want: true},
+		"elected again, but unclean":   {checkpoint: checkpoint.Bounds{Known: true, Seen: 99}, unclean: true},
+		"elected again, but truncated": {checkpoint: checkpoint.Bounds{Known: true, Seen: 151}},
+		"elected again, but restored":  {checkpoint: checkpoint.Bounds{Known: true, Seen: 99, Stale: true}},
+		"master of an earlier epoch":   {checkpoint: checkpoint.Bounds{Known: true, Seen: 10}},
+	} {
+		facts := checkpoint.Facts{Log: orders, Own: geo.Extent{Last: 150, Epochs: epochs[:2]}, Opened: epochs[:2], TailSafe: !c.unclean}
+		if c.laterEpoch {
+			facts.Opened = epochs
+		}
+		if got := hasAllEntries(&facts, c.checkpoint, []vote.Position{c.end}); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }
 

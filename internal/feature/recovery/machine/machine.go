@@ -168,8 +168,9 @@ func (m *Machine) timeout() time.Duration {
 // stop waiting for a region.
 func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
 	awaited := m.awaited()
-	if m.mayMissConfirmed(awaited) {
-		return Wait{For: regions(awaited), description: m.describeConfirmers(awaited)}, true
+	confirmers := slices.DeleteFunc(m.awaited(), func(h *holder) bool { return slices.Contains(m.facts.Nodes, h.region) })
+	if m.mayMissConfirmed(confirmers) {
+		return Wait{For: regions(awaited), description: m.describeConfirmers(confirmers)}, true
 	}
 	if timeout <= m.facts.QueryTimeout {
 		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.unanswered })
@@ -227,7 +228,8 @@ func (m *Machine) pullFailed(e PullFailed) {
 		h.current = false
 		h.unanswered = false
 		h.failure = e.Reason
-		h.exhausted = m.elapsed >= m.facts.RecoveryTimeout && m.facts.Confirmers == 0
+		confirms := m.facts.Confirmers > 0 && !slices.Contains(m.facts.Nodes, h.region)
+		h.exhausted = m.elapsed >= m.facts.RecoveryTimeout && !confirms
 	}
 }
 

@@ -1,0 +1,109 @@
+//go:build slow
+
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/testkit"
+	"geomq/internal/tool/lab"
+)
+
+// newConfirmedPair starts a master and a slave in us-east. Only eu-west confirms ORDERS, and the witness of their
+// election is elsewhere.
+func newConfirmedPair(t *testing.T) (w *deployment, master, slave geo.Region) {
+	cfgs := testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east", "ap-south", "eu-west"}, BrokersIn: map[geo.Region]int{"us-east": 2}})
+	slices.Reverse(cfgs)
+	w = deploy(t, []geo.Region{"eu-west", "ap-south", "us-east-2", "us-east-1"}, cfgs, func(c *configs.Config) {
+		c.Logs = []configs.Log{
+			{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east", "eu-west"}, Confirm: configs.Confirm{Regions: 1}},
+			{Name: "BILLS", Topics: []geo.Topic{"bills.>"}},
+		}
+		c.Broker.OpenWait = 2 * time.Second
+		if c.Region == "us-east" {
+			c.Broker.Witness = "ap-south-1"
+			c.Listen.Admin = testkit.FreePort(t)
+		}
+	})
+	master, slave = w.master()
+	w.publishConfirmed(w.client(master), "first", "eu-west")
+	w.inSync(master, slave)
+	return w, master, slave
+}
+
+// takeOverWithoutConfirmer returns a new master that lacks the message "second", which only a stopped region has.
+func takeOverWithoutConfirmer(t *testing.T) (*deployment, geo.Region) {
+	w, master, slave := newConfirmedPair(t)
+	w.stop(slave)
+	w.publishConfirmed(w.client(master), "second", "eu-west")
+	w.stop(master)
+	w.stop("eu-west")
+	w.start(slave)
+	w.awaitServing(slave)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.client(slave).Publish(ctx, "bills.x", nil)
+		return err
+	})
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		err := w.nodes[slave].Backend().Ready()
+		if err == nil {
+			t.Fatal("I17: the confirmed log has opened without eu-west")
+		}
+		if !strings.Contains(err.Error(), "geomq log admit") {
+			return fmt.Errorf("the log does not wait for eu-west: %w", err)
+		}
+		return nil
+	})
+	return w, slave
+}
+
+func TestSlowNewMasterWaitsForTheConfirmingRegion(t *testing.T) {
+	t.Parallel()
+	w, master := takeOverWithoutConfirmer(t)
+	w.start("eu-west")
+	w.await(master)
+	if ack := w.publishConfirmed(w.client(master), "second", "eu-west"); !ack.Duplicate {
+		t.Errorf("I17: a retry of the confirmed message got %+v", ack)
+	}
+}
+
+func TestSlowNewMasterOpensAfterAdmit(t *testing.T) {
+	t.Parallel()
+	w, master := takeOverWithoutConfirmer(t)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes[master].Backend().Admit(ctx, admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps)
+		return err
+	})
+	w.await(master)
+	w.publishID(w.client(master), "third")
+}
+
+func TestSlowNewMasterWithAllEntriesDoesNotWait(t *testing.T) {
+	t.Parallel()
+	w, master, slave := newConfirmedPair(t)
+	w.stop("eu-west")
+	w.failOverTo(slave, master)
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.nodes[slave].Backend().Ready() })
+
+	w.stop(slave) // it succeeds itself
+	w.start(slave)
+	w.await(slave)
+}
+
+// awaitServing waits until a starting node serves its admin API, even if some of its logs stay closed.
+func (w *deployment) awaitServing(node geo.Region) {
+	client := need(admin.NewClient("http://" + w.cfgs[node].Listen.Admin))(w.t)
+	defer client.Close()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		_, err := client.Status(ctx, admin.ScopeLocal)
+		return err
+	})
+}
