@@ -94,13 +94,18 @@
 //
 // # Choosing a backend
 //
+// Each node reports which logs its region accepts and delivers (answers.go), and the gateway records which of them each
+// connection uses (usage.go). A client leaves a backend that responds only for one that serves every log that works for it
+// now (relocation.go). If its logs are unknown, as at the start of a connection, all logs of the gateway's region count.
+// A client that cannot be moved is disconnected only if its next connection would also meet that condition.
+//
 // A node fails /readyz until its own logs are open, which can take hours with an empty disk. The gateway then prefers
-// any backend that accepts publishes, even a remote one that is on probation or catching up. A single closed log moves
-// all clients, because a gateway routes connections and not topics. Clients stay if gateway.elsewhere is false, or if a
-// listed backend has no admin address.
+// any backend that accepts publishes, even a remote one that is on probation or catching up. Clients stay if
+// gateway.elsewhere is false, or if a listed backend has no admin address. A node of 0.4.0 reports only its Isolation,
+// which then stands for all its logs.
 //
 // Other regions are tried in the failover order. The option prefer overrides that only among regions that hold the same
-// logs. A gateway with a fixed list of backends knows neither the logs nor that order, and uses prefer and then the
+// logs. A gateway with a fixed list of backends does not know that order, and uses prefer and then the
 // round-trip time.
 //
 // Witnesses, and regions that have not been added yet, are not backends. A standalone gateway learns the failover order

@@ -39,7 +39,8 @@
 //
 // In a response of /readyz, an elected master reports its remaining lease in the header Geomq-Lease. While a log with
 // the option confirm has links to too few regions, Geomq-Isolated gives the reason, and Geomq-Refusing is set if the log
-// refuses publishes. Gateways then prefer other regions.
+// refuses publishes. Gateways of 0.4.0 then prefer other regions. Later ones fetch /readyz?logs=true whenever the header
+// Geomq-Logs changes; see package serving.
 //
 // # Operations
 //

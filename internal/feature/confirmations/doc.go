@@ -76,10 +76,9 @@
 // the offset at which the log ended half a timeout ago, which is close enough for new acknowledgements to arrive in
 // time.
 //
-// A node whose log has too few links stays ready, and sets the header Geomq-Isolated in /readyz. If it failed that
-// check, a partition between two regions would leave gateways and load balancers without any backend. About six seconds
-// after a region has lost its links, gateways move its clients to a region that has enough links, or else to one that
-// accepts publishes asynchronously. The clients return after gateway.home_after.
+// A node whose log has too few links stays ready. Otherwise a partition between two regions would leave gateways and load
+// balancers without any backend. State reports the outage to package serving instead, and gateways move the log's
+// clients about six seconds after it has lost its links.
 //
 // # Concurrency and failure
 //

@@ -4,6 +4,9 @@
 // cached values are shown if that is slow. Other features add their own information. While the disk is stalled,
 // the status has only the disk, the regions, the links and the configuration of the logs.
 //
+// Availability gathers the facts from which package serving decides whether the region serves each log. The node's
+// readiness follows from the same facts.
+//
 // Two monitors poll in their Run methods, and return the last result from Show.
 //
 // ClientStreams monitors the streams that clients have created in the region, and receives those of other regions
