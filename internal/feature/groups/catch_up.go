@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -53,7 +54,7 @@ func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
 			goals[log.ID] = max(goals[log.ID], c.Positions.shareOf(g, log.ID).LastProcessed())
 		}
 	}
-	sys.Poll(ctx, quickInterval, func() bool { return !c.awaitsReplicas(ctx, goals, partEnds{}, began) })
+	sys.Poll(ctx, quickInterval, func() bool { return !c.awaitsReplicas(ctx, c.Log, goals, partEnds{}, began) })
 	// The workers pause the groups that other regions have taken over, and the indexes read the parts at other brokers.
 	sys.Sleep(ctx, 2*roundInterval)
 }
@@ -76,7 +77,7 @@ func (c Copies) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
 type partEnds map[geo.CommitLog]geo.Offset
 
 // awaitsReplicas reports whether a wait for local parts to reach these offsets must continue.
-func (c Copies) awaitsReplicas(ctx context.Context, goals map[geo.CommitLog]geo.Offset, ends partEnds, began time.Time) bool {
+func (c Copies) awaitsReplicas(ctx context.Context, logger *slog.Logger, goals map[geo.CommitLog]geo.Offset, ends partEnds, began time.Time) bool {
 	var missing []geo.CommitLog
 	for id, goal := range goals {
 		if _, known := ends[id]; !known && goal > 0 {
@@ -94,7 +95,7 @@ func (c Copies) awaitsReplicas(ctx context.Context, goals map[geo.CommitLog]geo.
 	if waited < downOriginTimeout || (waited < catchUpTimeout && slices.ContainsFunc(missing, c.mayGrow)) {
 		return true
 	}
-	c.Log.Warn("a consumer group has processed messages that were not replicated here: it cannot skip their duplicates", "logs", missing)
+	logger.Warn("a consumer group has processed messages that were not replicated here: it cannot skip their duplicates", "logs", missing)
 	return false
 }
 
@@ -152,7 +153,7 @@ func (w *logWorker) prepareSkips(ctx context.Context, g *group.Definition, state
 	if state.awaitedAt.IsZero() {
 		state.awaitedAt = time.Now()
 	}
-	if (Copies{w.coord}).awaitsReplicas(ctx, goals, w.ends, state.awaitedAt) {
+	if (Copies{w.coord}).awaitsReplicas(ctx, w.Logger.With("group", g.Name), goals, w.ends, state.awaitedAt) {
 		return false, false, nil
 	}
 	ready = true
