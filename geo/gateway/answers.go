@@ -35,19 +35,23 @@ type answer struct {
 
 // update records a readiness response.
 func (s *answerSet) update(e Readiness) {
+	initial := s.byLog == nil
+	if initial {
+		s.byLog = map[geo.LogName]*answer{}
+	}
 	var summary serving.Answer
 	if e.Ready {
 		summary = serving.Answer{Accepts: !e.Isolation.Refuses, Delivers: true, Why: e.Isolation.Why}
 		summary.Degraded = summary.Accepts && summary.Why != ""
 	}
-	s.set(anyLog, summary)
+	s.set(anyLog, summary, initial)
 	var logs map[geo.LogName]serving.Log
 	if e.report != nil {
 		s.report = e.report
 		logs = e.report.Logs
 	}
 	for name, log := range logs {
-		s.set(name, log.Answer)
+		s.set(name, log.Answer, initial)
 	}
 	maps.DeleteFunc(s.byLog, func(name geo.LogName, _ *answer) bool {
 		_, reported := logs[name]
@@ -56,14 +60,11 @@ func (s *answerSet) update(e Readiness) {
 	s.detailed = e.report != nil
 }
 
-func (s *answerSet) set(name geo.LogName, latest serving.Answer) {
-	if s.byLog == nil {
-		s.byLog = map[geo.LogName]*answer{}
-	}
+func (s *answerSet) set(name geo.LogName, latest serving.Answer, initial bool) {
 	a := s.byLog[name]
 	if a == nil {
 		a = &answer{latest: latest, settled: latest, changed: s.clock}
-		if s.detailed { // the log has just been added, and needs a moment to open
+		if !initial { // a new log, or the log of a new master, needs a moment to open
 			a.settled = serving.Full()
 		}
 		s.byLog[name] = a
@@ -157,4 +158,8 @@ func (a answer) worst() serving.Answer {
 	return a.latest
 }
 
-func (a answer) improves() bool { return serving.Offer{a.latest}.Beats(serving.Offer{a.settled}) }
+func (a answer) improves() bool {
+	latest := a.latest
+	latest.Stale = a.settled.Stale // it is less important than the other fields
+	return serving.Offer{latest}.Beats(serving.Offer{a.settled})
+}

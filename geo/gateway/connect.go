@@ -114,6 +114,7 @@ func (g *Gateway) keep(p *session) bool {
 		return false
 	}
 	from.ending = max(from.ending-1, 0)
+	from.allowance++ // otherwise such sessions could use up the rate of those that can move
 	p.ending = false
 	p.keptUntil = time.Now().Add(moveRetryDelay)
 	return true

@@ -1,7 +1,10 @@
 package gateway
 
 import (
+	"slices"
 	"time"
+
+	"geomq/geo/states"
 )
 
 const (
@@ -234,8 +237,10 @@ func (h *health) responds() bool { return h.state.tier() <= 2 }
 // evicts reports whether the backend's clients must leave, whatever logs they use.
 func (h *health) evicts() bool { return h.state == StateDead || h.state.tier() == never }
 
-// drained reports whether the backend itself says that its region is drained.
-func (h *health) drained() bool { return h.answers.detailed && h.answers.report.Drained }
+// reportsState reports whether the backend itself gives one of these states for its region.
+func (h *health) reportsState(among ...states.State) bool {
+	return h.answers.detailed && slices.Contains(among, h.answers.report.State)
+}
 
 // equivalent reports whether h is as good a choice as other.
 func (h *health) equivalent(other *health) bool {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/base/serving"
 )
 
@@ -115,7 +116,7 @@ func (m *Machine) settle() {
 	}
 	troubled := m.masterIsTroubled()
 	for _, h := range m.backends {
-		h.reserve = troubled && h.Region != m.opts.Region && h.answers.detailed && !h.drained()
+		h.reserve = troubled && h.Region != m.opts.Region && h.reportsState(states.Up)
 		h.avoided = h.trouble != "" && m.compareOffers(h, nil, allLogs) != h
 	}
 }

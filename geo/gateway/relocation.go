@@ -3,8 +3,10 @@ package gateway
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/base/serving"
 )
 
@@ -78,15 +80,18 @@ func (m *Machine) compareOffers(from *health, preferred []*health, logs logSet) 
 	backends := append(slices.Clone(preferred), from)
 	var offers []serving.Offer
 	for _, h := range backends {
-		offers = append(offers, h.offer(names, from))
+		offers = append(offers, m.offer(h, names, from))
 	}
 	for _, h := range m.candidates() {
-		if h.Region == from.Region || slices.Contains(preferred, h) || h.drained() {
+		if h.Region == from.Region || slices.Contains(preferred, h) || h.reportsState(states.Draining, states.Drained) {
 			continue
 		}
-		offer := h.offer(names, from)
-		// A region that is still recovering is good only for a client that is known to need one of its logs.
-		needed := logs != allLogs && h.responds() && !offers[len(preferred)].Covers(offer)
+		offer := m.offer(h, names, from)
+		// A backend that is not up must offer a further log. If it is recovering from a failure, the client must also be
+		// known to use that log.
+		offersMore := h.responds() && offer.Adds(offers[len(preferred)])
+		onlyUnready := h.state == StateUnready && h.Standing == Serving
+		needed := offersMore && (onlyUnready || logs != allLogs)
 		if h.state == StateUp || needed {
 			backends = append(backends, h)
 			offers = append(offers, offer)
@@ -96,18 +101,22 @@ func (m *Machine) compareOffers(from *health, preferred []*health, logs logSet) 
 }
 
 // offer returns h's answers for a client of from.
-func (h *health) offer(names []geo.LogName, from *health) serving.Offer {
+func (m *Machine) offer(h *health, names []geo.LogName, from *health) serving.Offer {
 	offer := make(serving.Offer, len(names))
 	for i, name := range names {
 		summarised := !h.answers.detailed || name == anyLog
 		switch {
 		case summarised && h.MissingLogs > from.MissingLogs: // this may be a log that it lacks
+		case summarised && h.MissingLogs > 0 && from.answers.detailed && !from.answers.of(name).latest.Delivers: // likewise
 		case h != from && h.ready.known:
 			offer[i] = h.answers.of(name).worst()
 		case from.ready.known: // a backend without an admin API is assumed to be as good as from
 			offer[i] = from.answers.of(name).best()
 		default:
 			offer[i] = serving.Full()
+		}
+		if h.Region == m.opts.Region { // groups fail back despite a paused link, and their members must follow
+			offer[i].Stale = false
 		}
 	}
 	return offer
@@ -150,7 +159,7 @@ func (m *Machine) mayReconnect(from *health, logs logSet) bool {
 		return to.Region == from.Region
 	}
 	names := m.namesOf(logs, from)
-	return next.offer(names, from).Covers(from.offer(names, from))
+	return m.offer(next, names, from).Covers(m.offer(from, names, from))
 }
 
 // targets returns the backends to try for a client that is being moved away from a backend, best first.
@@ -165,12 +174,16 @@ func (m *Machine) targets(from *health, logs logSet) []*health {
 	return slices.DeleteFunc(m.candidates(), func(h *health) bool { return !h.equivalent(to) })
 }
 
+// recoveryGrace is how long clients wait for a new master to open its logs.
+const recoveryGrace = 10 * time.Second
+
 // masterIsTroubled reports whether the gateway's region has an elected master, and that has recently failed to serve a
 // log. The Directory of such a region lists all others as draining, so that clients wait for the next master when one
 // fails. That must not keep them at a master that refuses their publishes.
 func (m *Machine) masterIsTroubled() bool {
 	return slices.ContainsFunc(m.backends, func(h *health) bool {
 		isMaster := h.Region == m.opts.Region && !h.Until.IsZero()
-		return isMaster && h.responds() && (h.trouble != "" || h.answers.recentlyTroubled())
+		staysClosed := h.state == StateUnready && m.last.Sub(h.since) >= recoveryGrace
+		return isMaster && h.responds() && (staysClosed || h.answers.recentlyTroubled())
 	})
 }

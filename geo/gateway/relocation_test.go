@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/base/serving"
 )
 
@@ -17,7 +18,7 @@ func (a answers) readiness(backend string) Readiness {
 	kinds := map[rune]serving.Answer{
 		'w': serving.Full(), 'd': {Accepts: true, Delivers: true, Degraded: true}, 'r': {Delivers: true}, 'c': {},
 	}
-	e := Readiness{Backend: backend, Ready: true, report: &serving.Report{Logs: map[geo.LogName]serving.Log{}}}
+	e := Readiness{Backend: backend, Ready: true, report: &serving.Report{State: states.Up, Logs: map[geo.LogName]serving.Log{}}}
 	for i, letter := range a {
 		if answer, stored := kinds[letter]; stored {
 			e.report.Logs[geo.LogName(rune('A'+i))] = serving.Log{Answer: answer}
@@ -149,14 +150,39 @@ func TestClientsStayIfAnOlderNodeMayLackTheirLog(t *testing.T) {
 	dr.wantDestination("east-1", allLogs, "east-1")
 }
 
+func TestNewConnectionPrefersAnUnreadyNodeThatServesMoreLogs(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("wc", "--", "--")
+	dr.run(time.Minute)
+	if got := dr.connect(); got != "east-1" {
+		t.Errorf("it is routed to %s", got)
+	}
+}
+
+func TestOlderNodeIsNotCreditedWithALogThatItMayLack(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.entry("west-1").MissingLogs = 1
+	dr.entry("south-1").MissingLogs = 1
+	dr.list()
+	dr.report("ww", "w-")
+	dr.step(Readiness{Backend: "south-1", Ready: true})
+	dr.answers["east-1"] = false
+	dr.run(time.Minute)
+	dr.wantDestination("west-1", allLogs, "west-1")
+}
+
 func TestClientsLeaveAMasterThatRefusesTheirLog(t *testing.T) {
 	dr := newThreeRegions(t)
 	dr.entry("east-1").Until = dr.now.Add(time.Hour)
 	dr.entry("west-1").Standing = Draining
 	dr.entry("south-1").Standing = Draining
 	dr.list()
-	dr.report("wr", "ww", "ww")
-	dr.m.reports["us-west"].Drained = true
+	dr.report("cc", "ww", "ww")
+	dr.run(5 * time.Second)
+	dr.wantDestination("east-1", "B", "east-1") // it has just been elected
+
+	dr.report("wr")
+	dr.m.reports["us-west"].State = states.Drained
 	dr.run(time.Minute)
 	dr.wantDestination("east-1", "B", "south-1")
 	dr.report("ww")

@@ -41,12 +41,14 @@ type logTopic struct {
 func newLogIndex(reports map[geo.Region]*serving.Report, home geo.Region) *logIndex {
 	index := &logIndex{names: map[string]bool{}, topics: map[string][]logTopic{}}
 	index.complete = reports[home] != nil
+	seen := map[logTopic]bool{}
 	for _, report := range reports {
 		for name, log := range report.Logs {
 			index.names[string(name)] = true
 			for _, topic := range log.Topics {
 				first, _, _ := strings.Cut(string(topic), ".")
-				if entry := (logTopic{string(name), topic}); !slices.Contains(index.topics[first], entry) {
+				if entry := (logTopic{string(name), topic}); !seen[entry] {
+					seen[entry] = true
 					index.topics[first] = append(index.topics[first], entry)
 				}
 			}

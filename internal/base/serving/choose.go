@@ -6,34 +6,41 @@ import "slices"
 // same order.
 type Offer []Answer
 
-// Covers reports whether o accepts and delivers every log that other does.
+// Adds reports whether o accepts or delivers a log that other does not.
+func (o Offer) Adds(other Offer) bool {
+	for i, a := range o {
+		if a.Accepts && !other[i].Accepts {
+			return true
+		}
+		if a.Delivers && !other[i].Delivers {
+			return true
+		}
+	}
+	return false
+}
+
+// Covers reports whether o serves every log that works in other. A log that is stale only in o does not count as served.
 func (o Offer) Covers(other Offer) bool {
 	for i, a := range o {
-		if other[i].Accepts && !a.Accepts {
-			return false
-		}
-		if other[i].Delivers && !a.Delivers {
+		if a.Stale && other[i].Accepts && !other[i].Stale {
 			return false
 		}
 	}
-	return true
+	return !other.Adds(o)
 }
 
 // Beats reports whether a client gains by moving from other to o. If the same logs work in both, one must be degraded
-// only in other, and none may be degraded or stale only in o.
+// only in other, and none only in o.
 func (o Offer) Beats(other Offer) bool {
 	if !o.Covers(other) {
 		return false
 	}
-	if !other.Covers(o) {
+	if o.Adds(other) {
 		return true
 	}
 	gains := false
 	for i, a := range o {
 		if a.Degraded && !other[i].Degraded {
-			return false
-		}
-		if a.Stale && !other[i].Stale {
 			return false
 		}
 		if other[i].Degraded && !a.Degraded {

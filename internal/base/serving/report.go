@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 
 	"geomq/geo"
+	"geomq/geo/states"
 )
 
 const (
@@ -18,10 +19,10 @@ const (
 
 // Report has a node's answers for the logs that its region stores. It is immutable.
 type Report struct {
-	// Drained is set while the region is draining or drained. Logs does not reflect that, because gateways follow the
-	// regions' states without the delay that they apply to answers.
-	Drained bool                `json:"drained,omitempty"`
-	Logs    map[geo.LogName]Log `json:"logs"`
+	// State is the region's failover state. Logs does not reflect it, because gateways follow the regions' states without
+	// the delay that they apply to answers.
+	State states.State        `json:"state"`
+	Logs  map[geo.LogName]Log `json:"logs"`
 }
 
 // Log is an element of a Report.

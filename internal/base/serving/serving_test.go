@@ -142,14 +142,18 @@ func checkChoice(offers []Offer, current int) (violation string) {
 		if (before.Accepts && !after.Accepts) || (before.Delivers && !after.Delivers) {
 			return "the move makes it worse off"
 		}
+		if before.Accepts && !before.Stale && after.Stale {
+			return "it leaves for a region with a paused link"
+		}
 	}
 	works := func(o Offer) bool { return o[0].Accepts && o[1].Accepts }
+	serves := func(o Offer) bool { return works(o) && !o[0].Stale && !o[1].Stale }
 	switch {
-	case !works(offers[chosen]) && slices.ContainsFunc(offers, works):
+	case !works(offers[chosen]) && slices.ContainsFunc(offers, serves):
 		return "it keeps failing although a region serves all its logs"
 	case Choose(offers, chosen) != chosen:
 		return "it moves again"
-	case chosen != 0 && !slices.ContainsFunc(offers[0], Answer.Troubled):
+	case chosen != 0 && serves(offers[0]) && !slices.ContainsFunc(offers[0], Answer.Troubled):
 		return "it is kept from its own region, where its logs work"
 	}
 	return ""

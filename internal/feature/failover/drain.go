@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/geo"
 	"geomq/geo/states"
@@ -62,10 +63,11 @@ type drain struct {
 	// discardsDisks is set for a removal or a rebuild, in which only the operator may decide to skip a region.
 	discardsDisks bool
 
-	failed  []geo.Region // regions that have failed during the drain, which no longer waits for them
-	to      geo.Region   // the failover region
-	entries uint64       // entries that other regions lacked
-	late    error        // why consumer groups have not moved, or nil
+	hadTarget time.Time    // when a usable region was last seen
+	failed    []geo.Region // regions that have failed during the drain, which no longer waits for them
+	to        geo.Region   // the failover region
+	entries   uint64       // entries that other regions lacked
+	late      error        // why consumer groups have not moved, or nil
 }
 
 // check verifies that there is a failover region, and that all regions that must catch up are reachable.

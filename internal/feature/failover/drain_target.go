@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"geomq/geo"
 	"geomq/geo/states"
@@ -60,7 +61,10 @@ func (d *drain) noTarget(reasons []string) error {
 
 // checkTargets returns an error if a running drain cannot complete with the regions that are left.
 func (d *drain) checkTargets() error {
-	if target, reasons := d.target(); target == "" && !d.awaitsOtherDrain() {
+	switch target, reasons := d.target(); {
+	case target != "":
+		d.hadTarget = time.Now()
+	case !d.awaitsOtherDrain() && !d.awaitsRefusingRegion():
 		return d.noTarget(reasons)
 	}
 	if len(d.failed) == 0 {
@@ -77,6 +81,13 @@ func (d *drain) checkTargets() error {
 		}
 	}
 	return nil
+}
+
+// awaitsRefusingRegion reports whether the next region has refused a log for less than failover.down_after. The clients that
+// the drain has moved there can cause that for a moment.
+func (d *drain) awaitsRefusingRegion() bool {
+	next := d.ctrl.Successor(d.req.Region)
+	return d.ctrl.Availability.Regression(next) != "" && time.Since(d.hadTarget) < d.ctrl.Config.Failover.DownAfter
 }
 
 // awaitsOtherDrain reports whether another region is being drained at the same time and is about to yield, or has just

@@ -98,7 +98,7 @@ func (n nameServer) brokers(req *request, name string, home geo.Region) ([]broke
 		if t.name == "" || t.isDeadLetters() {
 			return serving
 		}
-		return acceptingRegion(n.node, serving, &t.log, true)
+		return n.server.acceptingRegion(serving, &t.log, true)
 	})
 	if t.name == "" {
 		return route, nil

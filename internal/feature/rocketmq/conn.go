@@ -95,34 +95,6 @@ func jsonResponse(o object) *remoting.Command {
 
 func itoa[N ~int | ~int64 | ~uint64](n N) string { return strconv.FormatInt(int64(n), 10) }
 
-// serve handles a connection until it fails or ctx is cancelled.
-func (s *Server) serve(ctx context.Context, socket net.Conn) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	context.AfterFunc(ctx, func() { _ = socket.Close() })
-	c := &conn{
-		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, tcp: socket.(*net.TCPConn), opened: time.Now(), wake: sys.NewSignal(),
-		local: socket.LocalAddr().(*net.TCPAddr).AddrPort(), remote: socket.RemoteAddr().(*net.TCPAddr).AddrPort(),
-	}
-	c.producer.conn = c
-	c.consumer.conn = c
-	c.consumer.registered = make(chan struct{})
-	r, err := c.handshake()
-	if err == nil {
-		c.tasks.Go(func() { c.flush(); cancel() })
-		c.tasks.Go(c.consumer.expire)
-		err = c.read(r)
-	}
-	if _, network := errors.AsType[net.Error](err); !network && !errors.Is(err, io.EOF) && !errors.Is(err, errNotServing) {
-		s.logRefusal(c.remote.String(), err)
-	}
-	cancel()
-	c.producer.close()
-	c.tasks.Wait()
-	c.consumer.close()
-	s.unregister(c)
-}
-
 // bufferedConn is a connection from which r has read ahead.
 type bufferedConn struct {
 	net.Conn

@@ -16,7 +16,7 @@ func (s *Server) destination(origin geo.Region, log configs.Log) geo.Region {
 	if serving == "" {
 		return ""
 	}
-	return acceptingRegion(s.cfg.Node, serving, &log, false)
+	return s.acceptingRegion(serving, &log, false)
 }
 
 // refusal is Node.Refusal, except that a draining region accepts messages until it has moved its other clients.
@@ -33,8 +33,11 @@ func refusal(node Node, region geo.Region, log *configs.Log) string {
 //
 // A region that is cut off cannot tell whether the others are running, but its clients may well reach them. If forClient
 // is set, it therefore assumes that they accept the publishes, provided that they are enough to confirm each other.
-func acceptingRegion(node Node, serving geo.Region, log *configs.Log, forClient bool) geo.Region {
-	if refusal(node, serving, log) == "" {
+func (s *Server) acceptingRegion(serving geo.Region, log *configs.Log, forClient bool) geo.Region {
+	node := s.cfg.Node
+	key := outboxKey{log.Name, serving}
+	refuses := refusal(node, serving, log) != ""
+	if !refuses && !s.diversions.active(key) {
 		return serving
 	}
 	cfg := node.Config()
@@ -44,18 +47,38 @@ func acceptingRegion(node Node, serving geo.Region, log *configs.Log, forClient 
 	for _, next := range cfg.Placement().FailoverOrder(serving, cfg.Regions) {
 		state := decided.Of(next.Region).State
 		inService := state == states.Up || state == states.Suspect
-		if !inService || node.Refusal(next.Region, log) != "" {
+		hasListener := s.routes.listeners()[next.Region].address != ""
+		if !inService || !hasListener || node.Refusal(next.Region, log) != "" {
 			continue
 		}
-		if !slices.Contains(silent, next.Region) {
-			return next.Region
+		if slices.Contains(silent, next.Region) {
+			unreachable = append(unreachable, next.Region)
+			continue
 		}
-		unreachable = append(unreachable, next.Region)
+		if refuses {
+			s.diversions.extend(key, cfg.Failover.HomeAfter)
+		}
+		return next.Region
 	}
-	if forClient && len(unreachable) > log.Confirm.Regions {
+	if refuses && forClient && len(unreachable) > log.Confirm.Regions {
 		return unreachable[0]
 	}
 	return serving
+}
+
+// diversions delays the return of sends to a region that has refused them. A backlog disappears as soon as they go
+// elsewhere, so they would otherwise alternate between two regions. The zero value is ready to use.
+type diversions struct {
+	until sync.Map // time.Time by outboxKey
+}
+
+func (d *diversions) extend(key outboxKey, period time.Duration) {
+	d.until.Store(key, time.Now().Add(period))
+}
+
+func (d *diversions) active(key outboxKey) bool {
+	until, known := d.until.Load(key)
+	return known && time.Now().Before(until.(time.Time))
 }
 
 // servingRegion is like destination, but considers only the states of regions.

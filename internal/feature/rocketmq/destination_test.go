@@ -3,9 +3,12 @@ package rocketmq
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/gossip"
 	"geomq/geo/states"
 )
 
@@ -17,7 +20,9 @@ type regionView struct {
 }
 
 func (v regionView) Config() *configs.Config {
-	return &configs.Config{Regions: []geo.Region{"a", "b", "c"}}
+	cfg := &configs.Config{Regions: []geo.Region{"a", "b", "c"}}
+	cfg.Failover.HomeAfter = time.Minute
+	return cfg
 }
 func (v regionView) States() states.Table { return v.decided }
 func (v regionView) Silent() []geo.Region { return v.silent }
@@ -27,6 +32,27 @@ func (v regionView) Refusal(region geo.Region, _ *configs.Log) string {
 		return "it refuses"
 	}
 	return ""
+}
+
+func serverWith(view regionView, listening ...geo.Region) *Server {
+	s := &Server{cfg: Config{Node: view}}
+	for _, region := range listening {
+		s.routes.update([]gossip.Node{{Region: region, RocketMQ: string(region)}})
+	}
+	return s
+}
+
+func TestSendsAreDivertedToAListenerUntilTheirRegionIsStable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serverWith(regionView{refusing: []geo.Region{"a"}}, "a", "c")
+		for i, want := range []geo.Region{"c", "c", "a"} {
+			if got := s.acceptingRegion("a", &configs.Log{}, false); got != want {
+				t.Errorf("after %d s, sends go to %s, want %s", 40*i, got, want)
+			}
+			s.cfg.Node = regionView{}
+			time.Sleep(40 * time.Second)
+		}
+	})
 }
 
 func TestRefusedSendsGoToARegionThatAcceptsThem(t *testing.T) {
@@ -46,7 +72,8 @@ func TestRefusedSendsGoToARegionThatAcceptsThem(t *testing.T) {
 		"a is cut off":         {regionView{refusing: regions{"a"}, silent: regions{"b", "c"}, decided: suspect}, "a", "b"},
 		"only a could confirm": {regionView{refusing: regions{"a", "c"}, silent: regions{"b", "c"}}, "a", "a"},
 	} {
-		forward, route := acceptingRegion(c.view, "a", log, false), acceptingRegion(c.view, "a", log, true)
+		s := serverWith(c.view, "a", "b", "c")
+		forward, route := s.acceptingRegion("a", log, false), s.acceptingRegion("a", log, true)
 		if forward != c.forward || route != c.route {
 			t.Errorf("%s: sends are forwarded to %s and routed to %s, want %s and %s", name, forward, route, c.forward, c.route)
 		}

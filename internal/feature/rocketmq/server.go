@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -89,6 +90,7 @@ type Server struct {
 	pullGroups pullGroups
 	traffic    traffic
 	drain      drainTimer
+	diversions diversions
 
 	stage    atomic.Int32
 	routedAt atomic.Int64 // when receivesSends was last true, in Unix nanoseconds
@@ -280,4 +282,32 @@ func (s *Server) client(address string) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.clients[address]
+}
+
+// serve handles a connection until it fails or ctx is cancelled.
+func (s *Server) serve(ctx context.Context, socket net.Conn) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = socket.Close() })
+	c := &conn{
+		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, tcp: socket.(*net.TCPConn), opened: time.Now(), wake: sys.NewSignal(),
+		local: socket.LocalAddr().(*net.TCPAddr).AddrPort(), remote: socket.RemoteAddr().(*net.TCPAddr).AddrPort(),
+	}
+	c.producer.conn = c
+	c.consumer.conn = c
+	c.consumer.registered = make(chan struct{})
+	r, err := c.handshake()
+	if err == nil {
+		c.tasks.Go(func() { c.flush(); cancel() })
+		c.tasks.Go(c.consumer.expire)
+		err = c.read(r)
+	}
+	if _, network := errors.AsType[net.Error](err); !network && !errors.Is(err, io.EOF) && !errors.Is(err, errNotServing) {
+		s.logRefusal(c.remote.String(), err)
+	}
+	cancel()
+	c.producer.close()
+	c.tasks.Wait()
+	c.consumer.close()
+	s.unregister(c)
 }

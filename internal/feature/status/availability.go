@@ -16,8 +16,12 @@ import (
 	"geomq/internal/base/sys"
 )
 
-// sampleInterval is how often a node checks which logs its region refuses.
-const sampleInterval = 500 * time.Millisecond
+const (
+	// sampleInterval is how often a node checks which logs its region refuses.
+	sampleInterval = 500 * time.Millisecond
+	// recoveryGrace is how long a node may recover its logs before they count as refused. An ordinary restart takes less.
+	recoveryGrace = 5 * time.Second
+)
 
 // Availability knows which regions can serve each log. It assesses the local region, and learns about the others from
 // their heartbeats. It is safe for concurrent use.
@@ -42,7 +46,8 @@ func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
 		return nil, worst
 	}
 	all := c.facts.logs(ready)
-	report := &serving.Report{Drained: c.Controller.Drained(), Logs: map[geo.LogName]serving.Log{}}
+	decided, _ := c.Decisions.Now()
+	report := &serving.Report{State: decided.Of(c.Config.Region).State, Logs: map[geo.LogName]serving.Log{}}
 	for _, log := range c.Configured.Logs() {
 		facts := all[log.Name]
 		if facts == nil {
@@ -77,11 +82,20 @@ func (a *Availability) Run(ctx context.Context) error {
 		}
 	}
 	var previous map[geo.LogName]string
+	usableAt := time.Now()
 	for sys.Tick(ctx, sampleInterval) {
 		if c.Role.SharesStreams() {
 			sys.Task{Name: "share the state of logs with other brokers"}.Report(ctx, c.facts.share())
 		}
-		current := a.sample()
+		// A broker of a cluster may be the only one that is not usable, so it cannot speak for its region.
+		var current map[geo.LogName]string
+		switch {
+		case c.Usable() == nil:
+			usableAt = time.Now()
+			current = a.sample()
+		case time.Since(usableAt) > recoveryGrace && !c.Role.SharesStreams():
+			current = a.sample()
+		}
 		// A log that is being added is closed for a moment, which must not send its messages to another region.
 		lasting := maps.Clone(current)
 		maps.DeleteFunc(lasting, func(name geo.LogName, _ string) bool { return previous[name] == "" })
@@ -91,12 +105,8 @@ func (a *Availability) Run(ctx context.Context) error {
 	return nil
 }
 
-// sample returns the logs that the region refuses now. It returns nil on a node that cannot speak for its region, such
-// as a slave or a broker that is starting.
+// sample returns the logs that the region refuses now, or nil if the node serves no clients.
 func (a *Availability) sample() map[geo.LogName]string {
-	if a.collector.Usable() != nil {
-		return nil
-	}
 	report, _ := a.Report(true)
 	if report == nil {
 		return nil

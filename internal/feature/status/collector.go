@@ -66,10 +66,9 @@ type Confirmations interface {
 	State(geo.CommitLog) serving.Confirmation
 }
 
-// Controller reports the regions that are unreachable, and whether the local one is drained.
+// Controller reports the regions that are unreachable.
 type Controller interface {
 	Silent() []geo.Region
-	Drained() bool
 }
 
 // Collector builds the status of its node.

@@ -80,7 +80,10 @@ func (s *factSource) waitsForOutage(recovery *api.Opening) bool {
 	if recovery == nil || recovery.State != "waiting" {
 		return false
 	}
-	return s.areSilent(recovery.Silent)
+	// A new master also lists its predecessor, but waits for that only briefly.
+	known := s.Settings.Current().Regions
+	regions := slices.DeleteFunc(slices.Clone(recovery.Silent), func(r geo.Region) bool { return !slices.Contains(known, r) })
+	return len(regions) > 0 && s.areSilent(regions)
 }
 
 func (s *factSource) areSilent(regions []geo.Region) bool {

@@ -115,8 +115,6 @@ func (c *Collector) ServeFailbackChecks(ctx context.Context) error {
 			reply = "the region is " + string(s.State)
 		} else if region == c.Config.Region && c.Ready() != nil {
 			reply = "the node is not ready" // the reason is only for admin API users
-		} else if c.Availability.Regression(region) != "" {
-			reply = "the region refuses publishes"
 		}
 		_ = m.Respond([]byte(reply)) // without a reply the producer does not fail back
 	}, func(*nats.Msg) {})
