@@ -5,5 +5,8 @@
 // A log gets its order logs, in all regions, when any region stores the first segment for it. That happens when a
 // client first needs a number, so logs that only have consumers with acknowledgements cost nothing.
 //
+// Every region copies the segments of removed regions to its own control log, so that their numbers stay valid in regions
+// that are added later.
+//
 // A Registry is safe for concurrent use.
 package sequences

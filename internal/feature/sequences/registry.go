@@ -104,6 +104,9 @@ func (reg *Registry) Run(ctx context.Context) {
 		return
 	}
 	close(reg.loaded)
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	copying.Go(func() { reg.copyRemoved(ctx) })
 	for {
 		var retry <-chan time.Time
 		var failed error

@@ -26,6 +26,14 @@ func segmentKey(log geo.LogName, serial uint64) string {
 	return fmt.Sprintf("%s/%s/%d", control.SequenceSegment, log, serial%maxSegments)
 }
 
+func (reg *Registry) newRecord(id orderID, s sequence.Segment) control.Record {
+	payload, _ := json.Marshal(segmentRecord{Log: id.log, Segment: s}) // plain data
+	return control.Record{
+		Kind: control.SequenceSegment, Key: segmentKey(id.log, s.Serial), Region: id.region, Node: reg.shared.Config.Node, At: time.Now().UTC(),
+		Text: fmt.Sprintf("%s has reserved sequence numbers for %s", id.region, id.log), Payload: control.Payload(payload),
+	}
+}
+
 func decodeSegment(r control.Record) (s segmentRecord, err error) {
 	err = json.Unmarshal([]byte(r.Payload), &s)
 	return s, err
@@ -47,12 +55,15 @@ func (reg *Registry) readSegment(r control.Record) error {
 	return nil
 }
 
+// compareSegments orders a region's segments by age. A region that has lost its newest segments uses their serials again,
+// but for higher numbers.
+func compareSegments(a, b sequence.Segment) int {
+	return cmp.Or(cmp.Compare(a.FirstIndex, b.FirstIndex), cmp.Compare(a.Serial, b.Serial))
+}
+
 // withSegment returns the newest segments of a list, including s. It does not modify the list.
 func withSegment(list []sequence.Segment, s sequence.Segment) []sequence.Segment {
-	// A region that has lost its newest segments uses their serials again, but for higher numbers.
-	at, found := slices.BinarySearchFunc(list, s, func(a, b sequence.Segment) int {
-		return cmp.Or(cmp.Compare(a.FirstIndex, b.FirstIndex), cmp.Compare(a.Serial, b.Serial))
-	})
+	at, found := slices.BinarySearchFunc(list, s, compareSegments)
 	if found {
 		return list
 	}
@@ -80,15 +91,7 @@ func (reg *Registry) AddSegment(ctx context.Context, log geo.LogName, s sequence
 	if err := reg.CheckWritable(log); err != nil {
 		return err
 	}
-	payload, err := json.Marshal(segmentRecord{Log: log, Segment: s})
-	if err != nil {
-		return err
-	}
-	cfg := reg.shared.Settings.Current()
-	r := control.Record{
-		Kind: control.SequenceSegment, Key: segmentKey(log, s.Serial), Region: cfg.Region, Node: cfg.Node, At: time.Now().UTC(),
-		Text: fmt.Sprintf("%s has reserved sequence numbers for %s", cfg.Region, log), Payload: control.Payload(payload),
-	}
+	r := reg.newRecord(orderID{log, reg.Region()}, s)
 	return reg.write(ctx, log, r, func(last control.Record, _ geo.Offset) bool {
 		existing, _ := decodeSegment(last) // an unused key has no payload
 		return existing.Serial < s.Serial
