@@ -4,7 +4,9 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
@@ -36,7 +39,26 @@ func newConfirmedPair(t *testing.T) (w *deployment, master, slave geo.Region) {
 	master, slave = w.master()
 	w.publishConfirmed(w.client(master), "first", "eu-west")
 	w.inSync(master, slave)
+	w.awaitSettled(slave)
 	return w, master, slave
+}
+
+// awaitSettled waits until a slave has recorded that its copy of ORDERS is complete. Until then it counts as a new disk.
+func (w *deployment) awaitSettled(slave geo.Region) {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		body, err := checkpoint.Load(filepath.Join(w.cfgs[slave].Data, "running"))
+		if err != nil {
+			return err
+		}
+		var marker struct{ Settled map[string]bool }
+		if err := json.Unmarshal(body, &marker); err != nil {
+			return err
+		}
+		if !marker.Settled[orders.Stream()] {
+			return fmt.Errorf("the marker is %s", body)
+		}
+		return nil
+	})
 }
 
 // takeOverWithoutConfirmer returns a new master that lacks the message "second", which only a stopped region has.
