@@ -62,7 +62,7 @@ func (n *Node) newLink(w *worker) *mirror.Link {
 		switch {
 		case !w.Current().Confirm.Enabled():
 			return mirror.ConfirmLazily
-		case n.master != nil && n.master.CheckLeader() != nil: // a master cannot fetch a message that only its slave has
+		case n.master != nil && !n.master.Confirms():
 			return mirror.ConfirmStandby
 		}
 		return mirror.ConfirmPromptly

@@ -332,6 +332,9 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-n.members.Moved():
 		err = errRestart
 	}
+	if n.master != nil {
+		n.master.PrepareSuccessor(serveCtx)
+	}
 	n.releaseClients(serveCtx, err)
 	if own := n.workers.Find(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
 		flushCommits(n.commits)

@@ -126,7 +126,7 @@ func (w *worker) originConfig() broker.LogConfig {
 // whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
 func (w *worker) whileLeading(ctx context.Context) {
 	for !w.writes(ctx) {
-		if !sys.Tick(ctx, time.Second) {
+		if !w.awaitLeaderCheck(ctx) {
 			return
 		}
 	}
@@ -141,6 +141,26 @@ func (w *worker) whileLeading(ctx context.Context) {
 	}()
 	mustReopen := func() bool { return w.origin.MustReopen(ctx) }
 	w.node.shared.Role.WhileWriter(workCtx, w.Log, mustReopen, w.work)
+}
+
+// confirmerPollInterval is how often a broker checks whether it has become the leader of a replica that confirms messages.
+const confirmerPollInterval = 100 * time.Millisecond
+
+// awaitLeaderCheck waits until a follower should check the log's leadership again, and returns false if ctx is cancelled.
+// The producers of a confirmed log wait for its replica's next leader, so that one must not idle for a second.
+func (w *worker) awaitLeaderCheck(ctx context.Context) bool {
+	if w.IsOwn() || !w.Current().Confirm.Enabled() {
+		return sys.Tick(ctx, time.Second)
+	}
+	for range time.Second / confirmerPollInterval {
+		if !sys.Tick(ctx, confirmerPollInterval) {
+			return false
+		}
+		if leader, known := w.node.shared.Broker.KnownLeader(w.ID); known && leader == w.node.cfg.Node {
+			break
+		}
+	}
+	return true
 }
 
 // work runs the tasks of the log's leader until ctx is cancelled.

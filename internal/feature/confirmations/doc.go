@@ -60,8 +60,8 @@
 // report expires because the region may have lost its disk since.
 //
 // A region that replicates through another one reports through that relay's link. A slave does not count,
-// because its master could not fetch the message from it. A paused link still confirms pending delayed messages, and
-// everything while its region is the origin's failover region.
+// because its master could not fetch the message from it, unless it is about to take over in a planned handover. A
+// paused link still confirms pending delayed messages, and everything while its region is the origin's failover region.
 //
 // To tolerate the failure of one region, a log needs two regions more than confirm.regions. A file that leaves a log
 // too few regions is rejected, but the option never prevents the removal of a lost region.

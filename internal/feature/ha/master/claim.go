@@ -67,7 +67,8 @@ func (c *claim) delay() (wait time.Duration) {
 		wait = claimDelay / 2
 	}
 	for _, name := range c.Config.Broker.Nodes {
-		if name == c.Config.Node {
+		// A successor is already confirming messages, so it must not defer to a master that restarts quickly.
+		if name == c.Config.Node || c.election.IsSuccessor() {
 			break
 		}
 		switch {

@@ -71,6 +71,9 @@
 // origin with a new disk, while its term begins with the other logs. It need not wait if it has written the last epoch
 // itself, or has reached the end that its predecessor announced in a handover.
 //
+// Only the master confirms the messages of other regions. Before it stops, it names its successor, which confirms from
+// then on, so that the election causes no gap.
+//
 // # Alternatives
 //
 //   - Raft between all voters would need a log and a leader across oceans for a rare decision.

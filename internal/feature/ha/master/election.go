@@ -59,6 +59,8 @@ type Election struct {
 	expiry   *time.Timer  // fires when this party's lease ends
 
 	finalEnds []vote.Position // see AnnounceFinalEnds
+	successor vote.PeerID     // see NameSuccessor
+	namedAt   time.Time       // when the master last named this party as its successor, or zero
 }
 
 // newElection restores the party's state from its file. The Election answers requests immediately, and sends its own once Run

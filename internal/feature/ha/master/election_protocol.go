@@ -32,6 +32,8 @@ type message struct {
 	Notes bool `json:"notes,omitempty"`
 	// FinalEnds are the ends of the logs that the party had open when it last handed over as master.
 	FinalEnds []vote.Position `json:"final_ends,omitempty"`
+	// Successor is the node that a stopping master expects to take over.
+	Successor vote.PeerID `json:"successor,omitempty"`
 	// Problem explains why a request was rejected. The other fields are then unset.
 	Problem string `json:"problem,omitempty"`
 }
@@ -180,6 +182,7 @@ func (e *Election) receive(w message, records []vote.Record) {
 		p.serves = time.Time{}
 		e.changed.Notify()
 	}
+	e.noteSuccessor(w)
 	e.collect(w.From, records)
 	e.step(vote.Heartbeat{From: w.From})
 	for _, r := range records {
@@ -202,6 +205,7 @@ func (e *Election) outgoing(to vote.PeerID) []byte {
 	w.Blocked = w.Serves > 0 && e.cfg.Blocked != nil && e.cfg.Blocked()
 	if slices.Contains(e.cfg.Options.Holders, to) {
 		w.FinalEnds = e.finalEnds
+		w.Successor = e.successor
 	}
 	p.ask, p.grant = nil, nil
 	select {
