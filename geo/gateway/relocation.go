@@ -87,11 +87,10 @@ func (m *Machine) compareOffers(from *health, preferred []*health, logs logSet) 
 			continue
 		}
 		offer := m.offer(h, names, from)
-		// A backend that is not up must offer a further log. If it is recovering from a failure, the client must also be
-		// known to use that log.
+		// A backend that is not up must offer a further log. If its region has failed over, the groups of the other logs
+		// are served elsewhere, so the client must also be known to use that log.
 		offersMore := h.responds() && offer.Adds(offers[len(preferred)])
-		onlyUnready := h.state == StateUnready && h.Standing == Serving
-		needed := offersMore && (onlyUnready || logs != allLogs)
+		needed := offersMore && (h.Standing == Serving || logs != allLogs)
 		if h.state == StateUp || needed {
 			backends = append(backends, h)
 			offers = append(offers, offer)
