@@ -21,7 +21,7 @@
 //     again. Time during which the gateway itself was paused does not count against backends.
 //   - Clients cannot discover addresses that bypass the gateway; see below.
 //   - Publishers are throttled when a region requests it (see Throttle), so that they do not outrun replication. Consumers
-//     are not throttled.
+//     keep working.
 //   - A geomq broker never authenticates a client by the gateway's certificate: a gateway that terminates TLS names the
 //     client's certificate in CONNECT (see users.Forwarded).
 //   - Input from unauthenticated clients is bounded in size and time.
@@ -89,8 +89,8 @@
 //   - If pull requests were ended with "409 Leadership Change", nats.js would wait for missed heartbeats.
 //
 // With each request for /readyz, a gateway reports how many clients it could move away from that node and from its
-// region. A stopping node waits until the first number is zero, and a region that is being drained closes its logs when
-// the second is. Both wait for at most 30 s.
+// region. A node that stops or is drained waits until the first number is zero, and a region that is being drained closes its
+// logs when the second is. Both wait for at most 30 s.
 //
 // # Choosing a backend
 //
@@ -119,9 +119,14 @@
 // # Throttling
 //
 // The gateway reads a delay from /readyz and applies it to the publishes to that topic, and TCP then slows the
-// producer. This is not a hard bound, because clients that connect directly or use TLS passthrough are not slowed. A
+// producer. This is not a hard bound, because clients that connect directly are not slowed. A
 // client that publishes and consumes on one connection is slowed in both. A gateway knows two nodes of each other
 // region, and does not slow clients there if neither leads the log.
+//
+// With TLS passthrough the gateway sees no subjects, so the region's longest delay applies to all of a client's data, unless
+// it receives at least twice as much as it sends. That exempts consumers, except those of very small messages, but not the
+// producers of other logs. A broker could delay only that log's acknowledgements instead, which would not slow a producer that
+// does not wait for them.
 //
 // # Structure
 //

@@ -140,7 +140,8 @@ func (s *session) forwardFirst(w *upstreamWriter) error {
 		return err
 	}
 	var line []byte
-	if !s.passesTLS(in.rest()) {
+	w.encrypted = s.passesTLS(in.rest())
+	if !w.encrypted {
 		original, err := in.next()
 		if err != nil {
 			return err

@@ -34,6 +34,7 @@ type session struct {
 
 	// lastTraffic is when data was last forwarded. It is updated only while tracker is nil.
 	lastTraffic atomic.Pointer[time.Time]
+	balance     trafficBalance // likewise
 	// tracker is nil before the client's first line, and if the gateway cannot read the connection.
 	tracker atomic.Pointer[tracker]
 	// turn has an element while a goroutine may write to the backend. leaving asks upstreamWriter to release it soon.

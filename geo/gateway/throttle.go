@@ -16,6 +16,16 @@ const (
 	ThrottleHeader = "Geomq-Brake"
 	// throttleTTL is how long a node's report applies unless it is repeated.
 	throttleTTL = 5 * readyInterval
+	// anySubject stands for the subjects of a connection that the gateway cannot read. No subject contains a space.
+	anySubject = "any subject"
+
+	// loginReads is the number of reads that a TLS handshake and a login take at most. Clients allow them only 2 s.
+	loginReads = 8
+	// consumerRatio is how many times more than it sends a client must receive to count as a consumer. The acknowledgement
+	// of an empty message is up to twice as large as its publish.
+	consumerRatio = 2
+	// maxCredit limits the received bytes that a consumer can save up.
+	maxCredit = 1 << 20
 )
 
 // Throttle applies backpressure to the publishers of a topic. Each read from such a client, of up to 64 KiB, is forwarded
@@ -75,12 +85,33 @@ func (s *throttleSet) hold(region geo.Region, subject string, now time.Time) (lo
 			continue
 		}
 		for _, throttle := range report.throttles {
-			if throttle.Topic.Matches(subject) {
+			if subject == anySubject || throttle.Topic.Matches(subject) {
 				longest = max(longest, throttle.Hold)
 			}
 		}
 	}
 	return longest
+}
+
+// trafficBalance tells producers from consumers on a connection whose TLS is passed through. The zero value is ready for
+// one goroutine per direction.
+type trafficBalance struct {
+	received atomic.Int64 // bytes to the client since its last data
+	credit   int64
+	reads    int
+}
+
+// mayPublish records n bytes from the client, and reports whether they exceed what a consumer would send.
+func (b *trafficBalance) mayPublish(n int) bool {
+	b.credit = min(b.credit+b.received.Swap(0), maxCredit)
+	if b.reads < loginReads {
+		b.reads++
+		return false
+	}
+	cost := consumerRatio * int64(n)
+	exceeds := cost > b.credit
+	b.credit = max(b.credit-cost, 0)
+	return exceeds
 }
 
 // published returns the subject if the first line of p is a publish, and "" for other operations. It reports false if

@@ -18,6 +18,8 @@ func (w *downstreamWriter) Write(p []byte) (int, error) {
 	t := w.session.tracker.Load()
 	if t != nil {
 		t.observeBackend(p) // before the write, because the client's acknowledgement could otherwise be observed first
+	} else {
+		w.session.balance.received.Add(int64(len(p)))
 	}
 	n, err := write(w.session.clientStream, p)
 	w.from.counters.sent.Add(int64(n))
@@ -38,6 +40,8 @@ type upstreamWriter struct {
 	hasTurn bool
 	// subject is the subject of the client's last publish. The next write may start in the middle of a message.
 	subject string
+	// encrypted is set if the client's TLS is passed through.
+	encrypted bool
 }
 
 func (w *upstreamWriter) Write(p []byte) (written int, err error) {
@@ -87,11 +91,16 @@ func (w *upstreamWriter) takeTurn() bool {
 // throttle delays publishes to topics that have a Throttle. Consumer acknowledgements and requests are delayed only if
 // they are in the same read as a publish.
 func (w *upstreamWriter) throttle(p []byte) error {
+	if w.encrypted && !w.session.balance.mayPublish(len(p)) {
+		return nil
+	}
 	throttles := &w.session.gateway.throttles
 	if !throttles.active.Load() {
 		return nil
 	}
-	if subject, ok := published(p); ok {
+	if w.encrypted {
+		w.subject = anySubject
+	} else if subject, ok := published(p); ok {
 		w.subject = subject
 	}
 	hold := throttles.hold(w.session.current().backend.Region, w.subject, time.Now())
