@@ -85,7 +85,10 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	if c.Unreadable > 0 {
 		blocked = fmt.Sprintf("offset %d is missing or corrupt, and the group waits for its repair; see geomq status", c.Unreadable)
 	}
-	if c.Unconfirmed && !c.Paused && c.Pending > 0 {
+	// A region that is cut off cannot learn that the group has failed over, but its members leave. The log reports the missing
+	// confirmations itself, so the group counts as blocked only while members wait here.
+	hasMembers := time.Since(state.members) < memberTimeout
+	if c.Unconfirmed && !c.Paused && c.Pending > 0 && hasMembers {
 		blocked = fmt.Sprintf("other regions have not confirmed its next message; see geomq link ls, or continue asynchronously with geomq log admit %s", w.ID)
 	}
 	if g.IsRetry() && b.Lag > 0 && len(w.share(g).Members) == 0 {
