@@ -131,8 +131,8 @@ func newBrokerDrain(a *app) *cobra.Command {
 		Use:   "drain NODE",
 		Short: "Drain a broker so that it can be stopped without disruption",
 		Long: `drain moves all leadership from the broker NODE to the other brokers of its
-region, and gateways gradually move its clients to them. When it finishes, the
-node can be stopped. The drain ends when the node restarts, or with --undo.
+region, and waits until gateways have moved its clients to them. The node can
+then be stopped. The drain ends when the node restarts, or with --undo.
 Only the brokers of a cluster can be drained.` + operationHelp,
 		Example: `  geomq broker drain us-east-2 --dry-run
   geomq broker drain us-east-2 --yes

@@ -31,7 +31,6 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 		if master := r.Master(t, "us-east"); master == name {
 			t.Errorf("%s is drained and still the master", name)
 		}
-		after(t, 2*time.Second) // clients are moved gradually
 		r.site(t, name).up = false
 		r.site(t, name).process.Interrupt()
 		r.Restart(t, name)

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/clientreports"
 	"geomq/internal/base/sys"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
@@ -22,6 +24,9 @@ const (
 	drainInterval = time.Second
 	// drainTimeout limits a drain operation.
 	drainTimeout = 30 * time.Second
+	// noticeTime is how long a gateway may still send new clients to a drained broker. It polls every second, and by default
+	// believes a change after 2 s.
+	noticeTime = 3 * time.Second
 	// leaveTimeout limits the transfer during shutdown. Other brokers take over the rest a second later.
 	leaveTimeout = 15 * time.Second
 )
@@ -30,6 +35,7 @@ const (
 type BalancerDeps struct {
 	*service.Shared
 	Readiness logs.Readiness
+	Clients   *gateway.Clients
 }
 
 // Balancer transfers the leadership of a node's broker. It implements api.Drainer.
@@ -97,7 +103,12 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 		return api.Outcome{Text: text}, nil
 	}
 	b.drain.set(true)
-	report(api.Step{Name: stepLeave, State: api.StepDone, Note: "gateways now move them gracefully"})
+	report(api.Step{Name: stepLeave, State: api.StepRunning})
+	if err := b.awaitClients(ctx); err != nil {
+		report(api.Step{Name: stepLeave, State: api.StepFailed, Note: err.Error()})
+		return api.Outcome{}, err
+	}
+	report(api.Step{Name: stepLeave, State: api.StepDone, Note: "clients without a gateway stay until it stops"})
 	if err := b.handOver(ctx, fit, report); err != nil {
 		report(api.Step{Name: stepLeads, State: api.StepFailed, Note: err.Error()})
 		return api.Outcome{}, err
@@ -105,6 +116,30 @@ func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Re
 	text := fmt.Sprintf("%s no longer leads anything and may be stopped%s; it returns to service when it is restarted, or with --undo",
 		b.Config.Node, b.stopCondition(fit))
 	return api.Outcome{Text: text}, nil
+}
+
+// awaitClients waits until every gateway has noticed the drain, and has moved its clients.
+func (b *Balancer) awaitClients(ctx context.Context) error {
+	noticed := b.drain.since().Add(noticeTime)
+	waiting, cancel := context.WithTimeout(ctx, gateway.MoveTimeout)
+	defer cancel()
+	var total clientreports.Total
+	sys.Poll(waiting, drainInterval/10, func() bool {
+		total = (*clientreports.Set)(b.Clients).Total()
+		current := total.Oldest.IsZero() || total.Oldest.After(noticed)
+		moved := current && total.AtNode == 0
+		return moved || b.drain.since().IsZero()
+	})
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case b.drain.since().IsZero():
+		return fmt.Errorf("%w: %s was returned to service during its drain", api.ErrRefused, b.Config.Node)
+	case total.AtNode > 0:
+		return fmt.Errorf("%w: gateways still have %d clients at %s, and keep moving them; see geomq gateway status, and run this command again",
+			api.ErrNotReady, total.AtNode, b.Config.Node)
+	}
+	return nil
 }
 
 // stopCondition returns a clause that says when a drained broker may be stopped, or "" if all other brokers are in service.
