@@ -50,10 +50,11 @@ type application struct {
 	program
 	deployment *deployment
 
-	mu       sync.Mutex          // guards the fields below
-	received map[string][]string // the region of the instance for each delivery, by body
-	sent     []string            // the acknowledged bodies
-	log      []string
+	mu         sync.Mutex          // guards the fields below
+	received   map[string][]string // the region of the instance for each delivery, by body
+	sent       []string            // the acknowledged bodies
+	reconnects int
+	log        []string
 }
 
 func (d *deployment) startApplication(p program) *application {
@@ -72,6 +73,8 @@ func (a *application) record(region, line string) {
 	switch event, body, _ := strings.Cut(line, " "); event {
 	case "received":
 		a.received[body] = append(a.received[body], region)
+	case "reconnected":
+		a.reconnects++
 	case "sent":
 		a.sent = append(a.sent, body)
 	default:
@@ -91,6 +94,15 @@ func (a *application) acknowledged() []string {
 	return a.sent
 }
 
+// takeReconnects returns the number of reconnects since the last call.
+func (a *application) takeReconnects() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n := a.reconnects
+	a.reconnects = 0
+	return n
+}
+
 // recentLog returns the last lines of output that are not about a message.
 func (a *application) recentLog() string {
 	a.mu.Lock()
@@ -105,6 +117,10 @@ func python(app *application, region string) {
 func java(app *application, region string) {
 	// The first two flags only reduce the JVM's CPU time.
 	app.startProcess(region, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", ".installed/java:.installed/java/*", "Program")
+}
+
+func javaScript(app *application, region string) {
+	app.startProcess(region, "node", "../chaos/natsjs/drained.mjs")
 }
 
 func needInstalled(t *testing.T) {

@@ -1,4 +1,6 @@
 import io.nats.client.Connection;
+import io.nats.client.ConnectionListener;
+import io.nats.client.ConsumeOptions;
 import io.nats.client.ConsumerContext;
 import io.nats.client.JetStreamApiException;
 import io.nats.client.JetStreamStatusCheckedException;
@@ -7,8 +9,10 @@ import io.nats.client.Nats;
 import io.nats.client.Options;
 import io.nats.client.OrderedConsumerContext;
 import io.nats.client.StreamContext;
+import io.nats.client.api.AckPolicy;
 import io.nats.client.api.ConsumerConfiguration;
 import io.nats.client.api.OrderedConsumerConfiguration;
+import io.nats.client.api.StreamConfiguration;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.charset.StandardCharsets;
@@ -21,6 +25,10 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
 import java.util.Base64;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
@@ -32,6 +40,11 @@ public class Program {
     Options options = Options.builder().server(args[1]).sslContext(tls(Path.of(args[2]))).build();
     // On a busy machine, a JVM's first TLS handshake can take longer than the connection timeout of 2 s.
     Connection connection = Nats.connectReconnectOnConnect(options);
+    connection.addConnectionListener((ignored, event) -> {
+      if (event == ConnectionListener.Events.RECONNECTED) {
+        System.out.println("reconnected");
+      }
+    });
     StreamContext orders = connection.getStreamContext("orders");
     switch (scenario) {
       case "jnats-durable" -> {
@@ -43,9 +56,28 @@ public class Program {
       }
       case "jnats-ordered" -> orders.createOrderedConsumer(new OrderedConsumerConfiguration()).consume(Program::print);
       case "jnats-next" -> nextForever(orders.createOrderedConsumer(new OrderedConsumerConfiguration()));
+      case "jnats-explicit" -> consumeSlowly(orders, scenario, AckPolicy.Explicit, 1);
+      case "jnats-all" -> consumeSlowly(orders, scenario, AckPolicy.All, 5);
+      case "jnats-local" -> {
+        connection.jetStreamManagement().addStream(StreamConfiguration.builder().name(scenario).build());
+        consumeSlowly(orders, scenario, AckPolicy.Explicit, 1);
+      }
       default -> throw new IllegalArgumentException("unknown scenario " + scenario);
     }
     Thread.currentThread().join();
+  }
+
+  /** Acknowledges every nth message after 3 s. With a small batch, several pull requests are soon waiting. */
+  static void consumeSlowly(StreamContext stream, String name, AckPolicy policy, int nth) throws IOException, JetStreamApiException {
+    ConsumerConfiguration config = ConsumerConfiguration.builder().durable(name).ackPolicy(policy).ackWait(10_000).build();
+    Executor later = CompletableFuture.delayedExecutor(3, TimeUnit.SECONDS);
+    AtomicInteger count = new AtomicInteger();
+    stream.createOrUpdateConsumer(config).consume(ConsumeOptions.builder().batchSize(20).build(), message -> {
+      print(message);
+      if (count.incrementAndGet() % nth == 0) {
+        later.execute(message::ack);
+      }
+    });
   }
 
   /** Each call of next creates a consumer that starts after the highest stream sequence so far. */
