@@ -158,7 +158,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	n.shared.Store = n.newStore()
 	n.dialer = n.newDialer()
 	n.shared.Network = n.dialer
-	n.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients})
+	n.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.decisions})
 	n.duplicates = recovery.NewDuplicateGuard(&n.shared)
 	n.placement = placement.NewReconciler(placement.ReconcilerDeps{Shared: &n.shared, Balancer: n.balancer})
 	if n.master, err = n.newMaster(); err != nil {

@@ -69,8 +69,13 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 	}))(t)
 	defer verboseConn.Close()
 	awaitStoredIn(t, need(jetstream.New(verboseConn))(t), "orders.x", "ORDERS@us-east")
+	// Nor can this one, which the gateway would find out only during the move.
+	partConn, part := dialGateway(t, address)
+	awaitStoredIn(t, part, "orders.x", "ORDERS@us-east")
+	inbox := need(partConn.SubscribeSync(nats.NewInbox()))(t)
+	need(0, partConn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.reader", inbox.Subject, nil))(t)
 	reconnects := func() uint64 {
-		return movedConn.Stats().Reconnects + bothConn.Stats().Reconnects + verboseConn.Stats().Reconnects
+		return movedConn.Stats().Reconnects + bothConn.Stats().Reconnects + verboseConn.Stats().Reconnects + partConn.Stats().Reconnects
 	}
 	before := reconnects()
 

@@ -214,7 +214,7 @@ func isError(response []byte) bool { return bytes.Contains(response, []byte(`"er
 func (t *tracker) noteStreamInfo(stream string, body []byte) {
 	isPartOfLog := strings.Contains(stream, "@")
 	switch {
-	case isPartOfLog || managedStream.Match(body):
+	case isPartOfLog || t.usage.isLog(stream) || managedStream.Match(body):
 		t.removeLocalStream(stream)
 	case !isError(body) || bytes.Contains(body, streamNotFound):
 		t.addLocalStream(stream)

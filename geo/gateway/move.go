@@ -40,6 +40,10 @@ var errUnreadable = errors.New("its TLS is passed through, or it has not logged 
 
 // leave moves the client to another backend. If that is not possible, it closes the connection gracefully.
 func (s *session) leave(cause Cause, rtt time.Duration) {
+	// A move that has begun cannot be undone. If it would end in a reconnect that gains nothing, it must not begin.
+	if t := s.tracker.Load(); t != nil && cause.optional() && t.isBoundToRegion() && s.gateway.keep(s) {
+		return
+	}
 	err := s.move(cause, rtt)
 	if err == nil || (cause.optional() && s.gateway.keep(s)) {
 		return

@@ -107,6 +107,8 @@ func (m *Machine) offer(h *health, names []geo.LogName, from *health) serving.Of
 		switch {
 		case summarised && h.MissingLogs > from.MissingLogs: // this may be a log that it lacks
 		case summarised && h.MissingLogs > 0 && from.answers.detailed && !from.answers.of(name).latest.Delivers: // likewise
+		case h != from && h.state == StateUnready && h.ready.latest: // it has just started
+			offer[i] = h.answers.of(name).latest
 		case h != from && h.ready.known:
 			offer[i] = h.answers.of(name).worst()
 		case from.ready.known: // a backend without an admin API is assumed to be as good as from

@@ -193,12 +193,13 @@ func TestClientsLeaveAMasterThatRefusesTheirLog(t *testing.T) {
 func TestTrackerRecordsTheLogsThatAClientUses(t *testing.T) {
 	var index atomic.Pointer[logIndex]
 	complete := newLogIndex(map[geo.Region]*serving.Report{"us-east": {Logs: map[geo.LogName]serving.Log{
-		"A": {Topics: []geo.Topic{"shop.a.>"}}, "B": {Topics: []geo.Topic{"shop.b.*", "b"}},
+		"A": {Topics: []geo.Topic{"shop.a.>"}}, "B": {Topics: []geo.Topic{"shop.b.*", "b"}, Aliases: []string{"bills"}},
 	}}}, "us-east")
 	for text, want := range map[string]logSet{
 		"PUB shop.a.x 0\r\n\r\n":                                  "A",
 		"HPUB later.shop.b.x reply 0 0\r\n\r\n":                   "B",
 		"PUB b 0\r\n\r\nPUB shop.a.x 0\r\n\r\n":                   "A B",
+		"PUB $JS.API.CONSUMER.INFO.bills.c reply 0\r\n\r\n":       "B",
 		"SUB shop.> 1\r\n":                                        "A B",
 		"SUB *.a.x 1\r\n":                                         "A",
 		"PUB $JS.API.CONSUMER.MSG.NEXT.A.B reply 0\r\n\r\n":       "A",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -255,6 +256,19 @@ func (t *tracker) obstacle(final bool) string {
 func (t *tracker) usesLocalStream() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return len(t.localStreams) > 0
+}
+
+// isBoundToRegion reports whether the client uses a stream other than a log, even without having looked it up.
+func (t *tracker) isBoundToRegion() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, c := range t.consumers {
+		stream, _, _ := strings.Cut(key, ".")
+		if c.kind != kindGroup && !t.usage.isLog(stream) {
+			return true
+		}
+	}
 	return len(t.localStreams) > 0
 }
 

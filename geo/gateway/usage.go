@@ -27,7 +27,7 @@ func (s logSet) names() (names []geo.LogName) {
 
 // logIndex finds the logs that a subject refers to. It is immutable.
 type logIndex struct {
-	names  map[string]bool
+	names  map[string]string     // the log of each name and alias
 	topics map[string][]logTopic // by their first token
 	// complete is set once the logs of the gateway's region are included.
 	complete bool
@@ -39,12 +39,15 @@ type logTopic struct {
 }
 
 func newLogIndex(reports map[geo.Region]*serving.Report, home geo.Region) *logIndex {
-	index := &logIndex{names: map[string]bool{}, topics: map[string][]logTopic{}}
+	index := &logIndex{names: map[string]string{}, topics: map[string][]logTopic{}}
 	index.complete = reports[home] != nil
 	seen := map[logTopic]bool{}
 	for _, report := range reports {
 		for name, log := range report.Logs {
-			index.names[string(name)] = true
+			index.names[string(name)] = string(name)
+			for _, alias := range log.Aliases {
+				index.names[alias] = string(name)
+			}
 			for _, topic := range log.Topics {
 				first, _, _ := strings.Cut(string(topic), ".")
 				if entry := (logTopic{string(name), topic}); !seen[entry] {
@@ -117,11 +120,16 @@ func (u *usage) noteRequest(index *logIndex, subject []byte) {
 			id, _ := geo.ParseCommitLog(string(token)) // zero for a client's own stream
 			token = []byte(id.Log)
 		}
-		if index.names[string(token)] {
-			u.add(string(token))
+		if log := index.names[string(token)]; log != "" {
+			u.add(log)
 			return
 		}
 	}
+}
+
+// isLog reports whether any region has a log with that name or alias.
+func (u *usage) isLog(stream string) bool {
+	return u.index != nil && u.index.Load().names[stream] != ""
 }
 
 // current returns the logs that the connection has used.

@@ -28,7 +28,8 @@ type Report struct {
 // Log is an element of a Report.
 type Log struct {
 	Answer
-	Topics []geo.Topic `json:"topics"`
+	Topics  []geo.Topic `json:"topics"`
+	Aliases []string    `json:"aliases,omitempty"`
 }
 
 // Version returns a text that changes whenever the report does.

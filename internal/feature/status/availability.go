@@ -54,7 +54,11 @@ func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
 			continue
 		}
 		answer := serving.Assess(*facts)
-		report.Logs[log.Name] = serving.Log{Answer: answer, Topics: log.Topics}
+		var aliases []string
+		for _, alias := range log.Aliases {
+			aliases = append(aliases, alias.Name)
+		}
+		report.Logs[log.Name] = serving.Log{Answer: answer, Topics: log.Topics, Aliases: aliases}
 		if state := isolationOf(log.Name, facts); answer.Delivers && state.WorseThan(worst) {
 			worst = state
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/geo/gateway"
+	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/clientreports"
 	"geomq/internal/base/sys"
@@ -36,6 +37,7 @@ type BalancerDeps struct {
 	*service.Shared
 	Readiness logs.Readiness
 	Clients   *gateway.Clients
+	Decisions peers.Decisions
 }
 
 // Balancer transfers the leadership of a node's broker. It implements api.Drainer.
@@ -192,7 +194,7 @@ func (b *Balancer) Run(ctx context.Context) {
 	}
 	for looked := time.Now(); sys.Tick(ctx, drainInterval); {
 		drained := !b.drain.since().IsZero() || b.Disk.Refusal() != ""
-		if !drained && (time.Since(looked) < balanceInterval || b.Readiness.Unready() != nil) {
+		if !drained && (time.Since(looked) < balanceInterval || !b.mayRebalance()) {
 			continue
 		}
 		looked = time.Now()
@@ -205,6 +207,12 @@ func (b *Balancer) Run(ctx context.Context) {
 		}
 		sys.Task{Name: "transfer leaderships to other brokers"}.Report(ctx, err)
 	}
+}
+
+// mayRebalance reports whether leaders may change now. A change of the control log's leader would undo a region's drain.
+func (b *Balancer) mayRebalance() bool {
+	decided, _ := b.Decisions.Now()
+	return decided.Of(b.Config.Region).State != states.Draining && b.Readiness.Unready() == nil
 }
 
 // Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
