@@ -17,7 +17,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
-	"geomq/internal/admin/api"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/logwriter"
 	"geomq/internal/base/sys"
@@ -179,7 +178,7 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reloa
 	var g *gateway.Gateway
 	env.self = func() admin.Gateway {
 		current := self
-		current.Moved = api.MovedClientsOf(g.Status())
+		current.Moved = gatewayhttp.MovedClients(g.Status())
 		return current
 	}
 	own, err := gatewayConfig(cfg, env, log)

@@ -1,12 +1,8 @@
 package api
 
 import (
-	"cmp"
-	"fmt"
-
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/geo/gateway"
 )
 
 // Gateway is a gateway of the deployment: that of a node, or a standalone one that discovers its brokers from nodes.
@@ -33,29 +29,6 @@ type Gateway struct {
 type MovedClients struct {
 	Connections map[geo.Region]int `json:"connections"`
 	Why         string             `json:"why"`
-}
-
-// MovedClientsOf returns the connections that a gateway has outside its region, or nil if there are none.
-func MovedClientsOf(st gateway.Status) *MovedClients {
-	moved := MovedClients{Connections: map[geo.Region]int{}, Why: "it knows no broker there"}
-	var home *gateway.BackendStatus // one that is up, if any
-	for _, b := range st.Backends {
-		switch {
-		case b.Region != st.Region && b.Connections > 0:
-			moved.Connections[b.Region] += b.Connections
-		case b.Region != st.Region:
-		case home == nil, home.State == gateway.StateFenced, b.State == gateway.StateUp:
-			home = &b
-		}
-	}
-	if st.Region == "" || len(moved.Connections) == 0 {
-		return nil
-	}
-	if home != nil {
-		why := cmp.Or(home.Why, "clients fail back after home_after, unless the gateway's failback is manual")
-		moved.Why = fmt.Sprintf("%s is %s: %.500s", home.Name, home.State, why)
-	}
-	return &moved
 }
 
 // Loopback reports whether only clients on Host can connect.

@@ -13,6 +13,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
+	"geomq/internal/admin/gatewayhttp"
 )
 
 const (
@@ -111,7 +112,7 @@ func (s *Server) knownGateways(st *api.Status) []api.Gateway {
 	}
 	if host := s.ownHost(); host != "" {
 		own := s.cfg.Gateway()
-		all = append(all, api.Gateway{Address: dialAddress(own.Listen, host), Host: host, Region: st.Region, Node: st.Node, Moved: api.MovedClientsOf(own)})
+		all = append(all, api.Gateway{Address: dialAddress(own.Listen, host), Host: host, Region: st.Region, Node: st.Node, Moved: gatewayhttp.MovedClients(own)})
 	}
 	return assess.DedupeGateways(all)
 }
