@@ -21,6 +21,8 @@ type (
 	Election        = api.Election
 	EntryView       = api.EntryView
 	Gateway         = api.Gateway
+	MovedClients    = api.MovedClients
+	Refusal         = api.Refusal
 	Leaf            = api.Leaf
 	LedgerCount     = api.LedgerCount
 	Link            = api.Link
