@@ -92,7 +92,8 @@ func (d *Deployment) configure(o Options) error {
 
 func (d *Deployment) enableTLS(cfgs []*configs.Config) error {
 	for _, c := range cfgs {
-		files, err := certs.Create(d.dir, c.Node, []string{"127.0.0.1"})
+		files := certs.In(d.dir, c.Node)
+		err := certs.Issue(d.dir, files, certs.Bearer{Name: c.Node, Hosts: []string{"127.0.0.1"}, Region: c.Region, Life: certs.MaxLifetime})
 		if err != nil {
 			return err
 		}
