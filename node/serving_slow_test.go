@@ -4,6 +4,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -155,4 +156,21 @@ func TestSlowDrainAvoidsARegionThatRefusesALog(t *testing.T) {
 	awaitPlan("over to ap-south")
 	refuseIn("ap-south")
 	awaitPlan("ORDERS refuses publishes in ap-south")
+}
+
+func TestSlowNewLogStoresNothingWhileItWaits(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.stop("eu-west")
+	w.reload(func(c *configs.Config) {
+		c.Logs = append(c.Logs, configs.Log{Name: "PAY", Topics: []geo.Topic{"pay.>"}, Confirm: configs.Confirm{Regions: 1}})
+	}, "us-east")
+	js := w.client("us-east")
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := js.Stream(ctx, "PAY@us-east")
+		return err
+	})
+	if _, err := js.Publish(t.Context(), "pay.x", nil); !errors.Is(err, jetstream.ErrNoStreamResponse) {
+		t.Errorf("the closed log has answered with %v", err)
+	}
 }

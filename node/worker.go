@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/controllog"
@@ -104,7 +106,9 @@ func (w *worker) serve(ctx context.Context) {
 func (w *worker) originConfig() broker.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
 	sharedDataLog := w.node.shared.Role.SharesStreams() && !w.ID.Control()
-	guarded := w.queue.Generation() > 0 || sharedDataLog
+	// At the start, the topics of all logs are blocked until their recovery. Those of a log that a reload has added are not.
+	reloaded := w.AddedAtRuntime() && slices.ContainsFunc(w.node.logs.Logs(), func(l configs.Log) bool { return l.Name == w.ID.Log })
+	guarded := w.queue.Generation() > 0 || sharedDataLog || reloaded
 	limits := w.Config
 	if now, named := w.node.logs.Named(w.ID.Log); named { // a reload may have changed the limits
 		limits = now
