@@ -50,6 +50,12 @@ func (m *Machine) mayRelocate(h *health) bool {
 
 // destination returns the best backend for a client of from that uses the given logs, which may be from itself.
 func (m *Machine) destination(from *health, logs logSet) (*health, Cause) {
+	// A client without logs talks to other clients, or uses a stream of its own. Unless its region is isolated, most of those
+	// clients stay there, so it must too.
+	atHome := from.Region == m.opts.Region && from.state != StateUnready
+	if logs == noLogs && atHome && from.answers.detailed && !from.answers.report.Isolated {
+		return from, ""
+	}
 	names := m.namesOf(logs, from)
 	preferred := slices.DeleteFunc(m.candidates(), func(to *health) bool {
 		if from.state == StateUnready {
@@ -90,7 +96,7 @@ func (m *Machine) compareOffers(from *health, preferred []*health, logs logSet) 
 		// A backend that is not up must offer a further log. If its region has failed over, the groups of the other logs
 		// are served elsewhere, so the client must also be known to use that log.
 		offersMore := h.responds() && offer.Adds(offers[len(preferred)])
-		needed := offersMore && (h.Standing == Serving || logs != allLogs)
+		needed := offersMore && (h.Standing == Serving || len(logs.names()) > 0)
 		if h.state == StateUp || needed {
 			backends = append(backends, h)
 			offers = append(offers, offer)

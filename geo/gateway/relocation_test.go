@@ -122,6 +122,16 @@ func TestOnlyTheClientsOfARecoveredLogWaitBeforeTheyFailBack(t *testing.T) {
 	dr.wantDestination("west-1", "B", "east-1")
 }
 
+func TestClientWithoutLogsLeavesOnlyAnIsolatedRegion(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("wr", "ww", "ww")
+	dr.run(time.Minute)
+	dr.wantDestination("east-1", noLogs, "east-1")
+	dr.wantDestination("west-1", noLogs, "west-1") // it has just connected, and may be about to use B
+	dr.m.reports["us-east"].Isolated = true
+	dr.wantDestination("east-1", noLogs, "west-1")
+}
+
 func TestEndOfAPartitionMovesNoClients(t *testing.T) {
 	dr := newThreeRegions(t)
 	dr.report("wr", "wr", "w-")

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -15,8 +16,12 @@ import (
 // logSet is a set of logs, as their sorted names with spaces in between.
 type logSet string
 
-// allLogs is the logSet of a connection that the gateway cannot read, or that has not used any log yet.
-const allLogs = logSet("")
+const (
+	// allLogs is the logSet of a connection that the gateway cannot read.
+	allLogs = logSet("")
+	// noLogs is that of a connection that has not used any log. It may do so at any time, so all logs count for it too.
+	noLogs = logSet(" ")
+)
 
 func (s logSet) names() (names []geo.LogName) {
 	for name := range strings.FieldsSeq(string(s)) {
@@ -162,5 +167,5 @@ func (s *session) logs() logSet {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.usage.current()
+	return cmp.Or(t.usage.current(), noLogs)
 }

@@ -21,8 +21,10 @@ const (
 type Report struct {
 	// State is the region's failover state. Logs does not reflect it, because gateways follow the regions' states without
 	// the delay that they apply to answers.
-	State states.State        `json:"state"`
-	Logs  map[geo.LogName]Log `json:"logs"`
+	State states.State `json:"state"`
+	// Isolated is set if Facts.Isolated applies to any log.
+	Isolated bool                `json:"isolated,omitempty"`
+	Logs     map[geo.LogName]Log `json:"logs"`
 }
 
 // Log is an element of a Report.

@@ -54,6 +54,7 @@ func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
 			continue
 		}
 		answer := serving.Assess(*facts)
+		report.Isolated = report.Isolated || facts.Isolated != ""
 		var aliases []string
 		for _, alias := range log.Aliases {
 			aliases = append(aliases, alias.Name)
