@@ -150,7 +150,9 @@ func (l *Log) Key(kind control.Kind) string {
 // Denied reports whether the holder refuses to replicate the log to this region although it is configured here.
 //
 // A slave's link may have been denied just before its node became master, and then keeps that state. So it does not count.
-func (l *Log) Denied() bool { return !l.IsOwn() && l.Link != nil && l.Link.Status().Cause == mirror.CauseDenied }
+func (l *Log) Denied() bool {
+	return !l.IsOwn() && l.Link != nil && l.Link.Status().Cause == mirror.CauseDenied
+}
 
 // ConsumerRegions returns the regions that can process the log's messages.
 func (l *Log) ConsumerRegions() []geo.Region {
