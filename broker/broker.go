@@ -177,7 +177,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
-		if err := b.leads().ServeEchoes(); err != nil {
+		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, cluster.Peers{Reports: b.reports})); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
 		}
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {
@@ -300,7 +300,7 @@ func (b *Broker) Reports() *cluster.Reports { return b.reports }
 
 // KnownLeader returns the broker that leads a log with a quorum, from local knowledge only.
 func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
-	if b.api.Leading(id.Stream()) != nil {
+	if b.cfg.clustered() && b.api.Leads(id.Stream()) {
 		return b.cfg.Name, true
 	}
 	report := b.reports.Of(id)

@@ -50,9 +50,6 @@ func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 }
 
 func (l *CommitLog) storedExtent(ctx context.Context) (geo.Extent, error) {
-	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
-		return l.stream().ExtentOf(info), nil
-	}
 	info, err := l.broker.seenLog(ctx, l.id)
 	if err != nil {
 		return geo.Extent{}, err

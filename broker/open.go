@@ -55,7 +55,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, err
 // single-queue log, and a log with several queues would divert that stream's messages.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
-	if info, err := b.api.StoredInfo(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
+	if info, err := b.api.Seen(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
 		return nil
 	}
 	names, err := b.own.Overlapping(ctx, topics)
@@ -108,17 +108,22 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 
 func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, compare adoption) error {
 	defer b.configs.Lock(want.Name)()
-	info, err := b.api.StoredInfo(ctx, want.Name)
+	info, err := b.api.Seen(ctx, want.Name)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		if err = b.create(ctx, want); err != nil {
 			return err
 		}
-		if info, err = b.api.StoredInfo(ctx, want.Name); jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		if info, err = b.api.Seen(ctx, want.Name); jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			return jsapi.ErrNotYet
 		}
 	}
 	if err != nil {
 		return err
+	}
+	if _, differs, _ := compare(info, &want); differs { // an update must keep the requested placement
+		if info, err = b.api.StoredInfo(ctx, want.Name); err != nil {
+			return err
+		}
 	}
 	return b.adopt(ctx, info, &want, compare)
 }
@@ -214,7 +219,7 @@ func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo
 
 // seenLog is like info, but returns the persisted configuration.
 func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.StoredInfo(ctx, id.Stream())
+	info, err := b.api.Seen(ctx, id.Stream())
 	if err != nil {
 		return nil, lookupError(id, err)
 	}

@@ -87,6 +87,8 @@ func (m *monitor) tick(s *server.Server) {
 		report.SupportsCursors = local.SupportsCursors()
 		report.Cursors = local.CursorCounts()
 	}
+	report.Batches = true
+	Peers{m.reports}.update(&report, s.NumRemotes())
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
 }
@@ -139,7 +141,7 @@ func (m *monitor) peers(s *server.Server) map[string]peerState {
 	mayDepose := !m.stalled()
 	for _, last := range m.reports.latest() {
 		overdue := time.Since(last.at) >= disconnectTimeout
-		peers[private.RaftID(last.Broker)] = peerState{
+		peers[last.id] = peerState{
 			reported: last.at, delay: last.Delay,
 			disconnected: overdue && !hasRoute(s, last.Broker),
 			stalled:      mayDepose && m.reports.Stalled(last.Broker),

@@ -7,11 +7,13 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/private"
 )
 
 // Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
@@ -53,7 +55,10 @@ type message struct {
 	// SupportsCursors is not set by older versions, or before a downgrade. Cursors counts them on the logs that the broker leads.
 	SupportsCursors bool           `json:"supports_cursors,omitempty"`
 	Cursors         map[string]int `json:"cursors,omitempty"`
+	// Batches means that the broker answers the queries of package leaderinfo. Older versions do not.
+	Batches bool `json:"batches,omitempty"`
 
+	id   string // in Raft groups
 	at   time.Time
 	text string
 }
@@ -61,10 +66,14 @@ type message struct {
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
+	id      string       // in Raft groups
 	cursors LocalCursors // set before Exchange
 	updates sys.Signal
 	stop    func()
 	sending sync.WaitGroup
+
+	// The monitor updates these with each report. See Peers.
+	batches, catchingUp atomic.Bool
 
 	mu     sync.Mutex           // guards the fields below
 	last   map[string]message   // by broker
@@ -73,7 +82,7 @@ type Reports struct {
 
 // NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
-	return &Reports{name: name, updates: sys.NewSignal(), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
+	return &Reports{name: name, id: private.RaftID(name), updates: sys.NewSignal(), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
 }
 
 // Exchange starts sending and receiving reports, and detecting failed brokers, until Close. stalled reports whether
@@ -138,6 +147,7 @@ func (r *Reports) receive(body []byte) {
 	if json.Unmarshal(body, &m) != nil || m.Broker == r.name {
 		return
 	}
+	m.id = private.RaftID(m.Broker)
 	r.mu.Lock()
 	before := r.last[m.Broker]
 	r.last[m.Broker] = m
@@ -152,8 +162,9 @@ func (r *Reports) receive(body []byte) {
 
 // Of returns the newest report of a log. If two are recent, leadership has just moved, and the one with the higher end
 // wins.
-func (r *Reports) Of(id geo.CommitLog) (found Report) {
-	stream := id.Stream()
+func (r *Reports) Of(id geo.CommitLog) Report { return r.ofStream(id.Stream()) }
+
+func (r *Reports) ofStream(stream string) (found Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.last {

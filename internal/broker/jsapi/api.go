@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -25,9 +26,6 @@ const Timeout = 5 * time.Second
 // maxConcurrent limits concurrent requests to a standalone broker. It handles them one at a time, so more would only
 // time out in its queue.
 const maxConcurrent = 32
-
-// leaderInterval is the time between requests for a stream that has no leader.
-const leaderInterval = 50 * time.Millisecond
 
 // JetStream API error codes that geomq handles.
 const (
@@ -66,8 +64,9 @@ type Client struct {
 	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
 	// leader.
 	slots   chan struct{}
-	copying Locks  // serializes the copying of each stream's configuration
-	account string // a team's account, or empty for the logs' account
+	copying Locks                   // serializes the copying of each stream's configuration
+	leaders atomic.Pointer[leaders] // nil before ServeBatches
+	account string                  // a team's account, or empty for the logs' account
 }
 
 // In returns a Client for another account.
@@ -170,12 +169,15 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamI
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+	// Repeating this request for hundreds of streams would delay their elections, so we wait with a cheaper one.
+	c.leaders.Load().query(ctx, stream, batchTimeout)
+	backoff := sys.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 	for {
 		info, err := c.infoNow(ctx, stream)
 		if err != nil || Led(info) {
 			return info, err
 		}
-		if !sys.Sleep(ctx, leaderInterval) {
+		if !sys.Sleep(ctx, backoff.Next()) {
 			return nil, fmt.Errorf("%w: %s", errNoLeader, stream)
 		}
 	}

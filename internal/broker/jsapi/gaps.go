@@ -19,7 +19,7 @@ var ErrTooManyGaps = errors.New("too many deleted sequences to list")
 // Gaps returns the sequences without a message between a stream's first and last one, as its leader has them.
 func (c *Client) Gaps(ctx context.Context, info *server.StreamInfo) (geo.Ranges, error) {
 	stream := info.Config.Name
-	if ctx.Err() == nil && (c.Standalone || c.Leading(stream) != nil) {
+	if ctx.Err() == nil && c.Leads(stream) {
 		if store, err := c.LocalStore(stream); err == nil {
 			_, gaps, err := StoredOffsets(store)
 			return gaps, err

@@ -14,10 +14,9 @@ import (
 // FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
 const FollowerTimeout = 1500 * time.Millisecond
 
-// Leading returns the info of a stream that this clustered broker leads with a recently seen quorum, and otherwise nil.
-// It lists no followers. While copies are being moved or added, it has the current placement and replica count instead
-// of the requested ones. The result must not be modified.
-func (c *Client) Leading(stream string) *server.StreamInfo {
+// ledInfo returns the info of a stream that this clustered broker leads, and otherwise nil. It identifies followers only
+// by their Raft IDs. While copies are being moved, it has the current placement instead of the requested one.
+func (c *Client) ledInfo(stream string) *server.StreamInfo {
 	found, raft, store := c.led(stream)
 	if store == nil {
 		return nil
@@ -26,21 +25,38 @@ func (c *Client) Leading(stream string) *server.StreamInfo {
 	if info == nil {
 		return nil
 	}
-	info.TimeStamp, info.Cluster = time.Now().UTC(), &server.ClusterInfo{Leader: c.Server().Name()}
 	var err error
 	if info.Config, err = found.Config(); err != nil {
 		return nil
 	}
+	info.Cluster = &server.ClusterInfo{Leader: c.Server().Name()}
 	if raft != nil {
+		info.Cluster.RaftGroup = raft.Group()
 		info.Cluster.LeaderSince = raft.LeaderSince()
+		info.Cluster.Replicas = followers(raft)
 	}
 	if info.Cluster.LeaderSince == nil && (raft != nil || !Led(info)) {
 		return nil
 	}
+	info.TimeStamp = time.Now().UTC()
 	return info
 }
 
-// led looks up a stream that this clustered broker leads with a recently seen quorum. Otherwise store is nil.
+func followers(leader server.RaftNode) (all []*server.PeerInfo) {
+	for _, peer := range leader.Peers() {
+		if peer.ID == leader.ID() {
+			continue
+		}
+		follower := &server.PeerInfo{Peer: peer.ID, Current: peer.Current, Lag: peer.Lag}
+		if !peer.Last.IsZero() {
+			follower.Active = time.Since(peer.Last)
+		}
+		all = append(all, follower)
+	}
+	return all
+}
+
+// led looks up a stream that this clustered broker leads. Otherwise store is nil.
 func (c *Client) led(stream string) (found private.Stream, raft server.RaftNode, store server.StreamStore) {
 	s := c.Server()
 	if c.Standalone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
@@ -53,10 +69,27 @@ func (c *Client) led(stream string) (found private.Stream, raft server.RaftNode,
 	if err != nil {
 		return found, raft, nil
 	}
-	if raft == nil || (raft.Leader() && hasMajority(raft)) {
+	if raft == nil || raft.Leader() {
 		store, _ = found.Store()
 	}
 	return found, raft, store
+}
+
+// ledWithQuorum is like led, but also requires a recently seen quorum.
+func (c *Client) ledWithQuorum(stream string) (private.Stream, server.StreamStore) {
+	found, raft, store := c.led(stream)
+	if store == nil {
+		return found, nil
+	}
+	if raft == nil {
+		// A stream that is growing from one copy may have no Raft group yet.
+		if cfg, err := found.Config(); err != nil || cfg.Replicas > 1 {
+			return found, nil
+		}
+	} else if !hasMajority(raft) {
+		return found, nil
+	}
+	return found, store
 }
 
 // LedEnds returns the last offsets of the logs that this broker leads with a recently seen quorum, by stream name.
@@ -68,11 +101,11 @@ func (c *Client) LedEnds(isLog func(*server.StreamConfig) bool) map[string]geo.O
 		if strings.HasPrefix(name, SealsPrefix) {
 			continue
 		}
-		found, raft, store := c.led(name)
+		found, store := c.ledWithQuorum(name)
 		if store == nil {
 			continue
 		}
-		if cfg, _ = found.Config(); isLog(&cfg) && (raft != nil || cfg.Replicas <= 1) {
+		if cfg, _ = found.Config(); isLog(&cfg) {
 			ends[name] = private.EndOf(store)
 		}
 	}

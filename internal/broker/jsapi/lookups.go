@@ -46,7 +46,7 @@ func (c *Client) leaderStore(stream string) server.StreamStore {
 	if c.Standalone {
 		return c.Store(stream)
 	}
-	_, _, store := c.led(stream)
+	_, store := c.ledWithQuorum(stream)
 	return store
 }
 
@@ -69,10 +69,15 @@ func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamI
 }
 
 // Current is like StoredInfo, but returns the configuration in effect, even if a full disk kept it from being persisted. In a
-// cluster it may return the result of Leading. The result must not be modified.
+// cluster the result may list no followers, and while copies are being moved it may have the current placement instead of
+// the requested one. It must not be modified.
 func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
-	if info := c.Leading(stream); info != nil && ctx.Err() == nil {
+	if info := c.ledInfo(stream); info != nil && ctx.Err() == nil {
+		info.Cluster.Replicas = nil
 		return info, nil
+	}
+	if leaders := c.leaders.Load(); leaders != nil {
+		return leaders.info(ctx, stream)
 	}
 	if s, info := c.Server(), c.LocalInfo(ctx, stream); s != nil && info != nil {
 		found, err := private.StreamOf(s, datadir.AppAccount, stream)
@@ -84,6 +89,19 @@ func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo
 		}
 	}
 	return c.StreamInfo(ctx, stream)
+}
+
+// Seen returns the result of StoredInfo on a standalone broker, and otherwise that of Current. Use StoredInfo to change the
+// configuration.
+func (c *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if c.Standalone {
+		return c.StoredInfo(ctx, stream)
+	}
+	info, err := c.Current(ctx, stream)
+	if err == nil && info.Config.Replicas == 1 && info.Cluster != nil && info.Cluster.RaftGroup != "" {
+		return c.StreamInfo(ctx, stream) // its only copy is being moved, and callers need the destination
+	}
+	return info, err
 }
 
 // NewestAt returns the newest message for a subject from the stream's leader. If there is none, the error has
@@ -115,10 +133,40 @@ func (c *Client) NextAt(ctx context.Context, stream, subject string, from uint64
 // LastFor returns the newest message for a subject from the local store, or nil. sure is false if an API request is
 // needed.
 func (c *Client) LastFor(ctx context.Context, stream, subject string) (last *server.StoredMsg, sure bool) {
-	store := c.leaderStore(stream)
-	if store == nil || ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return nil, false
 	}
+	if store := c.leaderStore(stream); store != nil {
+		return lastIn(store, subject)
+	}
+	leader := c.leaders.Load().query(ctx, stream, batchTimeout)
+	if leader == nil {
+		return nil, false
+	}
+	if leader.State.Msgs == 0 {
+		return nil, true
+	}
+	// A follower's copy may lag, and a read that finds it corrupt removes messages. We therefore trust it only if it
+	// matches the leader's both before and after the read.
+	store, err := c.LocalStore(stream)
+	if err != nil || !hasState(store, &leader.State) {
+		return nil, false
+	}
+	last, sure = lastIn(store, subject)
+	if !hasState(store, &leader.State) {
+		return nil, false
+	}
+	return last, sure
+}
+
+func hasState(store server.StreamStore, want *server.StreamState) bool {
+	var have server.StreamState
+	store.FastState(&have)
+	sameEnds := have.FirstSeq == want.FirstSeq && have.LastSeq == want.LastSeq && have.LastTime.Equal(want.LastTime)
+	return sameEnds && have.Msgs == want.Msgs && have.Bytes == want.Bytes
+}
+
+func lastIn(store server.StreamStore, subject string) (last *server.StoredMsg, sure bool) {
 	var found server.StoreMsg
 	if _, err := store.LoadLastMsg(subject, &found); err != nil {
 		return nil, errors.Is(err, server.ErrStoreMsgNotFound)
@@ -174,6 +222,11 @@ func (c *Client) Create(ctx context.Context, want server.StreamConfig) error {
 // Infos requests the info of several streams concurrently. It omits those that have not responded once no response has
 // arrived for timeout.
 func (c *Client) Infos(ctx context.Context, streams []string, timeout time.Duration) (map[string]*server.StreamInfo, error) {
+	infos := map[string]*server.StreamInfo{}
+	streams = c.leaders.Load().list(ctx, streams, timeout, infos)
+	if len(streams) == 0 {
+		return infos, nil
+	}
 	inbox := c.System.NewInbox()
 	answers, err := c.System.SubscribeSync(inbox + ".*")
 	if err != nil {
@@ -190,7 +243,6 @@ func (c *Client) Infos(ctx context.Context, streams []string, timeout time.Durat
 			return nil, err
 		}
 	}
-	infos := map[string]*server.StreamInfo{}
 	for len(awaited) > 0 {
 		m, err := nextWithin(ctx, answers, timeout)
 		if errors.Is(err, context.DeadlineExceeded) {

@@ -79,7 +79,7 @@ func OpenSeals(ctx context.Context, api *jsapi.Client, token string, id geo.Comm
 		Metadata: map[string]string{jsapi.MetaRole: "seals", jsapi.MetaVersion: jsapi.FormVersion},
 	}
 	return jsapi.Retry(ctx, func() error {
-		info, err := api.StoredInfo(ctx, want.Name)
+		info, err := api.Seen(ctx, want.Name)
 		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			if err = api.Create(ctx, want); err == nil {
 				err = api.SyncConfiguration(want.Name)

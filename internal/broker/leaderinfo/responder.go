@@ -1,0 +1,108 @@
+package leaderinfo
+
+import (
+	"encoding/json"
+	"hash/fnv"
+	"reflect"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	// maxHandlers limits the requests that are answered concurrently. A handler blocks while a stream waits for the disk.
+	maxHandlers = 16
+	// responseBytes is the approximate size at which a response is split, and stateBytes that of one stream in it.
+	responseBytes = 32 << 10
+	stateBytes    = 400
+)
+
+// Responder answers the queries for the streams that its broker leads.
+type Responder struct {
+	Broker string
+	// Local returns the info of a stream that the broker leads, and otherwise nil.
+	Local func(stream string) *server.StreamInfo
+
+	mu      sync.Mutex
+	configs map[string]*hashedConfig
+}
+
+// hashedConfig is a stream's configuration and the hash of its encoding. It is immutable.
+type hashedConfig struct {
+	server.StreamConfig
+	hash uint64
+}
+
+// Serve starts answering queries, until conn is closed.
+func (r *Responder) Serve(conn *nats.Conn) error {
+	r.configs = map[string]*hashedConfig{}
+	handlers := make(chan struct{}, maxHandlers)
+	_, err := conn.Subscribe(subject, func(m *nats.Msg) {
+		select {
+		case handlers <- struct{}{}:
+		default:
+			return // the sender repeats its queries
+		}
+		go func() {
+			r.answer(m)
+			<-handlers
+		}()
+	})
+	return err
+}
+
+func (r *Responder) answer(m *nats.Msg) {
+	var req request
+	if json.Unmarshal(m.Data, &req) != nil {
+		return
+	}
+	resp := response{Seq: req.Seq, Broker: r.Broker}
+	size := 0
+	flush := func() {
+		body, _ := json.Marshal(resp) // cannot fail: only strings and numbers
+		_ = m.Respond(body)           // the sender repeats its queries
+		resp.Streams = nil
+		size = 0
+	}
+	for stream, known := range req.Streams {
+		info := r.Local(stream)
+		if info == nil {
+			continue
+		}
+		state := stateOf(info)
+		state.Hash = r.hash(&info.Config)
+		if state.Hash != known {
+			state.Config = encodeConfig(&info.Config)
+		}
+		resp.Streams = append(resp.Streams, state)
+		size += stateBytes + len(state.Config)
+		if size >= responseBytes {
+			flush()
+		}
+	}
+	if size > 0 {
+		flush()
+	}
+}
+
+// hash returns the hash of a configuration. It encodes the configuration only if that has changed.
+func (r *Responder) hash(cfg *server.StreamConfig) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last := r.configs[cfg.Name]; last != nil && reflect.DeepEqual(&last.StreamConfig, cfg) {
+		return last.hash
+	}
+	if len(r.configs) >= maxConfigs {
+		clear(r.configs)
+	}
+	h := fnv.New64a()
+	h.Write(encodeConfig(cfg))
+	r.configs[cfg.Name] = &hashedConfig{*cfg, h.Sum64()}
+	return h.Sum64()
+}
+
+func encodeConfig(cfg *server.StreamConfig) []byte {
+	text, _ := json.Marshal(cfg) // cannot fail: the server stores it in this form
+	return text
+}
