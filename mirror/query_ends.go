@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -53,12 +54,12 @@ func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*End
 // inParallel calls do for 0 to n-1 with bounded concurrency and waits for all calls.
 func inParallel(n int, do func(int)) {
 	var all sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentQueries)
-	for i := range n {
-		slots <- struct{}{}
+	var started atomic.Int64
+	for range min(n, maxConcurrentQueries) {
 		all.Go(func() {
-			do(i)
-			<-slots
+			for i := int(started.Add(1)); i <= n; i = int(started.Add(1)) {
+				do(i - 1)
+			}
 		})
 	}
 	all.Wait()

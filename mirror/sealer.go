@@ -34,8 +34,6 @@ type Sealer struct {
 
 // Run seals blocks until ctx is cancelled and then returns nil.
 func (s *Sealer) Run(ctx context.Context) error {
-	ticker := time.NewTicker(sealInterval)
-	defer ticker.Stop()
 	// A broker often fails its last round while it loses the leadership. The new leader seals the log from then on, so
 	// this broker must not keep reporting that error.
 	defer s.setProblem(nil)
@@ -48,9 +46,7 @@ func (s *Sealer) Run(ctx context.Context) error {
 		settled = settled || err == nil
 		s.setProblem(err)
 		for range maxSealIntervals {
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
+			if !sys.Sleep(ctx, untilHeartbeat(sealInterval)) {
 				return nil
 			}
 			if err != nil || !sys.ProducersBusy() {

@@ -78,14 +78,14 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	defer func() { s.pool.resize(s.borrowed, 0) }()
 	s.step(ctx, Tick{time.Since(s.start)}) // silence must not be counted from before the dial
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
-	ticker := time.NewTicker(s.link.cfg.Heartbeat)
-	defer ticker.Stop()
+	tick := time.NewTimer(s.link.cfg.Heartbeat)
+	defer tick.Stop()
 	answer := time.NewTimer(s.machine.cfg.Answer - time.Since(s.start))
 	defer answer.Stop()
 	s.throttle.due = time.NewTimer(maxLimiterPoll)
 	defer s.throttle.due.Stop()
 	for s.end == nil {
-		s.step(ctx, s.next(ctx, ticker.C, answer.C))
+		s.step(ctx, s.next(ctx, tick, answer.C))
 		s.updateThrottle(ctx)
 		s.updateCredit(ctx)
 		s.publish()
@@ -94,7 +94,7 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 }
 
 // next blocks until the next event.
-func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) Event {
+func (s *sinkSession) next(ctx context.Context, tick *time.Timer, answer <-chan time.Time) Event {
 	if s.machine.Streaming() {
 		answer = nil
 	}
@@ -115,7 +115,8 @@ func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) 
 		return s.outbox.take()
 	case f := <-s.failures:
 		return f
-	case <-ticks:
+	case <-tick.C:
+		tick.Reset(untilHeartbeat(s.link.cfg.Heartbeat))
 		tuning, _ := s.link.tuned()
 		otherLimiter := limiterFor(s.link.cfg.Dialer, s.holder, tuning.Purse) != s.throttle.limiter
 		if otherLimiter || s.link.confirmRole() != s.machine.cfg.Confirm {

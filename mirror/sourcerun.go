@@ -66,8 +66,8 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 	s.reportProgress(Progress{Region: opened.Hello.To, Last: max(opened.Hello.From, 1) - 1, Flushed: opened.Hello.Flushed, Opening: true})
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
 	s.group.Go(func() { s.watch(ctx) })
-	ticker := time.NewTicker(s.machine.Heartbeat())
-	defer ticker.Stop()
+	tick := time.NewTimer(s.machine.Heartbeat())
+	defer tick.Stop()
 	for !s.ended {
 		var frames chan *Frame
 		if s.machine.Wants() {
@@ -83,7 +83,8 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 			s.step(ctx, Packed{f})
 		case ev := <-s.events:
 			s.step(ctx, ev)
-		case <-ticker.C:
+		case <-tick.C:
+			tick.Reset(untilHeartbeat(s.machine.Heartbeat()))
 			s.step(ctx, Tick{time.Since(s.start)})
 		}
 	}

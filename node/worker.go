@@ -129,10 +129,8 @@ func (w *worker) originConfig() broker.LogConfig {
 
 // whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
 func (w *worker) whileLeading(ctx context.Context) {
-	for !w.writes(ctx) {
-		if !w.awaitLeaderCheck(ctx) {
-			return
-		}
+	if !w.awaitLeadership(ctx) {
+		return
 	}
 	workCtx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -147,24 +145,28 @@ func (w *worker) whileLeading(ctx context.Context) {
 	w.node.shared.Role.WhileWriter(workCtx, w.Log, mustReopen, w.work)
 }
 
-// confirmerPollInterval is how often a broker checks whether it has become the leader of a replica that confirms messages.
-const confirmerPollInterval = 100 * time.Millisecond
+// followerCheckInterval is how often a follower checks the leadership of a log although no broker has reported a change.
+const followerCheckInterval = 10 * time.Second
 
-// awaitLeaderCheck waits until a follower should check the log's leadership again, and returns false if ctx is cancelled.
-// The producers of a confirmed log wait for its replica's next leader, so that one must not idle for a second.
-func (w *worker) awaitLeaderCheck(ctx context.Context) bool {
-	if w.IsOwn() || !w.Current().Confirm.Enabled() {
-		return sys.Tick(ctx, time.Second)
-	}
-	for range time.Second / confirmerPollInterval {
-		if !sys.Tick(ctx, confirmerPollInterval) {
+// awaitLeadership blocks until this node leads the log. It returns false if ctx is cancelled first.
+func (w *worker) awaitLeadership(ctx context.Context) bool {
+	reports := w.node.shared.Broker.Reports()
+	for {
+		changed := reports.LeaderChange(w.ID)
+		if w.writes(ctx) {
+			return true
+		}
+		interval := time.Second
+		if reports.Of(w.ID).Recent() {
+			interval = followerCheckInterval
+		}
+		select {
+		case <-changed:
+		case <-time.After(sys.UntilTick(interval)):
+		case <-ctx.Done():
 			return false
 		}
-		if leader, known := w.node.shared.Broker.KnownLeader(w.ID); known && leader == w.node.cfg.Node {
-			break
-		}
 	}
-	return true
 }
 
 // work runs the tasks of the log's leader until ctx is cancelled.

@@ -104,8 +104,10 @@ func errDropped(id geo.CommitLog) error {
 }
 
 // collect returns one component of each worker.
-func collect[T any](r *workerSet, component func(*worker) T) (all []T) {
-	for _, w := range r.all() {
+func collect[T any](r *workerSet, component func(*worker) T) []T {
+	workers := r.all()
+	all := make([]T, 0, len(workers))
+	for _, w := range workers {
 		all = append(all, component(w))
 	}
 	return all

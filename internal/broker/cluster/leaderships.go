@@ -72,7 +72,10 @@ func handOvers(leads []leadership, from string) []move {
 	return moves
 }
 
-// balancingMove returns a transfer to a broker with at least two fewer leaderships, if there is one. fit is called only
+// imbalance returns the difference between two brokers' leaderships that is worth a transfer.
+func imbalance(streams int) int { return max(2, streams/20) }
+
+// balancingMove returns a transfer to a broker with clearly fewer leaderships, if there is one. eligible is called only
 // for such brokers.
 func balancingMove(leads []leadership, from string, eligible func(string) bool) (move, bool) {
 	held := map[string]int{}
@@ -81,7 +84,7 @@ func balancingMove(leads []leadership, from string, eligible func(string) bool) 
 	}
 	for _, one := range leads {
 		for _, to := range one.eligible {
-			if one.leader == from && held[to]+2 <= held[from] && eligible(to) {
+			if one.leader == from && held[to]+imbalance(len(leads)) <= held[from] && eligible(to) {
 				return move{one, to}, true
 			}
 		}
@@ -176,11 +179,13 @@ func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string)
 		return err
 	}
 	moves := handOvers(leads, l.name)
-	for i, m := range moves {
-		progress(i, len(moves))
-		if err := l.transfer(ctx, m); err != nil {
+	done := 0
+	for batch := range slices.Chunk(moves, batchSize(len(leads))) {
+		progress(done, len(moves))
+		if err := l.transferAll(ctx, batch); err != nil {
 			return err
 		}
+		done += len(batch)
 	}
 	progress(len(moves), len(moves))
 	if leads, err = l.consumerLeads(ctx, eligible); err != nil {
@@ -194,6 +199,10 @@ func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string)
 	}
 	return l.stillLeads(ctx)
 }
+
+// batchSize returns how many of a cluster's streams change their leader at a time. A drain or a rebalancing then takes
+// about as many steps with hundreds of logs as with a few.
+func batchSize(streams int) int { return 1 + streams/50 }
 
 // transferMeta moves the meta leadership away from this broker, if it has that.
 func (l *Leaderships) transferMeta(ctx context.Context) error {
@@ -248,7 +257,7 @@ func (l *Leaderships) stillLeads(ctx context.Context) error {
 	return nil
 }
 
-// Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+// Rebalance transfers the leadership of a few streams to brokers that lead clearly fewer, and reports whether it did.
 func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string) bool) (moved bool, err error) {
 	if l.balanced() {
 		return false, nil
@@ -257,19 +266,26 @@ func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string
 	if err != nil {
 		return false, err
 	}
-	m, uneven := balancingMove(leads, l.name, eligible)
-	if !uneven {
-		return false, nil
+	var moves []move
+	for range batchSize(len(leads)) {
+		m, uneven := balancingMove(leads, l.name, eligible)
+		if !uneven {
+			break
+		}
+		moves = append(moves, m)
+		at := slices.IndexFunc(leads, func(one leadership) bool { return one.stream == m.stream })
+		leads[at].leader = m.to
 	}
-	return true, l.transfer(ctx, m)
+	return len(moves) > 0, l.transferAll(ctx, moves)
 }
 
-// balanced reports, without requests, whether no peer leads at least two streams fewer than this broker. It counts only
+// balanced reports, without requests, whether no peer leads clearly fewer streams than this broker. It counts only
 // streams with a local copy, so it may underestimate the peers.
 func (l *Leaderships) balanced() bool {
 	s := l.api.Server()
 	names, err := private.Names(s, datadir.AppAccount)
 	led := map[string]int{}
+	replicated := 0
 	for _, name := range names {
 		raft, err := embedded.RaftOf(s, name)
 		if err != nil {
@@ -280,9 +296,10 @@ func (l *Leaderships) balanced() bool {
 				led[peer.ID] += 0
 			}
 			led[raft.GroupLeader()]++
+			replicated++
 		}
 	}
-	return err == nil && len(led) > 0 && led[s.Node()] < slices.Min(slices.Collect(maps.Values(led)))+2
+	return err == nil && len(led) > 0 && led[s.Node()] < slices.Min(slices.Collect(maps.Values(led)))+imbalance(replicated)
 }
 
 // TakeLead makes this broker the leader of a replicated log.

@@ -33,7 +33,19 @@ type monitor struct {
 
 	deadlocks deadlockDetector
 	discard   func(groups []string) // discards this broker's logs of Raft groups
+
+	// The results of the last inspection.
+	inspected  time.Time
+	groups     int
+	logs       []string
+	catchingUp bool
+
+	sent message // the last report
+	body []byte  // its encoding
 }
+
+// inspectInterval is how often a broker whose Raft groups are all settled looks for new logs and for copies that it must fetch.
+const inspectInterval = time.Second
 
 func (m *monitor) run(ctx context.Context) {
 	var subscribed *server.Server
@@ -74,7 +86,30 @@ func (m *monitor) tick(s *server.Server) {
 		groups[i] = node
 	}
 	peers := m.peers(s)
-	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
+	settled := m.detector.check(groups, peers)
+	changing := !settled || !m.sent.Settled || m.catchingUp || len(nodes) != m.groups
+	if changing || time.Since(m.inspected) >= inspectInterval {
+		m.inspect(nodes, peers)
+	}
+	report := message{
+		Broker: m.reports.name, Ends: m.api.LedEnds(m.logs), Settled: settled, CatchingUp: m.catchingUp,
+		Delay: m.detector.delay().Truncate(10 * time.Millisecond), Batches: true,
+	}
+	if local := m.reports.cursors; local != nil {
+		report.SupportsCursors = local.SupportsCursors()
+		report.Cursors = local.CursorCounts()
+	}
+	Peers{m.reports}.update(&report, s.NumRemotes())
+	if !report.equal(&m.sent) {
+		m.reports.leaders.compare(m.sent.Ends, report.Ends)
+		m.sent = report
+		m.body, _ = json.Marshal(report) // cannot fail: only strings and numbers
+	}
+	_ = m.api.System.Publish(reportSubject, m.body) // on failure, other brokers query the leaders
+}
+
+// inspect lists the local logs, and checks the copies that wait for their leaders' entries.
+func (m *monitor) inspect(nodes []server.RaftNode, peers map[string]peerState) {
 	var paused []server.RaftNode
 	for _, node := range nodes {
 		if isPaused, _ := private.ApplyPaused(node); isPaused {
@@ -82,15 +117,10 @@ func (m *monitor) tick(s *server.Server) {
 		}
 	}
 	m.discard(m.deadlocks.check(nodes, paused, peers))
-	report.CatchingUp = len(paused) > 0 || slices.ContainsFunc(nodes, server.RaftNode.IsObserver)
-	if local := m.reports.cursors; local != nil {
-		report.SupportsCursors = local.SupportsCursors()
-		report.Cursors = local.CursorCounts()
-	}
-	report.Batches = true
-	Peers{m.reports}.update(&report, s.NumRemotes())
-	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
-	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
+	m.catchingUp = len(paused) > 0 || slices.ContainsFunc(nodes, server.RaftNode.IsObserver)
+	m.logs = m.api.LocalLogs(isLog)
+	m.groups = len(nodes)
+	m.inspected = time.Now()
 }
 
 // runHeartbeats has its own goroutine, because tick may wait for a stream that is writing to a slow disk.

@@ -63,12 +63,20 @@ type message struct {
 	text string
 }
 
+// equal reports whether two reports have the same encoding.
+func (m *message) equal(other *message) bool {
+	sameBroker := m.Broker == other.Broker && m.SupportsCursors == other.SupportsCursors && m.Batches == other.Batches
+	sameHealth := m.Settled == other.Settled && m.CatchingUp == other.CatchingUp && m.Delay == other.Delay
+	return sameBroker && sameHealth && maps.Equal(m.Ends, other.Ends) && maps.Equal(m.Cursors, other.Cursors)
+}
+
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
 	id      string       // in Raft groups
 	cursors LocalCursors // set before Exchange
 	updates sys.Signal
+	leaders leaderWatch
 	stop    func()
 	sending sync.WaitGroup
 
@@ -152,6 +160,7 @@ func (r *Reports) receive(body []byte) {
 	before := r.last[m.Broker]
 	r.last[m.Broker] = m
 	r.mu.Unlock()
+	r.leaders.compare(before.Ends, m.Ends)
 	for stream, end := range m.Ends {
 		if end != before.Ends[stream] {
 			r.updates.Notify()
@@ -191,6 +200,9 @@ func (r *Reports) CaughtUp(eligible func(broker string) bool) func(broker string
 		return !catchingUp && eligible(broker)
 	}
 }
+
+// LeaderChange returns a channel that is closed when any broker, including this one, next begins or ceases to report a log.
+func (r *Reports) LeaderChange(id geo.CommitLog) <-chan struct{} { return r.leaders.watch(id.Stream()) }
 
 // News returns a channel that is signalled when a report changes a log's end. It supports one receiver.
 func (r *Reports) News() <-chan struct{} { return r.updates }

@@ -122,8 +122,15 @@ func (l *serverLog) Warnf(format string, args ...any) {
 	}
 }
 
+// routeError is normal while the brokers of a cluster start one after the other.
+const routeError = "Error trying to connect to route (attempt %v): %v"
+
 func (l *serverLog) Errorf(format string, args ...any) {
 	text := l.recordError(fmt.Sprintf(format, args...))
+	if format == routeError {
+		l.log.Warn(text)
+		return
+	}
 	if isHandshakeError(format, args) && l.identity.ObserveLogLine(text) {
 		return // identity reports it once instead of at each attempt
 	}

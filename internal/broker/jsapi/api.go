@@ -27,6 +27,12 @@ const Timeout = 5 * time.Second
 // time out in its queue.
 const maxConcurrent = 32
 
+// maxChanges limits the streams that a clustered broker creates concurrently, and those that it updates.
+const maxChanges = 8
+
+// firstReadTimeout limits the first attempt of a Read in a cluster.
+const firstReadTimeout = Timeout / 20
+
 // JetStream API error codes that geomq handles.
 const (
 	CodeNoPeers          = 10005 // too few brokers for the requested replicas
@@ -63,7 +69,11 @@ type Client struct {
 	Recent private.RecentBlocks
 	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
 	// leader.
-	slots   chan struct{}
+	slots chan struct{}
+	// In a cluster, these limit the requests of each kind. The meta group applies creations and updates one at a time.
+	reads, creations, updates limiter
+
+	local   localStreams
 	copying Locks                   // serializes the copying of each stream's configuration
 	leaders atomic.Pointer[leaders] // nil before ServeBatches
 	account string                  // a team's account, or empty for the logs' account
@@ -79,7 +89,11 @@ func New(cfg Config) *Client {
 	a := &Client{Config: cfg}
 	if cfg.Standalone {
 		a.slots = make(chan struct{}, maxConcurrent)
+		return a
 	}
+	a.reads = newLimiter(maxConcurrent, firstReadTimeout)
+	a.creations = newLimiter(maxChanges, time.Second)
+	a.updates = newLimiter(maxChanges, time.Second)
 	return a
 }
 
@@ -150,7 +164,12 @@ func (c *Client) Read(ctx context.Context, endpoint string, request, response an
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	for timeout := Timeout / 20; ; timeout *= 2 {
+	release, err := c.reads.acquire(ctx, endpoint)
+	if err != nil {
+		return err
+	}
+	defer release()
+	for timeout := firstReadTimeout; ; timeout *= 2 {
 		attempt, done := context.WithTimeout(ctx, timeout)
 		err := c.Call(attempt, endpoint, request, response)
 		done()
@@ -206,7 +225,13 @@ func (c *Client) CreateStream(ctx context.Context, cfg server.StreamConfig) erro
 }
 
 func (c *Client) UpdateStream(ctx context.Context, cfg server.StreamConfig) error {
-	return c.Call(ctx, "STREAM.UPDATE."+cfg.Name, cfg, nil)
+	endpoint := "STREAM.UPDATE." + cfg.Name
+	release, err := c.updates.acquire(ctx, endpoint)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return c.Call(ctx, endpoint, cfg, nil)
 }
 
 // Streams calls each for every stream of the account. In a cluster this takes seconds if a broker is down.

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,8 +53,13 @@ func (l *leaders) covers(stream string) bool {
 	if l == nil || !l.peers.AnswerBatches() {
 		return false
 	}
-	s := l.api.Server()
-	return s != nil && (s.JetStreamIsStreamAssigned(datadir.AppAccount, stream) || l.peers.Leading(stream))
+	return l.api.Assigned(stream) || l.peers.Leading(stream)
+}
+
+// Assigned reports whether this broker knows that its cluster has placed a copy of a stream on it.
+func (c *Client) Assigned(stream string) bool {
+	s := c.Server()
+	return s != nil && s.JetStreamIsStreamAssigned(cmp.Or(c.account, datadir.AppAccount), stream)
 }
 
 // batchTimeout is longer than most elections. After it, the JetStream API gets explainTimeout to say why no leader answers.
@@ -90,7 +96,7 @@ func (l *leaders) info(ctx context.Context, stream string) (*server.StreamInfo, 
 func (l *leaders) query(ctx context.Context, stream string, timeout time.Duration) (found *server.StreamInfo) {
 	const recheckInterval = time.Second
 	for ; timeout > 0 && found == nil && ctx.Err() == nil && l.covers(stream); timeout -= recheckInterval {
-		l.view.Query(ctx, []string{stream}, recheckInterval, func(info *server.StreamInfo) { found = withoutFollowers(info) })
+		l.view.Query(ctx, leaderinfo.Query{Streams: []string{stream}, Timeout: recheckInterval}, func(info *server.StreamInfo) { found = info })
 	}
 	return found
 }
@@ -109,9 +115,9 @@ func (l *leaders) list(ctx context.Context, streams []string, timeout time.Durat
 			others = append(others, stream)
 		}
 	}
-	l.view.Query(ctx, covered, timeout, func(info *server.StreamInfo) {
-		if named := l.withFollowers(info); named != nil {
-			infos[info.Config.Name] = named
+	l.view.Query(ctx, leaderinfo.Query{Streams: covered, Followers: true, Timeout: timeout}, func(info *server.StreamInfo) {
+		if l.describeFollowers(info) {
+			infos[info.Config.Name] = info
 		} else {
 			others = append(others, info.Config.Name)
 		}
@@ -119,29 +125,18 @@ func (l *leaders) list(ctx context.Context, streams []string, timeout time.Durat
 	return others
 }
 
-// withFollowers returns a copy of info that describes the followers as the JetStream API does. It returns nil while copies
-// are being added or removed, or if a follower is unknown.
-func (l *leaders) withFollowers(info *server.StreamInfo) *server.StreamInfo {
-	if len(info.Cluster.Replicas) != info.Config.Replicas-1 {
-		return nil
-	}
-	named := withoutFollowers(info)
-	for _, peer := range info.Cluster.Replicas {
-		follower := *peer
-		follower.Name = l.peers.NameOf(peer.Peer)
-		if follower.Name == "" {
-			return nil
+// describeFollowers completes the followers in info as the JetStream API would. It returns false while copies are being
+// added or removed, or if a follower is unknown.
+func (l *leaders) describeFollowers(info *server.StreamInfo) bool {
+	followers := info.Cluster.Replicas
+	for _, f := range followers {
+		f.Name = l.peers.NameOf(f.Peer)
+		if f.Name == "" {
+			return false
 		}
-		follower.Offline = peer.Active == 0 || peer.Active >= FollowerTimeout
-		named.Cluster.Replicas = append(named.Cluster.Replicas, &follower)
+		f.Current = f.Lag == 0
+		f.Offline = f.Active == 0 || f.Active >= FollowerTimeout
 	}
-	slices.SortFunc(named.Cluster.Replicas, func(a, b *server.PeerInfo) int { return strings.Compare(a.Name, b.Name) })
-	return named
-}
-
-func withoutFollowers(info *server.StreamInfo) *server.StreamInfo {
-	copied := *info
-	copied.Cluster = new(*info.Cluster)
-	copied.Cluster.Replicas = nil
-	return &copied
+	slices.SortFunc(followers, func(a, b *server.PeerInfo) int { return strings.Compare(a.Name, b.Name) })
+	return len(followers) == info.Config.Replicas-1
 }

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -14,99 +15,56 @@ import (
 // FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
 const FollowerTimeout = 1500 * time.Millisecond
 
-// ledInfo returns the info of a stream that this clustered broker leads, and otherwise nil. It identifies followers only
-// by their Raft IDs. While copies are being moved, it has the current placement instead of the requested one.
-func (c *Client) ledInfo(stream string) *server.StreamInfo {
-	found, raft, store := c.led(stream)
-	if store == nil {
+// led returns a stream that this clustered broker leads, or nil.
+func (c *Client) led(stream string) *localStream {
+	s := c.Server()
+	if c.Standalone || s == nil {
 		return nil
 	}
-	info := private.StoreInfo(store)
-	if info == nil {
+	return c.local.led(s, stream)
+}
+
+// ledInfo returns the info of a stream that this clustered broker leads, or nil. While copies are being moved, it has the
+// current placement instead of the requested one.
+func (c *Client) ledInfo(stream string, withFollowers bool) *server.StreamInfo {
+	found := c.led(stream)
+	if found == nil {
 		return nil
 	}
-	var err error
-	if info.Config, err = found.Config(); err != nil {
-		return nil
+	info := found.info(c.Server().Name())
+	if info != nil && withFollowers {
+		info.Cluster.Replicas = found.followers()
 	}
-	info.Cluster = &server.ClusterInfo{Leader: c.Server().Name()}
-	if raft != nil {
-		info.Cluster.RaftGroup = raft.Group()
-		info.Cluster.LeaderSince = raft.LeaderSince()
-		info.Cluster.Replicas = followers(raft)
-	}
-	if info.Cluster.LeaderSince == nil && (raft != nil || !Led(info)) {
-		return nil
-	}
-	info.TimeStamp = time.Now().UTC()
 	return info
 }
 
-func followers(leader server.RaftNode) (all []*server.PeerInfo) {
-	for _, peer := range leader.Peers() {
-		if peer.ID == leader.ID() {
-			continue
-		}
-		follower := &server.PeerInfo{Peer: peer.ID, Current: peer.Current, Lag: peer.Lag}
-		if !peer.Last.IsZero() {
-			follower.Active = time.Since(peer.Last)
-		}
-		all = append(all, follower)
-	}
-	return all
-}
-
-// led looks up a stream that this clustered broker leads. Otherwise store is nil.
-func (c *Client) led(stream string) (found private.Stream, raft server.RaftNode, store server.StreamStore) {
+// LocalLogs returns the names of the logs of which this broker has a copy.
+func (c *Client) LocalLogs(isLog func(*server.StreamConfig) bool) []string {
+	c.local.prune()
 	s := c.Server()
-	if c.Standalone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
-		return found, nil, nil
-	}
-	found, err := private.StreamOf(s, datadir.AppAccount, stream)
-	if err == nil {
-		raft, err = found.Raft()
-	}
-	if err != nil {
-		return found, raft, nil
-	}
-	if raft == nil || raft.Leader() {
-		store, _ = found.Store()
-	}
-	return found, raft, store
-}
-
-// ledWithQuorum is like led, but also requires a recently seen quorum.
-func (c *Client) ledWithQuorum(stream string) (private.Stream, server.StreamStore) {
-	found, raft, store := c.led(stream)
-	if store == nil {
-		return found, nil
-	}
-	if raft == nil {
-		// A stream that is growing from one copy may have no Raft group yet.
-		if cfg, err := found.Config(); err != nil || cfg.Replicas > 1 {
-			return found, nil
-		}
-	} else if !hasMajority(raft) {
-		return found, nil
-	}
-	return found, store
-}
-
-// LedEnds returns the last offsets of the logs that this broker leads with a recently seen quorum, by stream name.
-func (c *Client) LedEnds(isLog func(*server.StreamConfig) bool) map[string]geo.Offset {
-	ends := map[string]geo.Offset{}
-	names, _ := private.Names(c.Server(), datadir.AppAccount) // none before JetStream runs
+	names, _ := private.Names(s, datadir.AppAccount) // none before JetStream runs
 	var cfg server.StreamConfig
-	for _, name := range names {
+	return slices.DeleteFunc(names, func(name string) bool {
 		if strings.HasPrefix(name, SealsPrefix) {
-			continue
+			return true
 		}
-		found, store := c.ledWithQuorum(name)
-		if store == nil {
-			continue
+		found := c.local.find(s, name)
+		if found == nil {
+			return true
 		}
-		if cfg, _ = found.Config(); isLog(&cfg) {
-			ends[name] = private.EndOf(store)
+		cfg, _ = found.Config()
+		return !isLog(&cfg)
+	})
+}
+
+// LedEnds returns the last offsets of those streams that this broker leads with a recently seen quorum.
+func (c *Client) LedEnds(streams []string) map[string]geo.Offset {
+	ends := make(map[string]geo.Offset, len(streams)/2)
+	var state server.StreamState
+	for _, name := range streams {
+		if store := c.leaderStore(name); store != nil {
+			store.FastState(&state)
+			ends[name] = geo.Offset(state.LastSeq)
 		}
 	}
 	return ends
@@ -136,14 +94,4 @@ func (c *Client) LocalCopy(stream string) (private.Copy, bool) {
 	}
 	local, err := found.Copy()
 	return local, err == nil
-}
-
-func hasMajority(raft server.RaftNode) bool {
-	live, self := 0, raft.ID()
-	for _, peer := range raft.Peers() {
-		if peer.ID == self || time.Since(peer.Last) < FollowerTimeout {
-			live++
-		}
-	}
-	return live >= raft.QuorumNeeded()
 }

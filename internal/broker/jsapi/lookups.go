@@ -46,8 +46,10 @@ func (c *Client) leaderStore(stream string) server.StreamStore {
 	if c.Standalone {
 		return c.Store(stream)
 	}
-	_, store := c.ledWithQuorum(stream)
-	return store
+	if found := c.led(stream); found != nil && found.hasQuorum() {
+		return found.store
+	}
+	return nil
 }
 
 // LocalInfo returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
@@ -72,8 +74,7 @@ func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamI
 // cluster the result may list no followers, and while copies are being moved it may have the current placement instead of
 // the requested one. It must not be modified.
 func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
-	if info := c.ledInfo(stream); info != nil && ctx.Err() == nil {
-		info.Cluster.Replicas = nil
+	if info := c.ledInfo(stream, false); info != nil && ctx.Err() == nil {
 		return info, nil
 	}
 	if leaders := c.leaders.Load(); leaders != nil {
@@ -209,7 +210,16 @@ func (c *Client) SyncConfiguration(stream string) error {
 // Create creates a stream, and succeeds if it already exists. It returns a *ConflictError if another stream captures
 // its subjects. The caller must call SyncConfiguration.
 func (c *Client) Create(ctx context.Context, want server.StreamConfig) error {
-	err := c.CreateStream(ctx, want)
+	known := c.Assigned(want.Name) // it may have just been removed
+	release, err := c.creations.acquire(ctx, "STREAM.CREATE."+want.Name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if !known && c.Assigned(want.Name) {
+		return nil // another broker has created it meanwhile
+	}
+	err = c.CreateStream(ctx, want)
 	switch {
 	case HasCode(err, codeNameInUse):
 		return nil

@@ -22,7 +22,7 @@ const (
 type Responder struct {
 	Broker string
 	// Local returns the info of a stream that the broker leads, and otherwise nil.
-	Local func(stream string) *server.StreamInfo
+	Local func(stream string, withFollowers bool) *server.StreamInfo
 
 	mu      sync.Mutex
 	configs map[string]*hashedConfig
@@ -57,7 +57,7 @@ func (r *Responder) answer(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &req) != nil {
 		return
 	}
-	resp := response{Seq: req.Seq, Broker: r.Broker}
+	resp := response{Seq: req.Seq, Broker: r.Broker, Followers: req.Followers}
 	size := 0
 	flush := func() {
 		body, _ := json.Marshal(resp) // cannot fail: only strings and numbers
@@ -66,7 +66,7 @@ func (r *Responder) answer(m *nats.Msg) {
 		size = 0
 	}
 	for stream, known := range req.Streams {
-		info := r.Local(stream)
+		info := r.Local(stream, req.Followers)
 		if info == nil {
 			continue
 		}

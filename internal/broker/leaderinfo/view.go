@@ -39,8 +39,9 @@ type View struct {
 
 // waiter is a call that waits for one or more streams.
 type waiter struct {
-	after   uint64                  // only the responses to later requests count
-	results chan *server.StreamInfo // has room for all of its streams
+	followers bool
+	after     uint64                  // only the responses to later requests count
+	results   chan *server.StreamInfo // has room for all of its streams
 }
 
 // NewView returns a View that works until conn is closed.
@@ -53,27 +54,36 @@ func NewView(conn *nats.Conn) (*View, error) {
 	return v, err
 }
 
-// Query calls found with the info of each stream as its leader answers. It returns when all have, when none has for
-// timeout, or when ctx is cancelled. The infos must not be modified. They identify followers only by their Raft IDs.
-func (v *View) Query(ctx context.Context, streams []string, timeout time.Duration, found func(*server.StreamInfo)) {
-	w := v.register(streams)
-	defer v.unregister(w, streams)
+// Query selects streams.
+type Query struct {
+	Streams []string
+	// Followers requests each follower's Raft ID, lag and time since its last response.
+	Followers bool
+	// Timeout ends the query if no further leader answers for that long.
+	Timeout time.Duration
+}
+
+// Query calls found with the info of each stream as its leader answers. It returns when all have, at the timeout, or when
+// ctx is cancelled. The maps and slices of an info's configuration must not be modified.
+func (v *View) Query(ctx context.Context, q Query, found func(*server.StreamInfo)) {
+	w := v.register(q)
+	defer v.unregister(w, q.Streams)
 	backoff := sys.Backoff{Min: minRetry, Max: maxRetry}
-	retry := time.NewTimer(min(backoff.Next(), timeout))
+	retry := time.NewTimer(min(backoff.Next(), q.Timeout))
 	defer retry.Stop()
-	deadline := time.Now().Add(timeout)
-	for missing := len(streams); missing > 0; {
+	deadline := time.Now().Add(q.Timeout)
+	for missing := len(q.Streams); missing > 0; {
 		select {
 		case info := <-w.results:
 			found(info)
 			missing--
-			deadline = time.Now().Add(timeout)
+			deadline = time.Now().Add(q.Timeout)
 		case <-retry.C:
 			left := time.Until(deadline)
 			if left <= 0 && len(w.results) == 0 {
 				return
 			}
-			v.repeat(streams)
+			v.repeat(q.Streams)
 			retry.Reset(min(sys.UntilTick(backoff.Next()), left)) // aligned, so that retries share a batch
 		case <-ctx.Done():
 			return
@@ -81,11 +91,11 @@ func (v *View) Query(ctx context.Context, streams []string, timeout time.Duratio
 	}
 }
 
-func (v *View) register(streams []string) *waiter {
+func (v *View) register(q Query) *waiter {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	w := &waiter{after: v.sent, results: make(chan *server.StreamInfo, len(streams))}
-	for _, stream := range streams {
+	w := &waiter{followers: q.Followers, after: v.sent, results: make(chan *server.StreamInfo, len(q.Streams))}
+	for _, stream := range q.Streams {
 		v.waiters[stream] = append(v.waiters[stream], w)
 		v.enqueue(stream)
 	}
@@ -161,6 +171,9 @@ func (v *View) nextBatch() (req request, ok bool) {
 			break
 		}
 		delete(v.queued, stream)
+		for _, w := range v.waiters[stream] {
+			req.Followers = req.Followers || w.followers
+		}
 		req.Streams[stream] = 0
 		if cfg := v.configs[stream]; cfg != nil {
 			req.Streams[stream] = cfg.hash
@@ -182,13 +195,16 @@ func (v *View) receive(m *nats.Msg) {
 		if cfg == nil {
 			continue // another response has replaced it, and the query is repeated
 		}
-		info := state.info(resp.Broker, cfg)
 		v.removeWaiters(state.Name, func(w *waiter) bool {
-			current := resp.Seq > w.after
-			if current {
-				w.results <- info
+			if resp.Seq <= w.after || (w.followers && !resp.Followers) {
+				return false
 			}
-			return current
+			info := state.info(resp.Broker, cfg)
+			if !w.followers {
+				info.Cluster.Replicas = nil
+			}
+			w.results <- info
+			return true
 		})
 	}
 	if resp.Seq == v.sent && v.sending {

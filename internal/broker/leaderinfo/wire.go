@@ -17,14 +17,16 @@ const maxConfigs = 1 << 15
 type request struct {
 	Seq uint64 `json:"seq"`
 	// Streams has the hash of each stream's configuration in the sender's View, or 0.
-	Streams map[string]uint64 `json:"streams"`
+	Streams   map[string]uint64 `json:"streams"`
+	Followers bool              `json:"followers,omitempty"`
 }
 
 // response answers some of the queries of a request.
 type response struct {
-	Seq     uint64        `json:"seq"`
-	Broker  string        `json:"broker"`
-	Streams []streamState `json:"streams"`
+	Seq       uint64        `json:"seq"`
+	Broker    string        `json:"broker"`
+	Followers bool          `json:"followers,omitempty"`
+	Streams   []streamState `json:"streams"`
 }
 
 // streamState is a compact server.StreamInfo.
@@ -95,7 +97,7 @@ func (s *streamState) info(leader string, cfg *server.StreamConfig) *server.Stre
 		cluster.LeaderSince = new(s.LeaderSince.time())
 	}
 	for _, f := range s.Followers {
-		cluster.Replicas = append(cluster.Replicas, &server.PeerInfo{Peer: f.ID, Active: f.Active, Lag: f.Lag, Current: f.Lag == 0})
+		cluster.Replicas = append(cluster.Replicas, &server.PeerInfo{Peer: f.ID, Active: f.Active, Lag: f.Lag})
 	}
 	state := server.StreamState{
 		FirstSeq: s.First, LastSeq: s.Last, FirstTime: s.FirstTime.time(), LastTime: s.LastTime.time(),

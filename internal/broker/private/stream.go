@@ -154,16 +154,17 @@ func StoreOf(s *server.Server, account, stream string) (server.StreamStore, erro
 // request is needed.
 func StoreInfo(store server.StreamStore) *server.StreamInfo {
 	at := reflect.ValueOf(store)
-	cfg, err := lockedField(at, "cfg")
-	if err != nil {
+	if at.Kind() != reflect.Pointer || at.IsNil() {
 		return nil
 	}
-	kept, ok := cfg.Interface().(server.FileStreamInfo)
-	if !ok {
+	var cfg *server.FileStreamInfo
+	mu := lockOf(at)
+	if mu == nil || fieldPtr(at.Elem(), "cfg", &cfg) != nil {
 		return nil
 	}
-	info := &server.StreamInfo{Config: kept.StreamConfig, Created: kept.Created}
-	awaitUnlocked(lockOf(at))
+	pollRLock(mu)
+	info := &server.StreamInfo{Config: cfg.StreamConfig, Created: cfg.Created}
+	mu.RUnlock()
 	store.FastState(&info.State)
 	return info
 }

@@ -39,6 +39,9 @@ func (d *ackWatchdog) watch(consumers []*consumer) {
 // postpone records that all consumers have been reconciled.
 func (d *ackWatchdog) postpone() { d.timer.Reset(ackOverdue) }
 
+// suspend stops the watchdog until the next postpone.
+func (d *ackWatchdog) suspend() { d.timer.Stop() }
+
 // run blocks until ctx is cancelled.
 func (d *ackWatchdog) run(ctx context.Context) {
 	for {

@@ -65,19 +65,21 @@ type logState struct {
 	linkPaused                 bool
 
 	offsets    geo.Range
-	incomplete string // why the local copy may lack messages
+	written    <-chan struct{} // closed once the log has grown beyond offsets; may be nil
+	incomplete string          // why the local copy may lack messages
 }
 
 func readLogState(ctx context.Context, w *logWorker) logState {
 	if w.held.CommitLog == nil {
 		return logState{}
 	}
+	written := w.held.Written()
 	extent, err := w.held.Extent(ctx) // a reconciliation reports the error
 	table, _ := w.coord.Regions.States()
 	return logState{
 		known: err == nil, states: table, holders: w.Regions(), consumers: w.ConsumerRegions(), silent: w.coord.Regions.Silent(),
 		linkPaused: w.coord.Workers.LinkPaused(w.Log),
-		offsets:    geo.Range{First: extent.First, Last: extent.Last}, incomplete: whyIncomplete(w),
+		offsets:    geo.Range{First: extent.First, Last: extent.Last}, written: written, incomplete: whyIncomplete(w),
 	}
 }
 

@@ -47,19 +47,22 @@ func (w *logWorker) subscribe(ctx context.Context, capacity int, subjects ...str
 // notePresence applies the queued announcements that a member has joined, or that the last one has left a broker.
 func (w *logWorker) notePresence(announcements <-chan *nats.Msg) {
 	for range len(announcements) {
-		m := <-announcements
-		state := w.known[groupOf(m)]
-		if state == nil {
-			continue
-		}
-		state.wake()
-		if m.Subject == group.Left(groupOf(m)) {
-			state.absence = &absence{left: true}
-			state.moved = true
-		} else {
-			state.members = time.Now()
-			state.absence = nil
-		}
+		w.noteAnnouncement(<-announcements)
+	}
+}
+
+func (w *logWorker) noteAnnouncement(m *nats.Msg) {
+	state := w.known[groupOf(m)]
+	if state == nil {
+		return
+	}
+	state.wake()
+	if m.Subject == group.Left(groupOf(m)) {
+		state.absence = &absence{left: true}
+		state.moved = true
+	} else {
+		state.members = time.Now()
+		state.absence = nil
 	}
 }
 

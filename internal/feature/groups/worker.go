@@ -30,6 +30,8 @@ const (
 	// several steps, and its members receive nothing until the last one.
 	quickInterval  = 60 * time.Millisecond
 	transitionTime = 3 * time.Second
+	// quietInterval replaces roundInterval while all consumers are idle. A new message or member ends that at once.
+	quietInterval = time.Second
 	// listInterval is the interval between consumer listings. In between, events are sufficient.
 	listInterval = 2 * time.Second
 	// idleInterval replaces listInterval once members have been idle for that long.
@@ -92,10 +94,17 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		_, decided := c.Regions.States()
 		w.notePresence(presence)
 		tick := ticker.C
-		var discard <-chan *nats.Msg
-		if !w.round(ctx, definitions, all) {
+		var announced <-chan *nats.Msg
+		var written <-chan struct{}
+		switch active := w.round(ctx, definitions, all); {
+		case !active:
 			tick = nil
-			discard = presence // they concern the groups of other logs
+			announced = presence // they concern the groups of other logs
+		case w.quiet():
+			tick = time.After(sys.UntilTick(quietInterval))
+			announced = presence
+			written = w.log.written
+			w.watchdog.suspend()
 		}
 		all = false
 		if next := w.interval(); next != interval {
@@ -116,13 +125,30 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 			w.handleCancel(ctx, w.on, m)
 		case m := <-deadLetter:
 			w.handleDeadLetter(ctx, m)
-		case <-discard:
+		case m := <-announced:
+			w.noteAnnouncement(m)
+		case <-written:
 		case <-quick:
 		case <-tick:
 			all = true
 		case <-ctx.Done():
 		}
+		if written != nil {
+			w.watchdog.postpone()
+		}
 	}
+}
+
+// quiet reports whether all consumers are idle, all regions respond, and the log has not grown since the last full round.
+func (w *logWorker) quiet() bool {
+	select {
+	case <-w.log.written:
+		return false
+	default:
+	}
+	busy := func(c *consumer) bool { return c.needsRounds() && !c.events.idle }
+	healthy := w.log.known && len(w.log.silent) == 0
+	return healthy && w.log.written != nil && !slices.ContainsFunc(w.states, busy)
 }
 
 // interval returns the time between full rounds.

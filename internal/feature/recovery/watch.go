@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"slices"
 
 	"geomq/broker"
 	"geomq/geo"
@@ -27,14 +28,16 @@ func (m *Manager) watch(ctx context.Context, reports leaderReports) {
 }
 
 // watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
-func (m *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
-	for _, l := range m.Workers.Origins() {
-		if !l.IsOrigin() || !l.Opened() {
-			continue
-		}
+func (m *Manager) watched(reports leaderReports) []checkpoint.WatchedLog {
+	origins := slices.DeleteFunc(m.Workers.Origins(), func(l *Origin) bool { return !l.IsOrigin() || !l.Opened() })
+	open := make([]checkpoint.WatchedLog, 0, len(origins))
+	for _, l := range origins {
 		log := checkpoint.WatchedLog{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
 		if report := reports.Of(l.ID); report.Recent() && !l.Leads.Load() {
 			log.Reported, log.ReportedAt = report.End, report.At
+		}
+		if m.Role.SharesStreams() && l.Leads.Load() {
+			log.Written = func() <-chan struct{} { return l.Stored().Written() }
 		}
 		if l.Pinned && l.Leads.Load() {
 			log.Share = l.shareCheckpoint

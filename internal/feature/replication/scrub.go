@@ -158,7 +158,7 @@ func (c *Copy) others() []geo.Region {
 // reportCorruption records an event for each corrupt block.
 func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	reported := map[geo.Block]string{}
-	for sys.Sleep(ctx, scrubPollInterval) {
+	for sys.Tick(ctx, scrubPollInterval) {
 		status := scrubber.Status()
 		for _, failure := range status.Broken {
 			if text := failure.String(); reported[failure.Block] != text {

@@ -19,6 +19,7 @@ type Tail struct {
 	extent         geo.Extent
 	checkpointedAt time.Time // when end was checkpointed; zero if never
 	end            geo.Offset
+	written        <-chan struct{} // closed once the log has grown since its last poll; nil if unknown
 }
 
 // Observe records an extent of the log from any source. at must be from before the query was sent.
@@ -54,6 +55,7 @@ func (t *Tail) Reset() {
 	t.extent = geo.Extent{}
 	t.checkpointedAt = time.Time{}
 	t.end = 0
+	t.written = nil
 }
 
 // growth records end and returns the growth since the previous call, in total and per second.
@@ -66,4 +68,28 @@ func (t *Tail) growth(end geo.Offset, now time.Time) (grown, rate uint64) {
 	}
 	t.checkpointedAt, t.end = now, end
 	return grown, rate
+}
+
+func (t *Tail) setWritten(written <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.written = written
+}
+
+// unchanged reports whether l was checkpointed within idleInterval, and has not grown since.
+func (t *Tail) unchanged(l *WatchedLog) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.failure.Load() != nil || time.Since(t.checkpointedAt) >= idleInterval {
+		return false
+	}
+	if !l.ReportedAt.IsZero() {
+		return l.Reported == t.end
+	}
+	select {
+	case <-t.written:
+		return false
+	default:
+		return t.written != nil
+	}
 }

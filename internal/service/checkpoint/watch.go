@@ -48,6 +48,8 @@ type WatchedLog struct {
 	Tail *Tail
 	// Extent queries the log's broker and passes the result to Tail.Observe.
 	Extent func(context.Context) (geo.Extent, error)
+	// Written returns a channel that is closed at the log's next write, or nil if that cannot be observed. It may be nil.
+	Written func() <-chan struct{}
 	// Reported is the last offset that another broker reported at ReportedAt. If ReportedAt is zero, the log is polled.
 	Reported   geo.Offset
 	ReportedAt time.Time
@@ -154,28 +156,41 @@ func (w *watch) poll(ctx context.Context, why due) (all bool) {
 		if why == updateDue && l.ReportedAt.IsZero() {
 			continue
 		}
+		if l.Tail.unchanged(&l) {
+			continue
+		}
 		if !l.Tail.busy.CompareAndSwap(false, true) {
 			w.again.Store(true)
 			all = false
 			continue
 		}
-		w.polls.Go(func() {
-			defer l.Tail.busy.Store(false)
-			if !l.ReportedAt.IsZero() {
-				w.checkpoint(l, l.Reported, l.ReportedAt)
-				return
-			}
-			extent, err := l.Extent(ctx)
-			if err != nil {
-				w.again.Store(true)
-				return
-			}
-			w.checkpoint(l, extent.Last, time.Now())
-			w.share(ctx, l)
-		})
+		w.startPoll(ctx, l)
 	}
 	sys.Task{Name: "checkpoint a log's last offset"}.Report(ctx, failed)
 	return all
+}
+
+// startPoll checkpoints a log in the background. The caller must have marked its Tail as busy.
+func (w *watch) startPoll(ctx context.Context, l WatchedLog) {
+	w.polls.Go(func() {
+		defer l.Tail.busy.Store(false)
+		if !l.ReportedAt.IsZero() {
+			w.checkpoint(l, l.Reported, l.ReportedAt)
+			return
+		}
+		var written <-chan struct{}
+		if l.Written != nil {
+			written = l.Written() // first, so that no write is missed
+		}
+		extent, err := l.Extent(ctx)
+		if err != nil {
+			w.again.Store(true)
+			return
+		}
+		w.checkpoint(l, extent.Last, time.Now())
+		l.Tail.setWritten(written)
+		w.share(ctx, l)
+	})
 }
 
 // share calls l.Share in the background, so that polling continues.

@@ -186,7 +186,7 @@ func (b *Balancer) handOver(ctx context.Context, fit candidates, report api.Repo
 	}
 }
 
-// Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
+// Run balances leadership across the region's brokers: a broker that leads clearly more streams than another transfers a few.
 // A broker that is drained or has a full disk transfers all.
 func (b *Balancer) Run(ctx context.Context) {
 	if !b.Role.SharesStreams() {
