@@ -129,3 +129,31 @@ func (w *deployment) awaitServing(node geo.Region) {
 		return err
 	})
 }
+
+// The node that has confirmed a message may be a slave when the origin is lost: a former master, or a named successor that
+// was not elected.
+func TestSlowMasterFetchesConfirmedMessagesFromItsSlave(t *testing.T) {
+	t.Parallel()
+	w, confirmer, next := newConfirmedPair(t)
+	w.stop(next)
+	ack := w.publishConfirmed(w.client("eu-west"), "second", confirmer)
+	w.stop("eu-west")
+	w.stop(confirmer)
+	w.start(next)
+	w.awaitServing(next)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.client(next).Publish(ctx, "bills.x", nil)
+		return err
+	})
+
+	w.start(confirmer)
+	w.holds(next, ack.Stream, ack.Sequence)
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		for _, link := range w.nodes[next].Backend().Local().Links {
+			if link.Log == "ORDERS" && streaming(link) {
+				return fmt.Errorf("the link hides the outage of its origin: %+v", link)
+			}
+		}
+		return nil
+	})
+}

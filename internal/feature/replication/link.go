@@ -29,8 +29,9 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 			defer polling.Wait()
 			polling.Go(func() { deletionPoller{c}.run(ctx) })
 			polling.Go(func() { localRetention{c}.run(ctx) })
+			slaves := &slaveHolders{copy: c}
 			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
-				c.runLink(ctx)
+				c.runLink(ctx, slaves)
 			}
 		})
 	}
@@ -38,7 +39,7 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 
 // runLink runs the link until it is paused, its holders change, the disk has no space for replicas, or ctx is cancelled.
 // Control logs replicate even without free space: they are small, and may carry the operation that frees it.
-func (c *Copy) runLink(ctx context.Context) {
+func (c *Copy) runLink(ctx context.Context, slaves *slaveHolders) {
 	working, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -49,7 +50,14 @@ func (c *Copy) runLink(ctx context.Context) {
 		c.awaitOtherHolders(working, holders, noOrigin)
 		stop()
 	})
-	if len(holders) == 0 {
+	sources := slices.Concat(holders, slaves.ahead)
+	if c.manager.Role.HasStandbys() && !c.IsOwn() {
+		watching.Go(func() {
+			slaves.awaitChange(working)
+			stop()
+		})
+	}
+	if len(sources) == 0 {
 		<-working.Done()
 		return
 	}
@@ -66,11 +74,11 @@ func (c *Copy) runLink(ctx context.Context) {
 	}
 	if noOrigin { // the holders may have deleted entries, and the link accepts only known holes
 		fetcher := logs.ProvisionalFetcher{Log: c.Log}
-		if err := fetcher.Fetch(working, holders); err != nil && working.Err() == nil {
+		if err := fetcher.Fetch(working, sources); err != nil && working.Err() == nil {
 			c.Logger.Warn("could not record the deletions of other holders; the link may halt until they are", "error", err)
 		}
 	}
-	c.Link.SetHolders(holders, noOrigin)
+	c.Link.SetHolders(sources, noOrigin)
 	watching.Go(func() { c.watchProgress(working) })
 	c.Link.Run(working)
 }

@@ -21,8 +21,9 @@ const (
 	reconnectAllowance = 250 * time.Millisecond
 )
 
-// Confirms reports whether this node's replicas confirm the messages of other regions. A slave's do not, because its
-// master cannot fetch a message from it. The exception is a slave that is about to take over from a stopping master.
+// Confirms reports whether this node's replicas confirm the messages of other regions. A slave's do not, because only the
+// master answers for the region. The exception is a slave that is about to take over from a stopping master. If another node
+// is elected and cannot reach the origin, it fetches the confirmed messages from that slave.
 func (m *Member) Confirms() bool {
 	if m.Elected() {
 		return true
