@@ -95,6 +95,8 @@ func (a *Availability) Run(ctx context.Context) error {
 		// A broker of a cluster may be the only one that is not usable, so it cannot speak for its region.
 		var current map[geo.LogName]string
 		switch {
+		case c.Role.Unready() != nil: // a slave begins to recover its logs only when it is elected
+			usableAt = time.Now()
 		case c.Usable() == nil:
 			usableAt = time.Now()
 			current = a.sample()
