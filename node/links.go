@@ -143,7 +143,7 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if cert == nil {
 		return ""
 	}
-	region := (&natslink.Addresses{Config: n.cfg, Gossip: &n.members}).RegionOf(to) // slaves use their node names
+	region := n.regionOfSink(to)
 	if region == "" {
 		return ""
 	}
@@ -153,6 +153,21 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	}
 	n.credentials.Refused(address, err)
 	return err.Error()
+}
+
+// regionOfSink returns the region of the sink with that name, or "" for an unknown witness. A slave uses its node name, also
+// when it pulls its region's logs from another region.
+func (n *Node) regionOfSink(name geo.Region) geo.Region {
+	addresses := &natslink.Addresses{Config: n.cfg, Gossip: &n.members}
+	if addresses.IsNode(name) || slices.Contains(n.settings.Current().Sites(), name) {
+		return addresses.RegionOf(name)
+	}
+	for _, peer := range n.members.Nodes() {
+		if peer.Name == string(name) {
+			return peer.Region
+		}
+	}
+	return name
 }
 
 // serves reports whether other regions may replicate a log. A log of this region is served only once it is open.

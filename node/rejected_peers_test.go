@@ -145,3 +145,39 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 		return nil
 	})
 }
+
+// A slave opens its links under its node name, and must have a certificate for that node's region.
+func TestSlaveCertificateIsCheckedAgainstItsRegion(t *testing.T) {
+	t.Parallel()
+	caDir := filepath.Join(t.TempDir(), "authority")
+	w := newPairDeployment(t, func(c *configs.Config) {
+		files := issue(t, caDir, c.Node, c.Region, certs.MaxLifetime)
+		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
+	})
+	west := w.nodes["eu-west-1"]
+	for _, c := range []struct {
+		certified, to geo.Region
+		log           string
+		denied        bool
+	}{
+		{"us-east", "us-east-2", "ORDERS@us-east", false},
+		{"eu-west", "us-east-2", "ORDERS@us-east", true},
+		{"us-east", "us-east-9", "ORDERS@us-east", true},
+		{"us-east", "us-east-2", "ORDERS@eu-west", true},
+	} {
+		dialer := &natslink.Dialer{
+			Name: "sink", User: broker.LinkUser, Password: west.LinkPassword,
+			TLS:       identityOf(t, issue(t, caDir, "sink", c.certified, certs.MaxLifetime)).Client(),
+			Addresses: func(geo.Region) []string { return []string{west.NATS()} },
+		}
+		hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.MinVersion, MaxVersion: mirror.MaxVersion, Log: c.log, To: c.to, Credit: 1 << 20, Heartbeat: time.Second})
+		conn := need(dialer.Dial(t.Context(), "eu-west", hello))(t)
+		answer := need(conn.Receive(t.Context()))(t)
+		conn.Close()
+		reply := need(mirror.Decode(answer))(t)
+		refusal, refused := reply.(*mirror.Refusal)
+		if denied := refused && refusal.Denied; denied != c.denied {
+			t.Errorf("%+v: got %+v", c, reply)
+		}
+	}
+}
