@@ -236,3 +236,32 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 		return err
 	})
 }
+
+// A slave accepts no puts, which is not a problem of the bucket. It forwards them once it is master.
+func TestSlaveReportsNoProblemForRemoteBucket(t *testing.T) {
+	t.Parallel()
+	w := newPairDeployment(t)
+	master, slave := w.master()
+	op := admin.CreateBucketRequest{Bucket: "conf", Home: "eu-west", History: 1}
+	need(w.nodes["eu-west-1"].Backend().CreateBucket(t.Context(), op, ignoreSteps))(t)
+	put := func(at geo.Region) {
+		js := w.client(at)
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			_, err := js.Publish(ctx, "$KV.conf.color", []byte("red"))
+			return err
+		})
+	}
+	put(master)
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		buckets := w.nodes[slave].Backend().Local().Buckets
+		if len(buckets) == 0 {
+			return errors.New("the slave does not know the bucket")
+		}
+		if problem := buckets[0].Copies[0].Problem; problem != "" {
+			t.Errorf("the slave reports: %s", problem)
+		}
+		return nil
+	})
+	w.failOverTo(slave, master)
+	put(slave)
+}

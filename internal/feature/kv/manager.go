@@ -135,7 +135,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	}
 	mgr.Broker.Reserve(d.Bucket)
 	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
-		return err
+		return mgr.unlessSlave(err)
 	}
 	if err := mgr.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
 		return err
@@ -189,12 +189,22 @@ func (mgr *Manager) release(ctx context.Context, d Definition) error {
 		return nil
 	}
 	err := errors.Join(mgr.forwarder.setEnabled(d.Bucket, false), mgr.Broker.CloseBucket(ctx, d.Bucket))
-	if err == nil {
-		mgr.Broker.Release(d.Bucket)
-		err = mgr.Broker.Admit([]geo.Topic{d.Bucket.Topic()})
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		mgr.cleaned[d.Bucket] = d.Number
+	mgr.Broker.Release(d.Bucket)
+	if err := mgr.Broker.Admit([]geo.Topic{d.Bucket.Topic()}); err != nil {
+		return mgr.unlessSlave(err)
+	}
+	mgr.cleaned[d.Bucket] = d.Number
+	return nil
+}
+
+// unlessSlave returns the error of admitting producers, or nil on a slave. A slave never admits them, and Run repeats the
+// attempt until the node is master.
+func (mgr *Manager) unlessSlave(err error) error {
+	if mgr.Role.Permit() != nil {
+		return nil
 	}
 	return err
 }
