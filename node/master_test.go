@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -421,6 +422,33 @@ func TestSlaveReads(t *testing.T) {
 				err = fmt.Errorf("%s is served by %q", stream, by)
 			}
 			return err
+		})
+	}
+}
+
+func TestSlaveListsTheMembersOfAllRegions(t *testing.T) {
+	t.Parallel()
+	w := newPairDeployment(t)
+	master, slave := w.master()
+	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	did := &work{done: map[string][]geo.Region{}}
+	defer w.join(master, "BILLING", did)()
+	defer w.join("eu-west-1", "BILLING", did)()
+	for _, asked := range []geo.Region{master, slave} {
+		client := need(admin.NewClient(w.nodes[asked].Admin()))(t)
+		defer client.Close()
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			groups, err := client.Groups(ctx)
+			if err != nil {
+				return err
+			}
+			hasBoth := func(p admin.GroupPart) bool { return slices.Equal(p.Members, []geo.Region{"eu-west", "us-east"}) }
+			if len(groups) != 1 || !slices.ContainsFunc(groups[0].Parts, hasBoth) {
+				return fmt.Errorf("%s lists %+v", asked, groups)
+			}
+			return nil
 		})
 	}
 }

@@ -43,13 +43,23 @@ func (s *Server) addLeaderReports(ctx context.Context, groups []api.Group) {
 			parts[partID{g.Name, part.Log, part.Region}] = part
 		}
 	}
+	leaseLeft, electsMaster := s.cfg.Backend.Lease()
+	isSlave := electsMaster && leaseLeft == 0
+	members := map[*api.GroupPart][]geo.Region{}
 	others := slices.DeleteFunc(s.nodesOf(s.region()), func(n api.Node) bool { return !n.Answering })
 	for _, g := range slices.Concat(queryAll(ctx, s.cfg.peerTimeoutFor(0), others, s.queryGroups)...) {
 		for _, reported := range g.Parts {
 			if part := parts[partID{g.Name, reported.Log, reported.Region}]; part != nil {
 				part.Problem = cmp.Or(part.Problem, reported.Problem)
 				part.WaitsFor = cmp.Or(part.WaitsFor, reported.WaitsFor)
+				members[part] = append(members[part], reported.Members...)
 			}
+		}
+	}
+	if isSlave { // other regions report their members only to the master
+		for part, regions := range members {
+			slices.Sort(regions)
+			part.Members = append([]geo.Region{}, slices.Compact(regions)...)
 		}
 	}
 }
