@@ -22,6 +22,8 @@ const maxOperationLine = 16 << 20
 // The error is nil only if the node reported an outcome. If the response is truncated, the error wraps ErrNoAnswer and
 // the operation may be partly applied; sending it again completes it. Other errors wrap ErrBadRequest, ErrRefused,
 // ErrForbidden, ErrNotFound or ErrNotReady.
+//
+// If the node to which the operation was forwarded fails, the error wraps ErrNotReady.
 func (c *Client) Do(ctx context.Context, op api.Operation, progress api.Report) (api.Outcome, error) {
 	if _, err := op.In(); err != nil {
 		return api.Outcome{}, err

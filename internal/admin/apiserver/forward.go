@@ -1,8 +1,10 @@
 package apiserver
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -94,7 +96,11 @@ func (s *Server) tryForward(w http.ResponseWriter, r *http.Request, region geo.R
 			continue
 		}
 		defer response.Body.Close()
-		copyResponse(w, response)
+		if r.Method == http.MethodPost && response.Header.Get("Content-Type") == operationContentType {
+			copyOperation(w, response, n)
+		} else {
+			copyResponse(w, response)
+		}
 		return nil
 	}
 	return s.forwardError(r.Method, region, reasons, accepted)
@@ -291,6 +297,29 @@ func copyResponse(w http.ResponseWriter, response *http.Response) {
 		}
 		if err != nil { // a truncated response must not look complete
 			panic(http.ErrAbortHandler)
+		}
+	}
+}
+
+// copyOperation relays the response of an operation that n runs, line by line. If n fails, it ends the response with an
+// error that names n, because the client would attribute a broken connection to this node.
+func copyOperation(w http.ResponseWriter, response *http.Response, n api.Node) {
+	w.Header().Set("Content-Type", operationContentType)
+	out := http.NewResponseController(w)
+	lines := bufio.NewReader(response.Body)
+	for {
+		line, err := lines.ReadBytes('\n')
+		out.SetWriteDeadline(time.Now().Add(2 * api.WriteTimeout))
+		if err != nil && err != io.EOF {
+			message := fmt.Sprintf("node %s of %s stopped responding while it ran the operation, which may be partly applied: %v; see geomq region ls, and run it again if necessary", n.Name, n.Region, err)
+			_ = json.NewEncoder(w).Encode(api.OperationLine{Error: &api.ErrorText{Code: api.CodeNotReady, Message: message}}) // the client may be gone
+			return
+		}
+		if _, failed := w.Write(line); failed != nil || out.Flush() != nil {
+			return // the client has disconnected
+		}
+		if err == io.EOF {
+			return
 		}
 	}
 }

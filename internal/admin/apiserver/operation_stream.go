@@ -18,6 +18,8 @@ const (
 	keepaliveInterval = 2 * time.Second
 )
 
+const operationContentType = "application/x-ndjson"
+
 // operationStream writes an operation's response. Only report may be called concurrently with the other methods.
 type operationStream struct {
 	w     http.ResponseWriter
@@ -111,7 +113,7 @@ func (o *operationStream) write() {
 
 func (o *operationStream) line(l api.OperationLine) {
 	if !o.wrote {
-		o.w.Header().Set("Content-Type", "application/x-ndjson")
+		o.w.Header().Set("Content-Type", operationContentType)
 	}
 	o.wrote, o.last = true, time.Now()
 	out := http.NewResponseController(o.w)

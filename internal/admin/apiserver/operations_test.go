@@ -422,3 +422,23 @@ func TestBackendWithoutOperatorIsNotReady(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestForwardedOperationNamesTheNodeThatFailed(t *testing.T) {
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		io.WriteString(w, `{"step":{"name":"remove","state":"running"}}`+"\n"+`{"step":{"na`)
+		http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
+	}))
+	defer failing.Close()
+	all := operators("eu-west")
+	peer := apitest.Peer("us-east", "east-1")
+	peer.Admin = failing.URL
+	all["eu-west"].peers = append(all["eu-west"].peers, peer)
+
+	steps := 0
+	_, err := dial(t, join(t, all)["eu-west"].URL()).Do(t.Context(), purge, func(api.Step) { steps++ })
+	if steps != 1 || !errors.Is(err, api.ErrNotReady) || !strings.Contains(err.Error(), "east-1 of us-east") {
+		t.Errorf("after %d steps: %v", steps, err)
+	}
+}
