@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,4 +23,26 @@ func TestConsequencesAreNotTruncated(t *testing.T) {
 	note := strings.Repeat("long ", 40) + "note"
 	plan := admin.Outcome{Steps: []admin.Step{{Name: "effect on groups", Feature: "groups", Note: note}}}
 	contains(t, strings.Join(outcomeLines(term.Fixed(nil, 80, 24, false), &plan), "\n"), "effect on groups: "+note)
+}
+
+func TestConfirmedLogsWithTheSameEffectAreSummarised(t *testing.T) {
+	var plan admin.Outcome
+	for i, note := range []string{
+		"us-east confirms A; A, then, needs 2 regions",
+		"us-east confirms B; B, then, needs 3 regions",
+		"us-east confirms C; C, then, needs 2 regions",
+		"us-east confirms D; D refuses publishes",
+		"us-east confirms E_1; E_1, then, needs 2 regions",
+	} {
+		plan.Steps = append(plan.Steps, admin.Step{Name: fmt.Sprintf("effect on confirm (%d)", i+1), Feature: "confirm", Note: note})
+	}
+	want := []string{
+		"  effect on confirm (1): us-east confirms A; A, then, needs 2 regions",
+		"    the same applies to 2 other logs: C, E_1",
+		"  effect on confirm (2): us-east confirms B; B, then, needs 3 regions",
+		"  effect on confirm (4): us-east confirms D; D refuses publishes",
+	}
+	if got := outcomeLines(term.Fixed(nil, 80, 24, false), &plan)[1:]; !slices.Equal(got, want) {
+		t.Errorf("got:\n%s", strings.Join(got, "\n"))
+	}
 }

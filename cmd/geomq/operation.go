@@ -210,10 +210,10 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	}
 	lines := []string{out.Paint(term.Strong, term.Clean(head))}
 	t := term.NewTable(term.Column{Title: "  STEP"}, term.Column{Title: "STATE"}, term.Column{Title: "DONE", Right: true}, term.Column{Title: "NOTE"})
-	var consequences []string // printed below the table, which would truncate them
+	var consequences []admin.Step // printed below the table, which would truncate them
 	for _, s := range o.Steps {
 		if s.Feature != "" {
-			consequences = append(consequences, term.Clean("  "+s.Name+": "+s.Note))
+			consequences = append(consequences, s)
 			continue
 		}
 		state := string(s.State)
@@ -225,7 +225,7 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	if t.Len() > 0 {
 		lines = append(lines, t.Lines(out)...)
 	}
-	lines = append(lines, consequences...)
+	lines = append(lines, consequenceLines(consequences)...)
 	if o.Text != "" {
 		lines = append(lines, term.Clean(o.Text))
 	}
