@@ -49,6 +49,9 @@ type Broker struct {
 	owners  storage.Owners
 	blocks  *blocks.Manager
 
+	seals         *storage.SealStreams // set when the first server starts
+	stopMigration func()               // nil unless seals are migrated
+
 	localSecret   []byte                // the secret for connections to this process's own server
 	logins        *access.Authenticator // nil if anyone may connect
 	members       *gate.HeldPulls       // holds back the requests of group members
@@ -159,6 +162,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
+	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, Versions: b.consumers}
 	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
@@ -191,10 +195,14 @@ func (b *Broker) start(ctx context.Context) error {
 	if again {
 		err = b.engine.Restart(ctx)
 	}
-	if err == nil {
-		b.applyTeamLimits()
+	if err != nil {
+		return err
 	}
-	return err
+	b.applyTeamLimits()
+	if b.cfg.clustered() && b.consumers.Converts() {
+		b.stopMigration = b.seals.StartMigration(ctx)
+	}
+	return nil
 }
 
 // applyTeamLimits applies the teams' storage limits. A failure does not keep logs from opening.
@@ -311,7 +319,7 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 func (b *Broker) Archives() *snapshot.Archives {
 	return &snapshot.Archives{
 		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed,
-		Cursors: b.consumers.Export,
+		Cursors: b.consumers.Export, Seals: b.seals,
 	}
 }
 
@@ -323,6 +331,9 @@ func (b *Broker) Close() error {
 	b.closing.Do(func() {
 		if b.stopVirtual != nil {
 			b.stopVirtual()
+		}
+		if b.stopMigration != nil {
+			b.stopMigration()
 		}
 		b.consumers.Close()
 		b.members.Close()

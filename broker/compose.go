@@ -38,7 +38,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	})
 	l.metadataLog = streams.MetadataOf(id, stream)
 	l.groupConsumers = b.consumers.Log(id, b.members, stream.End)
-	l.sealLog = storage.SealsOf(id, b.api, b.sealToken(id), func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
+	l.sealLog = storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
 		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: stream.End,

@@ -236,16 +236,15 @@ func lookupError(id geo.CommitLog, err error) error {
 
 // openSeals creates the stream for a log's seals unless it exists.
 func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, at *server.Placement) error {
-	if err := storage.OpenSeals(ctx, b.api, b.sealToken(id), id, replicas, at); err != nil {
+	if err := b.seals.Open(ctx, id, replicas, at); err != nil {
 		return err
 	}
 	b.relax(id)
 	return nil
 }
 
-func (b *Broker) sealToken(id geo.CommitLog) string {
-	return access.Token(b.cfg.Secret, storage.SealStream(id))
-}
+// token returns the secret part of a stream's ingest subject.
+func (b *Broker) token(stream string) string { return access.Token(b.cfg.Secret, stream) }
 
 // relax disables per-message syncing for a log that Config.Lazy exempts.
 func (b *Broker) relax(id geo.CommitLog) {
@@ -287,7 +286,6 @@ func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
 // journal. During an election it waits until ctx is cancelled.
 func (b *Broker) OpenJournal(ctx context.Context, cfg JournalConfig) (*Journal, error) {
 	return storage.OpenJournal(ctx, storage.JournalHome{
-		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.Failing,
-		Token: func(stream string) string { return access.Token(b.cfg.Secret, stream) },
+		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.Failing, Token: b.token,
 	}, cfg)
 }

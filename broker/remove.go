@@ -56,6 +56,9 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
 	}
+	if err := b.seals.ClearShared(ctx, id); err != nil {
+		return fmt.Errorf("remove the seals of %s: %w", id, err)
+	}
 	b.consumers.Cursors().Forget(ctx, id)
 	return nil
 }

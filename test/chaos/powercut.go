@@ -116,7 +116,7 @@ func (s *site) durable(path string) bool {
 // flushedStream reports whether stream holds geomq's own records, which are flushed before they take effect. Seals are
 // not flushed, because they can be recomputed.
 func flushedStream(stream string) bool {
-	return strings.HasPrefix(stream, "GEOMQ") && !strings.HasPrefix(stream, "GEOMQ-SEALS-")
+	return strings.HasPrefix(stream, "GEOMQ") && !strings.HasPrefix(stream, "GEOMQ-SEALS")
 }
 
 // bootID is the file that identifies the current boot on Linux.

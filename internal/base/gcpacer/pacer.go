@@ -62,6 +62,7 @@ type pacer struct {
 	mu      sync.Mutex // guards the fields below
 	percent int
 	last    time.Time
+	live    uint64           // at that collection
 	samples []metrics.Sample // live bytes, and the number of automatic collections
 	seen    uint64           // automatic collections seen so far
 }
@@ -99,7 +100,11 @@ func (p *pacer) collected() {
 		return // collections forced by releaseMemory do not indicate load
 	}
 	p.seen = collections
-	p.idle.Reset(p.idleAfter)
+	// A node that stays idle also collects from time to time. It has nothing more to release, and would triple that cost.
+	if time.Since(p.last) < p.idleAfter || live > p.live+p.live/4 {
+		p.idle.Reset(p.idleAfter)
+	}
+	p.live = live
 	p.shrinking.Reset(p.shrinkAfter)
 	p.set(growth(p.percent, time.Since(p.last), live))
 	p.last = time.Now()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -85,12 +87,10 @@ func (i *Isolation) markUnclean(ctx context.Context) error {
 			names = append(names, c.Name)
 		}
 	}
-	for _, stream := range names {
-		if err == nil {
-			err = i.markLog(ctx, stream)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	return jsapi.Retry(ctx, func() error { return i.markLogs(ctx, names) })
 }
 
 // leaderlessTwice returns the replicated logs that have no leader in two consecutive checks.
@@ -141,39 +141,58 @@ func (i *Isolation) ownLogs() (logs []*server.StreamConfig, err error) {
 	return logs, err
 }
 
-// markLog fences a log and then marks it, in two updates, because a restarting server may apply the very last update
-// later than the others. A leaderless stream does not respond, but the cluster still commits the update.
-func (i *Isolation) markLog(ctx context.Context, stream string) error {
-	id, err := geo.ParseCommitLog(stream)
+// maxConcurrentMarks limits the updates in flight. A leaderless stream does not respond, so each of them takes markTimeout.
+const (
+	maxConcurrentMarks = 64
+	markTimeout        = time.Second
+)
+
+// markLogs takes the next step for some of the named logs. It returns a temporary error until all are marked.
+func (i *Isolation) markLogs(ctx context.Context, names []string) error {
+	own, err := i.ownLogs()
 	if err != nil {
 		return err
 	}
-	err = jsapi.Retry(ctx, func() error {
-		own, err := i.ownLogs()
-		if err != nil {
-			return err
-		}
-		at := slices.IndexFunc(own, func(c *server.StreamConfig) bool { return c.Name == stream })
-		if at < 0 || own[at].Metadata[streams.DoubtKey] != "" {
-			return nil
-		}
-		next := streams.Fence(*own[at], id, i.cfg.Secret)
-		if streams.IsFenced(own[at]) {
-			if next, err = i.withUncleanMark(next, id); err != nil {
-				return err
-			}
-		}
-		asking, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		if err := i.api.UpdateStream(asking, next); err != nil && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-			return err
-		} // the meta leader may also have lost power and still be replaying its log
-		return jsapi.ErrNotYet
+	pending := slices.DeleteFunc(own, func(c *server.StreamConfig) bool {
+		return !slices.Contains(names, c.Name) || c.Metadata[streams.DoubtKey] != ""
 	})
-	if err != nil {
-		return fmt.Errorf("fence %s, whose newest entries may be lost: %w", id, err)
+	errs := make([]error, min(len(pending), maxConcurrentMarks))
+	var marking sync.WaitGroup
+	for n := range errs {
+		marking.Go(func() {
+			err := cmp.Or(i.markLog(ctx, pending[n]), jsapi.ErrNotYet)
+			errs[n] = fmt.Errorf("fence %s, whose newest entries may be lost: %w", pending[n].Name, err)
+		})
 	}
-	return nil
+	marking.Wait()
+	for _, err := range errs {
+		if !jsapi.Temporary(err) {
+			return err
+		}
+	}
+	return cmp.Or(errs...)
+}
+
+// markLog fences a log, or marks one that is fenced. It takes two updates, because a restarting server may apply the very
+// last update later than the others. The cluster commits an update even if the stream has no leader.
+func (i *Isolation) markLog(ctx context.Context, have *server.StreamConfig) error {
+	id, err := geo.ParseCommitLog(have.Name)
+	if err != nil {
+		return err
+	}
+	next := streams.Fence(*have, id, i.cfg.Secret)
+	if streams.IsFenced(have) {
+		if next, err = i.withUncleanMark(next, id); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	err = i.api.Call(ctx, "STREAM.UPDATE."+next.Name, next, nil)
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil // the meta leader may also have lost power and still be replaying its log
+	}
+	return err
 }
 
 func (i *Isolation) withUncleanMark(c server.StreamConfig, id geo.CommitLog) (server.StreamConfig, error) {

@@ -16,10 +16,12 @@ import (
 // MoveCopy moves one copy of a log between brokers and waits until it is complete. Producers and readers continue
 // meanwhile, and the number of copies never drops. Repeat it after an error or a crash.
 func (l *Placement) MoveCopy(ctx context.Context, from, to string) error {
-	for _, stream := range []string{l.cfg.ID.Stream(), storage.SealStream(l.cfg.ID)} {
-		if err := l.moveCopy(ctx, stream, from, to); err != nil {
-			return fmt.Errorf("move a copy of %s from %s to %s: %w", l.cfg.ID, from, to, err)
-		}
+	err := l.moveCopy(ctx, l.cfg.ID.Stream(), from, to)
+	if err == nil {
+		err = unlessShared(l.moveCopy(ctx, storage.SealStream(l.cfg.ID), from, to))
+	}
+	if err != nil {
+		return fmt.Errorf("move a copy of %s from %s to %s: %w", l.cfg.ID, from, to, err)
 	}
 	return nil
 }

@@ -68,10 +68,13 @@ func (m *Manager) Start(ctx context.Context, api *jsapi.Client) {
 			m.cfg.Log.Warn("the consumers that this broker leads lose their delivery counts when their groups are handed over", "error", err)
 		}
 	})
-	if m.cfg.Node != nil {
+	if m.Converts() {
 		m.running.Go(func() { m.runConversions(ctx) })
 	}
 }
+
+// Converts reports whether the broker converts stored data. One without a node, as during a restore, leaves it as it is.
+func (m *Manager) Converts() bool { return m.cfg.Node != nil }
 
 // Close stores the cursors, and waits until they have stopped.
 func (m *Manager) Close() {
@@ -106,6 +109,12 @@ func (m *Manager) support() support {
 	}
 	return unknown
 }
+
+// Upgraded implements storage.Versions. The release that added cursors also added the shared seal stream.
+func (m *Manager) Upgraded() bool { return m.support() == unanimous }
+
+// Outdated implements storage.Versions.
+func (m *Manager) Outdated() bool { return m.support() == refused }
 
 // usesCursors reports whether new consumers are cursors. The state stream records that support was unanimous once.
 func (m *Manager) usesCursors() bool {

@@ -25,3 +25,20 @@ const (
 	// full.
 	ConsumerExpires = 10 * time.Minute
 )
+
+const (
+	// CursorsStream holds the state of the cursors of all consumer groups in a region.
+	CursorsStream = "GEOMQ-CURSORS"
+	// SharedSeals holds the seals of all replicated logs in a cluster.
+	SharedSeals = "GEOMQ-SEALS"
+	// SealsPrefix starts the name of every stream that holds the seals of one log.
+	SealsPrefix = SharedSeals + "-"
+)
+
+// StateReplicas returns the number of copies of a stream that all logs share. A region's control log has as many.
+func StateReplicas(brokers int) int {
+	if brokers >= 5 {
+		return 5
+	}
+	return min(max(brokers, 1), 3)
+}

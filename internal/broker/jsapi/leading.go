@@ -70,12 +70,6 @@ func (c *Client) LedEnds(streams []string) map[string]geo.Offset {
 	return ends
 }
 
-// CursorsStream holds the state of the cursors of all consumer groups in a region.
-const CursorsStream = "GEOMQ-CURSORS"
-
-// SealsPrefix starts the name of every seal stream.
-const SealsPrefix = "GEOMQ-SEALS-"
-
 // LocalCopy returns this broker's copy of a stream, if it is the leader's or follows a live leader. A follower has only
 // committed messages, but may lag or be corrupt, so a message that it does not have may still exist.
 func (c *Client) LocalCopy(stream string) (private.Copy, bool) {

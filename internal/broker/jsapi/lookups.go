@@ -122,7 +122,7 @@ func (c *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 // NextAt is like NewestAt for the first message from a sequence on.
 func (c *Client) NextAt(ctx context.Context, stream, subject string, from uint64) (*server.StoredMsg, error) {
 	if store := c.leaderStore(stream); store != nil {
-		if found, _, err := store.LoadNextMsg(subject, false, from, nil); err == nil { // otherwise the API reports the reason
+		if found, _, err := store.LoadNextMsg(subject, !server.IsValidLiteralSubject(subject), from, nil); err == nil { // otherwise the API reports the reason
 			return StoredMsg(found), nil
 		}
 	}

@@ -58,6 +58,8 @@ type Archives struct {
 	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
 	Secret  []byte
+	// Seals is needed only in a cluster.
+	Seals *storage.SealStreams
 	// Cursors returns the cursors of a stream on a standalone broker. It may be nil.
 	Cursors func(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error)
 	// Compressed, if not nil, reports whether a log or view is restored to compressed files.
@@ -99,8 +101,9 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 			return nil, fmt.Errorf("list the streams: %w", err)
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return name == jsapi.CursorsStream })
+		names = withSealsByLog(names)
 		slices.Sort(names)
-		for _, name := range names {
+		for _, name := range slices.Compact(names) {
 			s, err := a.summary(ctx, team, name)
 			if errors.Is(err, ErrNoStream) || errors.Is(err, errBucketMirror) {
 				continue
@@ -117,6 +120,13 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 var errBucketMirror = errors.New("the stream only mirrors a log")
 
 func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stream, err error) {
+	seals, err := findSharedSeals(ctx, a, team, name)
+	if err != nil {
+		return s, err
+	}
+	if seals != nil {
+		return seals.describe()
+	}
 	_, local, err := a.store(team, name)
 	if err != nil {
 		return s, err
@@ -147,6 +157,13 @@ func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stre
 
 // Stream returns the full current description of a stream.
 func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream, error) {
+	seals, err := findSharedSeals(ctx, a, team, name)
+	if err != nil {
+		return saved.Stream{}, err
+	}
+	if seals != nil {
+		return seals.describe()
+	}
 	store, _, err := a.store(team, name)
 	if err != nil {
 		return saved.Stream{}, err
@@ -188,6 +205,13 @@ func (a *Archives) awaitOffset(ctx context.Context, team, name string, through g
 
 // Messages calls each for the stream's messages in r. A message is valid only during the call.
 func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range, each func(*entry.Entry) error) error {
+	seals, err := findSharedSeals(ctx, a, team, name)
+	if err != nil {
+		return err
+	}
+	if seals != nil {
+		return seals.Scan(ctx, r, each)
+	}
 	store, err := a.awaitOffset(ctx, team, name, r.Last)
 	if err != nil {
 		return err

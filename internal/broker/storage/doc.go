@@ -52,6 +52,9 @@
 // [Seals] are stored in a separate stream, which is recreated if it is missing. Blocks are sealed in ascending order,
 // and storing a different seal for a block returns ErrSealed. Seals are removed with their blocks.
 //
+// A log with one copy has a dedicated stream on the same broker. The replicated logs of a cluster share one stream,
+// because each dedicated one would be another Raft group. [SealStreams] migrates between the two.
+//
 // # Journals
 //
 // A [Journal] is a stream of geomq's own records, with at most one record per key. Clients can read it but not write

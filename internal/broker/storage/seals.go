@@ -1,21 +1,14 @@
 package storage
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"slices"
-	"strconv"
+	"sync/atomic"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 )
 
@@ -27,243 +20,156 @@ var (
 	ErrSeal = errors.New("corrupt seal")
 )
 
+// errSealsMoved makes a writer query the newest seal again.
+var errSealsMoved = errors.New("the seals have moved to another stream for an earlier release")
+
 // Seals stores the seals of a CommitLog.
 type Seals struct {
-	id    geo.CommitLog
-	api   *jsapi.Client
-	token string
-	open  func(context.Context) error
+	id      geo.CommitLog
+	streams *SealStreams
+	single  bool // the log has one copy
+	open    func(context.Context) error
+	// usedShared is set once this handle has used the shared stream.
+	usedShared *atomic.Bool
 }
 
-// SealsOf returns the Seals of id. token is the secret part of the ingest subject, and open creates the stream (see OpenSeals).
-func SealsOf(id geo.CommitLog, api *jsapi.Client, token string, open func(context.Context) error) Seals {
-	return Seals{id, api, token, open}
+// SealsOf returns the Seals of a log with the given number of copies. open must call streams.Open.
+func SealsOf(id geo.CommitLog, streams *SealStreams, copies int, open func(context.Context) error) Seals {
+	return Seals{id, streams, copies <= 1, open, new(atomic.Bool)}
 }
 
-// SealStream returns the name of a log's seal stream. Each seal has its own write-once subject.
-func SealStream(id geo.CommitLog) string { return jsapi.SealsPrefix + id.Stream() }
-
-const sealPrefix = "geomq.seal."
-
-// stored returns the stored subject of a block's seal. Clients can read it, so it omits the token.
-func stored(block geo.Block) string { return SealSubject("", block) }
-
-// SealSubject returns the subject to which a block's seal is published.
-func SealSubject(token string, block geo.Block) string {
-	if token != "" {
-		token += "."
-	}
-	return sealPrefix + token + strconv.FormatUint(uint64(block), 10)
-}
-
-// SealsExpected reports whether the seal stream should exist. A standalone broker creates it with the first seal, because
-// most logs are small, and checks the disk for it.
-func SealsExpected(api *jsapi.Client, id geo.CommitLog) bool {
-	if !api.Standalone {
-		return true
-	}
-	_, err := os.Stat(datadir.Stream(api.Data, SealStream(id)))
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// OpenSeals creates the stream unless it exists.
-func OpenSeals(ctx context.Context, api *jsapi.Client, token string, id geo.CommitLog, replicas int, at *server.Placement) error {
-	ingest := sealPrefix + token + ".*"
-	want := server.StreamConfig{
-		Name: SealStream(id), Subjects: []string{ingest},
-		SubjectTransform: &server.SubjectTransformConfig{Source: ingest, Destination: sealPrefix + "{{wildcard(1)}}"},
-		Storage:          server.FileStorage, Replicas: max(replicas, 1), Placement: at, Retention: server.LimitsPolicy,
-		Discard: server.DiscardNew, DiscardNewPer: true, MaxMsgsPer: 1,
-		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
-		Duplicates: jsapi.MinDuplicateWindow, AllowDirect: true,
-		Metadata: map[string]string{jsapi.MetaRole: "seals", jsapi.MetaVersion: jsapi.FormVersion},
-	}
-	return jsapi.Retry(ctx, func() error {
-		info, err := api.Seen(ctx, want.Name)
-		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-			if err = api.Create(ctx, want); err == nil {
-				err = api.SyncConfiguration(want.Name)
-			}
+// use calls op with the log's current store.
+//
+// The stream is missing if the seals have just been moved, or if the broker was killed while it created the stream. A
+// restored stream has no ingest subject. In those cases, use opens the stream and tries again, which recovers any seals on disk.
+func (l *Seals) use(ctx context.Context, op func(sealStore) error) error {
+	for attempt := 1; ; attempt++ {
+		store, err := l.streams.locate(ctx, l.id, l.single)
+		if err != nil {
 			return err
 		}
-		if err != nil || (info.Config.Replicas == want.Replicas && slices.Equal(info.Config.Subjects, want.Subjects)) {
+		if store.shared() {
+			l.usedShared.Store(true)
+		}
+		err = op(store)
+		unopened := jsapi.HasCode(err, jsapi.CodeStreamNotFound) || errors.Is(err, nats.ErrNoResponders)
+		if !unopened || attempt == 2 {
 			return err
 		}
-		// The subjects depend on the secret, which may have changed.
-		next := info.Config
-		next.Subjects = want.Subjects
-		next.SubjectTransform = want.SubjectTransform
-		next.Replicas = want.Replicas
-		if err := api.UpdateStream(ctx, next); err != nil {
+		if err := l.open(ctx); err != nil {
 			return err
 		}
-		return api.SyncConfiguration(next.Name)
+	}
+}
+
+// withNewest calls op with the log's store and its newest seal, if there is one.
+func (l *Seals) withNewest(ctx context.Context, op func(sealStore, *storedSeal) error) error {
+	if !SealsExpected(l.streams.API, l.id) {
+		return nil
+	}
+	return l.use(ctx, func(store sealStore) error {
+		newest, err := store.newest(ctx)
+		if newest == nil {
+			return err
+		}
+		return op(store, newest)
 	})
 }
 
 // PutSeal stores a seal. Blocks must be sealed in ascending order. It is idempotent, and returns ErrSealed if the block
 // has a different seal.
 func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
-	if !SealsExpected(l.api, l.id) {
-		if err := l.open(ctx); err != nil {
-			return fmt.Errorf("seal block %d of %s: %w", seal.Block, l.id, err)
+	defer l.streams.writing.Lock(l.id.Stream())()
+	err := l.use(ctx, func(store sealStore) error {
+		// The dedicated stream may not have all earlier seals, and none could be added after this one.
+		if !store.shared() && l.usedShared.Swap(false) {
+			return errSealsMoved
 		}
-	}
-	payload := EncodeSeal(seal)
-	err := l.publish(ctx, SealSubject(l.token, seal.Block), payload)
-	if errors.Is(err, nats.ErrNoResponders) { // a restored stream has no ingest subject until it is opened
-		if err = l.open(ctx); err == nil {
-			err = l.publish(ctx, SealSubject(l.token, seal.Block), payload)
+		if !SealsExpected(l.streams.API, l.id) {
+			if err := l.open(ctx); err != nil {
+				return err
+			}
 		}
-	}
-	if jsapi.HasCode(err, jsapi.CodePerSubjectFull) {
-		err = l.sameSeal(ctx, seal.Block, payload)
-	}
+		return store.put(ctx, seal.Block, EncodeSeal(seal))
+	})
 	if err != nil {
 		return fmt.Errorf("seal block %d of %s: %w", seal.Block, l.id, err)
 	}
 	return nil
 }
 
-func (l *Seals) sameSeal(ctx context.Context, block geo.Block, payload []byte) error {
-	msg, err := l.sealMessage(ctx, stored(block))
-	if err == nil && !bytes.Equal(msg.Data, payload) {
-		return ErrSealed
-	}
-	return err
-}
-
-func (l *Seals) publish(ctx context.Context, subject string, payload []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
-	defer cancel()
-	answer, err := l.api.Conn.RequestWithContext(ctx, subject, payload)
-	if err != nil {
-		return err
-	}
-	var ack server.JSPubAckResponse
-	if err := json.Unmarshal(answer.Data, &ack); err != nil {
-		return err
-	}
-	if ack.Error != nil {
-		return ack.Error
-	}
-	return nil
-}
-
 // Seals returns the existing seals of the blocks from first to last inclusive, in order. A corrupt seal results in
 // ErrSeal.
-func (l *Seals) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error) {
-	newest, ok, err := l.SealedTo(ctx)
-	if err != nil || !ok {
-		return nil, err
-	}
-	var seals []geo.Seal
-	for block, last := first, min(last, newest); block <= last; block++ {
-		var msg *server.StoredMsg
-		if block, msg, err = l.next(ctx, block, last); err != nil {
-			return nil, fmt.Errorf("read the seal of block %d of %s: %w", block, l.id, err)
+func (l *Seals) Seals(ctx context.Context, first, last geo.Block) (seals []geo.Seal, err error) {
+	block := first
+	err = l.withNewest(ctx, func(store sealStore, newest *storedSeal) error {
+		for ; ; block++ {
+			found, err := store.next(ctx, block, min(last, newest.block))
+			if found == nil {
+				return err
+			}
+			block = found.block
+			seal, err := DecodeSeal(found.Data)
+			if err != nil {
+				return err
+			}
+			if seal.Block != block {
+				return fmt.Errorf("%w: it belongs to block %d", ErrSeal, seal.Block)
+			}
+			seals = append(seals, seal)
 		}
-		if msg == nil {
-			break
-		}
-		seal, err := DecodeSeal(msg.Data)
-		if err == nil && seal.Block != block {
-			err = fmt.Errorf("%w: it belongs to block %d", ErrSeal, seal.Block)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the seal of block %d of %s: %w", block, l.id, err)
-		}
-		seals = append(seals, seal)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the seal of block %d of %s: %w", block, l.id, err)
 	}
 	return seals, nil
 }
 
 // SealedTo returns the newest sealed block, and false if there is none.
-func (l *Seals) SealedTo(ctx context.Context) (geo.Block, bool, error) {
-	stored, ok, err := l.newestSeal(ctx)
-	if err != nil || !ok {
-		return 0, false, err
-	}
-	block, err := blockOf(stored)
+func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err error) {
+	err = l.withNewest(ctx, func(_ sealStore, newest *storedSeal) error {
+		block, ok = newest.block, true
+		return nil
+	})
 	if err != nil {
 		return 0, false, fmt.Errorf("read the newest seal of %s: %w", l.id, err)
 	}
-	return block, true, nil
-}
-
-// newestSeal returns the last message of the seal stream. After DropSeals its sequence may be below the stream's last.
-func (l *Seals) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
-	if !SealsExpected(l.api, l.id) {
-		return nil, false, nil
-	}
-	const last = sealPrefix + "*"
-	stored, err := l.sealMessage(ctx, last)
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		// The log exists, so the broker was killed before or while it created the seal stream, which JetStream then
-		// does not load. Recreating it recovers any seals on disk.
-		if err = l.open(ctx); err == nil {
-			stored, err = l.sealMessage(ctx, last)
-		}
-	}
-	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
-		return nil, false, nil
-	}
-	if err != nil {
-		return nil, false, fmt.Errorf("read the newest seal of %s: %w", l.id, err)
-	}
-	return stored, true, nil
+	return block, ok, nil
 }
 
 // DropSeals removes the seals of blocks that end after last, the log's end. An origin that has lost its tail could
 // otherwise never seal new entries at those offsets.
 func (l *Seals) DropSeals(ctx context.Context, last geo.Offset) error {
-	for {
-		newest, ok, err := l.SealedTo(ctx)
-		if err != nil || !ok || newest.Range().Last <= last {
-			return err
+	defer l.streams.writing.Lock(l.id.Stream())()
+	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) (err error) {
+		for newest != nil && newest.block.Range().Last > last {
+			if err := store.remove(ctx, newest); err != nil {
+				return err
+			}
+			newest, err = store.newest(ctx)
 		}
-		stored, _, err := l.newestSeal(ctx)
-		if err != nil {
-			return err
-		}
-		request := server.JSApiMsgDeleteRequest{Seq: stored.Sequence}
-		if err := l.api.Call(ctx, "STREAM.MSG.DELETE."+SealStream(l.id), request, nil); err != nil {
-			return fmt.Errorf("drop the seal of block %d of %s: %w", newest, l.id, err)
-		}
-	}
-}
-
-// TrimSeals removes the seals of blocks that end before first.
-func (l *Seals) TrimSeals(ctx context.Context, first geo.Offset) error {
-	newest, ok, err := l.SealedTo(ctx)
-	if err != nil || !ok || first == 0 {
 		return err
-	}
-	keep, err := l.firstKept(ctx, geo.BlockOf(first), newest)
-	if err != nil || keep <= 1 {
-		return err
-	}
-	request := server.JSApiStreamPurgeRequest{Sequence: keep}
-	if err := l.api.Call(ctx, "STREAM.PURGE."+SealStream(l.id), request, nil); err != nil {
-		return fmt.Errorf("trim the seals of %s: %w", l.id, err)
+	})
+	if err != nil {
+		return fmt.Errorf("drop the seals of %s after offset %d: %w", l.id, last, err)
 	}
 	return nil
 }
 
-// firstKept returns the sequence of the first seal at or after block. If there is none it returns the newest seal's,
-// which is kept for SealedTo.
-func (l *Seals) firstKept(ctx context.Context, block, newest geo.Block) (uint64, error) {
-	_, msg, err := l.next(ctx, min(block, newest), newest)
+// TrimSeals removes the seals of blocks that end before first. The newest seal is kept for SealedTo.
+func (l *Seals) TrimSeals(ctx context.Context, first geo.Offset) error {
+	if first == 0 {
+		return nil
+	}
+	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) error {
+		kept, err := store.next(ctx, min(geo.BlockOf(first), newest.block), newest.block)
+		if kept == nil { // it may have been dropped meanwhile
+			return err
+		}
+		return store.removeBefore(ctx, kept.Sequence)
+	})
 	if err != nil {
-		return 0, fmt.Errorf("trim the seals of %s: %w", l.id, err)
+		return fmt.Errorf("trim the seals of %s: %w", l.id, err)
 	}
-	if msg == nil { // dropped meanwhile
-		return 0, nil
-	}
-	return msg.Sequence, nil
-}
-
-// sealMessage returns the newest seal that matches subject.
-func (l *Seals) sealMessage(ctx context.Context, subject string) (*server.StoredMsg, error) {
-	return l.api.NewestAt(ctx, SealStream(l.id), subject)
+	return nil
 }

@@ -13,11 +13,11 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// downgradeTimeout limits the wait for the conversion of one more cursor.
+// downgradeTimeout limits the wait for the conversion of one more cursor, or of the seals of one more log.
 const downgradeTimeout = time.Minute
 
 // DowngradeGroups implements api.GroupDowngrader. The broker announces that it does not support cursors, and the leader of each
-// log then converts them.
+// log then converts them, and its seals.
 func (ad Adopter) DowngradeGroups(ctx context.Context, op api.DowngradeGroupsRequest, report api.Report) (api.Outcome, error) {
 	if err := ad.Role.CheckLeader(); err != nil {
 		return api.Outcome{}, err
@@ -30,8 +30,14 @@ func (ad Adopter) DowngradeGroups(ctx context.Context, op api.DowngradeGroupsReq
 	const detail = "in a cluster, each becomes a Raft group"
 	err = steps.Do(ctx, "convert cursors to JetStream consumers", total, detail, func(ctx context.Context, done func(uint64)) error {
 		ad.downgrading.Store(true)
-		return awaitNoCursors(ctx, ad.Workers, total, done)
+		return awaitNone(ctx, "cursors", total, done, func() (uint64, error) { return countCursors(ctx, ad.Workers) })
 	})
+	if err == nil && ad.Role.SharesStreams() {
+		total := uint64(len(ad.Workers.Logs()))
+		err = steps.Do(ctx, "copy the seals of each log to a stream of its own", total, detail, func(ctx context.Context, done func(uint64)) error {
+			return awaitNone(ctx, "logs", total, done, func() (uint64, error) { return countSharedSeals(ctx, ad.Broker, ad.Workers) })
+		})
+	}
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"
@@ -39,10 +45,11 @@ func (ad Adopter) DowngradeGroups(ctx context.Context, op api.DowngradeGroupsReq
 	return api.Outcome{Text: fmt.Sprintf("the groups in %s %s ready for 0.4.0, until %s restarts with this release", op.Region, verb, ad.Config.Node)}, err
 }
 
-func awaitNoCursors(ctx context.Context, set logs.Set, total uint64, done func(uint64)) error {
+// awaitNone waits until count returns 0, for as long as its result keeps falling.
+func awaitNone(ctx context.Context, unit string, total uint64, done func(uint64), count func() (uint64, error)) error {
 	left, progressed := total, time.Now()
 	for sys.Sleep(ctx, time.Second) {
-		n, err := countCursors(ctx, set)
+		n, err := count()
 		switch {
 		case err == nil && n == 0:
 			return nil
@@ -51,7 +58,7 @@ func awaitNoCursors(ctx context.Context, set logs.Set, total uint64, done func(u
 			progressed = time.Now()
 			done(total - left)
 		case time.Since(progressed) > downgradeTimeout:
-			return errors.Join(fmt.Errorf("%w: %d cursors are left, and their conversion continues; see geomq status", api.ErrNotReady, left), err)
+			return errors.Join(fmt.Errorf("%w: %d %s are left, and their conversion continues; see geomq status", api.ErrNotReady, left, unit), err)
 		}
 	}
 	return context.Cause(ctx)
@@ -77,6 +84,20 @@ func countCursors(ctx context.Context, set logs.Set) (n uint64, err error) {
 			if c.Cursor {
 				n++
 			}
+		}
+	}
+	return n, nil
+}
+
+// countSharedSeals counts the logs whose seals 0.4.0 would have to compute again.
+func countSharedSeals(ctx context.Context, b *broker.Broker, set logs.Set) (n uint64, err error) {
+	for _, log := range set.Logs() {
+		shared, err := b.Archives().Seals.OnlyShared(ctx, log.ID)
+		if err != nil {
+			return 0, fmt.Errorf("read the seals of %s: %w", log.ID, err)
+		}
+		if shared {
+			n++
 		}
 	}
 	return n, nil

@@ -105,7 +105,7 @@ func effective(overrides []override) []override {
 func (s *overrideSet) about(log *logs.Log, kind control.Kind) (overrides []override, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if log.ID.Control() || log.IsOwn() {
+	if len(s.overrides) == 0 || log.ID.Control() || log.IsOwn() {
 		return nil, s.changed.Receive()
 	}
 	return slices.Concat(s.overrides[overrideKey(kind, log.ID.Origin, log.ID.Log)], s.overrides[overrideKey(kind, log.ID.Origin, "")]), s.changed.Receive()

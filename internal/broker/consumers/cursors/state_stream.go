@@ -44,17 +44,9 @@ func (s *stateStream) init(api *jsapi.Client, cfg *Config) {
 	s.config = server.StreamConfig{
 		Name: jsapi.CursorsStream, Subjects: []string{s.ingest + "*"},
 		SubjectTransform: &server.SubjectTransformConfig{Source: s.ingest + "*", Destination: recordPrefix + "{{wildcard(1)}}"},
-		Storage:          server.FileStorage, Replicas: replicas(cfg.Brokers), Duplicates: jsapi.MinDuplicateWindow,
+		Storage:          server.FileStorage, Replicas: jsapi.StateReplicas(cfg.Brokers), Duplicates: jsapi.MinDuplicateWindow,
 		Metadata: map[string]string{jsapi.MetaRole: storage.JournalRole, jsapi.MetaVersion: jsapi.FormVersion},
 	}
-}
-
-// replicas returns the number of copies that a region's control log has too.
-func replicas(brokers int) int {
-	if brokers >= server.StreamMaxReplicas {
-		return server.StreamMaxReplicas
-	}
-	return min(max(brokers, 1), 3)
 }
 
 // prepare creates the stream, or updates it after a change of the secret or of the cluster's size.

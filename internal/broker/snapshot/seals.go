@@ -1,0 +1,83 @@
+package snapshot
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/saved"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+)
+
+// withSealsByLog replaces a cluster's shared seal stream in names by a stream for each log. The result may have duplicates.
+func withSealsByLog(names []string) []string {
+	at := slices.Index(names, jsapi.SharedSeals)
+	if at < 0 {
+		return names
+	}
+	names = slices.Delete(names, at, at+1)
+	for _, name := range names {
+		if log, err := geo.ParseCommitLog(name); err == nil {
+			names = append(names, SealsOf(log))
+		}
+	}
+	return names
+}
+
+// sharedSeals is a log's part of the shared seal stream.
+type sharedSeals struct {
+	*storage.SealExport
+	created     time.Time
+	averageSize uint64
+}
+
+// findSharedSeals returns nil unless name stands for a log's seals in the shared stream.
+func findSharedSeals(ctx context.Context, a *Archives, team, name string) (*sharedSeals, error) {
+	stream, isSeals := strings.CutPrefix(name, jsapi.SealsPrefix)
+	log, err := geo.ParseCommitLog(stream)
+	if team != "" || !isSeals || err != nil || a.API.Assigned(name) || !a.API.Assigned(jsapi.SharedSeals) {
+		return nil, nil
+	}
+	if dedicated, err := a.Seals.Dedicated(ctx, log); dedicated || err != nil {
+		return nil, err
+	}
+	info, err := a.API.Current(ctx, jsapi.SharedSeals)
+	if err != nil {
+		return nil, fmt.Errorf("get info of stream %s: %w", jsapi.SharedSeals, err)
+	}
+	local, err := a.awaitOffset(ctx, "", jsapi.SharedSeals, geo.Offset(info.State.LastSeq))
+	if err != nil {
+		return nil, err
+	}
+	export, err := a.Seals.Export(log, local)
+	if err != nil {
+		return nil, err
+	}
+	return &sharedSeals{export, info.Created, info.State.Bytes / max(info.State.Msgs, 1)}, nil
+}
+
+// describe returns ErrNoStream if there are no seals.
+func (s *sharedSeals) describe() (stream saved.Stream, err error) {
+	count := uint64(len(s.Sequences))
+	if count == 0 {
+		return stream, fmt.Errorf("%w: %s", ErrNoStream, s.Config.Name)
+	}
+	stream = saved.Stream{
+		Name: s.Config.Name, Role: saved.Seals, Created: s.created,
+		First: s.Sequences[0], Last: s.Sequences[count-1], Messages: count, Bytes: count * s.averageSize,
+	}
+	for i, sequence := range s.Sequences[1:] {
+		if expected := s.Sequences[i] + 1; sequence > expected {
+			stream.Gaps = append(stream.Gaps, geo.Range{First: expected, Last: sequence - 1})
+		}
+	}
+	cfg := s.Config
+	cfg.Subjects, cfg.SubjectTransform = nil, nil
+	stream.Config, err = json.Marshal(cfg)
+	return stream, err
+}
