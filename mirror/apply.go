@@ -27,6 +27,20 @@ type batch struct {
 	err      *Failed
 }
 
+// releaseBatch frees the buffers of the next batch.
+type releaseBatch struct{}
+
+func (releaseBatch) action() {}
+
+// releaseIfIdle frees the buffers of both batches once no frame has arrived for liveTimeout.
+func (s *sinkSession) releaseIfIdle() {
+	if !s.frameAt.IsZero() && time.Since(s.frameAt) > liveTimeout && s.machine.InFlight() == 0 {
+		s.frameAt = time.Time{}
+		s.work.put(releaseBatch{})
+		s.work.put(releaseBatch{})
+	}
+}
+
 // applyAll unpacks frames and appends their entries until the session ends. It alternates between two batches, so that
 // one frame is unpacked while the other is applied.
 func (s *sinkSession) applyAll(ctx context.Context, appender Appender, last geo.Offset) {
@@ -145,6 +159,9 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 		case b = <-free:
 		case <-ctx.Done():
 			return
+		}
+		if _, idle := work.(releaseBatch); idle {
+			*b = batch{unpacker: Unpacker{stream: b.unpacker.stream}}
 		}
 		b.work = work
 		b.more = more

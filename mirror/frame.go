@@ -53,6 +53,9 @@ type Packer struct {
 	shapes   bool // streams use the shapes encoding
 }
 
+// releaseBuffers frees the memory of an empty Packer, except that of its stream.
+func (p *Packer) releaseBuffers() { *p = Packer{stream: p.stream, shapes: p.shapes} }
+
 // Add appends e, whose offset must be consecutive with the previous entry's.
 func (p *Packer) Add(e *entry.Entry) {
 	if p.count == 0 {

@@ -41,6 +41,8 @@ type packing struct {
 	sent   time.Time
 	burst  int // consecutive frames after which further entries were waiting
 	tuner  compressionTuner
+	// buffered is set while the packer has the buffers of earlier frames.
+	buffered bool
 
 	// The session's goroutine uses these fields too.
 	size     atomic.Int64
@@ -66,12 +68,16 @@ func (p *packing) run(ctx context.Context) error {
 }
 
 // emitPartial sends a partial frame if no more entries are available or maxLinger has passed. It ends the live stream
-// of an idle log.
+// of an idle log, and then releases the buffers.
 func (p *packing) emitPartial(ctx context.Context, more bool) error {
 	switch {
 	case p.packer.Count() == 0 && !more && p.packer.stream.live():
 		p.packer.Close()
 		return p.send(ctx, nil)
+	case p.packer.Count() == 0 && !more && p.buffered:
+		p.packer.releaseBuffers()
+		p.buffered = false
+		return nil
 	case p.packer.Count() == 0:
 		return nil
 	case !more || time.Since(p.sent) >= maxLinger:
@@ -86,7 +92,7 @@ func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 	switch {
 	case p.packer.Count() > 0:
 		timeout = min(linger, time.Duration(p.packer.Count())*lingerPerEntry)
-	case p.packer.stream.live():
+	case p.packer.stream.live() || p.buffered:
 		timeout = liveTimeout
 	default:
 		return p.reader.Next(ctx)
@@ -119,6 +125,7 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 
 // emit sends the collected entries as a frame. more reports whether further entries are waiting.
 func (p *packing) emit(ctx context.Context, more bool) error {
+	p.buffered = true
 	p.burst++
 	if !more {
 		p.burst = 0

@@ -181,6 +181,8 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 		p.blockMode, p.due = proving, lastSealedOffset(seal)
 		p.digests.Begin(block)
 		p.held.reset()
+	} else {
+		p.held = blockBuffer{} // the reader has caught up, and may stay idle
 	}
 	return nil
 }

@@ -44,6 +44,8 @@ func (s *scan) close() {
 		s.reader.Close()
 		s.reader = nil
 	}
+	s.batch = nil // it would keep the reader's buffer alive
+	s.sums = nil
 }
 
 // fill computes the digests of d's block up to offset due, which must be in the log, and returns the size of the

@@ -39,7 +39,7 @@ type sinkSession struct {
 	expires  atomic.Bool
 	recorded atomic.Uint64  // number of the last deletion in the replica
 	advanced sys.Signal     // makes run read the newest applied and recorded
-	work     *queue[Action] // each an Apply, Leave, Delete or ReleaseWindow
+	work     *queue[Action] // each an Apply, Leave, Delete, ReleaseWindow or releaseBatch
 	checks   *queue[geo.Seal]
 	trims    chan geo.Offset // the latest pending Trim, if any
 	handed   geo.Offset      // last offset passed to the appender; used only by the apply stage
@@ -47,6 +47,7 @@ type sinkSession struct {
 	marks    applyMarks
 	lag      lagTracker
 	headAt   time.Time
+	frameAt  time.Time       // arrival of the last frame; zero once its buffers are released
 	welcome  time.Duration   // latency of the Welcome; 0 until it arrives
 	retuned  <-chan struct{} // closed when the link's settings change
 	throttle throttle
@@ -117,6 +118,7 @@ func (s *sinkSession) next(ctx context.Context, tick *time.Timer, answer <-chan 
 		return f
 	case <-tick.C:
 		tick.Reset(untilHeartbeat(s.link.cfg.Heartbeat))
+		s.releaseIfIdle()
 		tuning, _ := s.link.tuned()
 		otherLimiter := limiterFor(s.link.cfg.Dialer, s.holder, tuning.Purse) != s.throttle.limiter
 		if otherLimiter || s.link.confirmRole() != s.machine.cfg.Confirm {
@@ -169,6 +171,7 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 		}
 		s.step(ctx, Renewed{})
 	case Apply:
+		s.frameAt = time.Now()
 		s.link.stats.frames.Add(1)
 		s.link.stats.raw.Add(uint64(a.Frame.Raw))
 		s.work.put(a)

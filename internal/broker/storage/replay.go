@@ -170,19 +170,24 @@ func (r *Replay) stale() bool {
 	return time.Since(r.current) > staleTimeout
 }
 
-// await waits for a write, or in a cluster until the copy must be checked again.
+// maxIdleBuffer is the number of bytes that a Replay may keep allocated while its log is idle.
+const maxIdleBuffer = 16 << 10
+
+// await waits for a write, or until it has released a large buffer, or in a cluster until the copy must be checked again.
 func (r *Replay) await(ctx context.Context, written <-chan struct{}) error {
 	if r.recent >= busyEntries && sys.ProducersBusy() && !sys.Sleep(ctx, busyInterval) {
 		return context.Cause(ctx)
 	}
 	r.recent = 0
 	var recheck <-chan time.Time
-	if !r.log.API.Standalone {
+	if !r.log.API.Standalone || cap(r.backlog.borrowed.bytes) > maxIdleBuffer {
 		recheck = time.After(sys.UntilTick(staleTimeout / 2))
 	}
 	select {
 	case <-written:
 	case <-recheck:
+		r.backlog.borrowed = segment{}
+		r.backlog.msg = server.StoreMsg{}
 	case <-r.local.Stopped:
 		return r.readError(server.ErrStoreClosed)
 	case <-r.closed.Done():
