@@ -28,7 +28,8 @@ import (
 
 const (
 	// soakJobInterval paces the jobs. A slower machine takes longer for the same jobs, so the phases stay comparable.
-	soakJobInterval = 150 * time.Millisecond
+	soakJobInterval        = 150 * time.Millisecond
+	clusterSoakJobInterval = 750 * time.Millisecond
 	// soakPhases divides the run. The first phase warms up, and the last one is compared with the second.
 	soakPhases = 4
 	// soakGrowth is the factor by which a measurement may grow. Linear growth yields 2 or more.
@@ -70,16 +71,21 @@ func increase(samples []float64) float64 {
 
 // soak runs jobs that leave nothing behind.
 type soak struct {
-	t       *testing.T
-	sites   []*site
-	clients map[*site]jetstream.JetStream
+	t           *testing.T
+	jobInterval time.Duration
+	sites       []*site
+	clients     map[*site]jetstream.JetStream
 	// operations counts the operators' commands. Each leaves an event for 30 days.
 	operations atomic.Int64
 }
 
 // Jobs create and delete connections, consumers, groups and delayed messages in two regions, beside a consumer that
 // stays. GEOMQ_SOAK sets the duration.
-func TestSlowSoakLeavesNothingBehind(t *testing.T) {
+func TestSlowSoakLeavesNothingBehind(t *testing.T) { runSoak(t, 1, soakJobInterval) }
+
+func TestSlowSoakOfCluster(t *testing.T) { runSoak(t, 3, clusterSoakJobInterval) }
+
+func runSoak(t *testing.T, brokers int, jobInterval time.Duration) {
 	duration := 3 * time.Minute
 	if text := os.Getenv("GEOMQ_SOAK"); text != "" {
 		var err error
@@ -88,18 +94,18 @@ func TestSlowSoakLeavesNothingBehind(t *testing.T) {
 		}
 	}
 	t.Setenv("GOGC", "100")
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
 		c.Logs[0].Later = time.Second
 		c.Logs[0].Retention.MaxAge = 20 * time.Second
 		c.Logs[0].DedupeWindow = 10 * time.Second
 	}})
-	s := &soak{t: t, sites: r.sites, clients: map[*site]jetstream.JetStream{}}
+	s := &soak{t: t, jobInterval: jobInterval, sites: r.sites, clients: map[*site]jetstream.JetStream{}}
 	for _, site := range s.sites {
 		s.clients[site] = connect(t, site.Region)
 	}
 	consumed := s.consumeSteadily()
 
-	jobs := int(duration / soakJobInterval / soakPhases)
+	jobs := int(duration / jobInterval / soakPhases)
 	var phases []map[string]float64
 	for phase := range soakPhases {
 		before := consumed.Load()
@@ -110,7 +116,7 @@ func TestSlowSoakLeavesNothingBehind(t *testing.T) {
 	}
 	for _, site := range s.sites {
 		for _, gauge := range soakGauges {
-			key := site.region + ": " + gauge.name
+			key := site.Name + ": " + gauge.name
 			var values []float64
 			for _, phase := range phases {
 				values = append(values, phase[key])
@@ -144,14 +150,14 @@ func (s *soak) consumeSteadily() *atomic.Int64 {
 	return &count
 }
 
-// runPhase runs n jobs, and returns the result of each gauge by region and name.
+// runPhase runs n jobs, and returns the result of each gauge by node and name.
 func (s *soak) runPhase(first, n int) map[string]float64 {
 	const jobsPerSample = 10
 	samples := map[string][]float64{}
 	slots := make(chan struct{}, soakWorkers)
 	var running sync.WaitGroup
 	defer running.Wait()
-	pace := time.NewTicker(soakJobInterval)
+	pace := time.NewTicker(s.jobInterval)
 	defer pace.Stop()
 	for i := range n {
 		if s.t.Failed() {
@@ -172,10 +178,10 @@ func (s *soak) runPhase(first, n int) map[string]float64 {
 	results := map[string]float64{}
 	for _, site := range s.sites {
 		for _, gauge := range soakGauges {
-			key := site.region + ": " + gauge.name
+			key := site.Name + ": " + gauge.name
 			results[key] = gauge.reduce(samples[key])
 		}
-		results[site.region+": bytes written per job"] /= jobsPerSample
+		results[site.Name+": bytes written per job"] /= jobsPerSample
 	}
 	return results
 }
@@ -183,7 +189,7 @@ func (s *soak) runPhase(first, n int) map[string]float64 {
 func (s *soak) sample(samples map[string][]float64) {
 	for _, site := range s.sites {
 		for _, gauge := range soakGauges {
-			key := site.region + ": " + gauge.name
+			key := site.Name + ": " + gauge.name
 			testkit.Await(s.t, soakTimeout, func(context.Context) error {
 				value, err := gauge.read(s, site)
 				if err == nil {
@@ -295,8 +301,8 @@ func (*soak) bytesWritten(site *site) (float64, error) {
 // controlRecords counts the entries of the node's control logs, except the events of operations.
 func (s *soak) controlRecords(site *site) (float64, error) {
 	count := -float64(s.operations.Load())
-	for _, origin := range s.sites {
-		stream, err := s.clients[site].Stream(s.t.Context(), geo.ControlLog(geo.Region(origin.region)).Stream())
+	for _, origin := range []geo.Region{"us-east", "eu-west"} {
+		stream, err := s.clients[site].Stream(s.t.Context(), geo.ControlLog(origin).Stream())
 		if err != nil {
 			return 0, err
 		}

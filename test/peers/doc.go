@@ -27,6 +27,9 @@
 //     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per
 //     second and group. It then kills a broker without clients, and then the region, and waits until each group has four new
 //     messages. Idle clusters would slow each other down, so each turn starts its own, and there is no warm-up.
+//   - logs starts such a cluster with 25 logs (-logs) of four queues (-queues), and waits until geomq status succeeds.
+//     Plain NATS creates a stream for each part, one after the other. Each log gets a group with a member. It measures the
+//     idle brokers, kills one, and then restarts all three. With -history, each part first stores that many events.
 //   - steady publishes 4,000 events at 1,000 per second without message IDs. It measures the TCP payload towards the
 //     replica (the goal is 220 bytes per event), and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five

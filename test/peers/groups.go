@@ -19,12 +19,22 @@ import (
 const (
 	clusterSize = 3
 	groupQueues = 4
-	// sampleSeconds is the duration of a measurement of CPU time, and of the pause before the first one.
+	// sampleSeconds is the duration of a measurement of CPU time.
 	sampleSeconds = 15
 )
 
-// compareGroups gives each turn a deployment of its own.
 func compareGroups(ctx context.Context, s *session) error {
+	return inOwnDeployments(ctx, s, func(ctx context.Context, owner *session, b binary, round int) error {
+		server, err := startStreamServer(ctx, owner, b, clusterSize, withKeyedQueues)
+		if err != nil {
+			return err
+		}
+		return newGroupLoad(s, server, round, 1, s.groups).run(ctx)
+	})
+}
+
+// inOwnDeployments calls play for each system and round. The servers that it starts in owner end with that turn.
+func inOwnDeployments(ctx context.Context, s *session, play func(ctx context.Context, owner *session, b binary, round int) error) error {
 	all := s.streamBinaries()
 	for _, b := range all {
 		s.results.addColumn(b.name, b.role)
@@ -33,17 +43,7 @@ func compareGroups(ctx context.Context, s *session) error {
 		for i := range all {
 			b := all[(i+round)%len(all)]
 			owner := &session{options: s.options, progress: io.Discard}
-			err := owner.run(ctx, comparison{run: func(ctx context.Context, owner *session) error {
-				server, err := startStreamServer(ctx, owner, b, clusterSize, withKeyedQueues)
-				if err != nil {
-					return err
-				}
-				load := &groupLoad{
-					turn: turn{session: s, system: server.system, round: round + 1}, client: server.client, pending: map[string]bool{},
-					cluster: &servers{processes: server.processes[:clusterSize]},
-				}
-				return load.run(ctx)
-			}})
+			err := owner.run(ctx, comparison{run: func(ctx context.Context, owner *session) error { return play(ctx, owner, b, round+1) }})
 			if err != nil {
 				return fmt.Errorf("%s, round %d: %w", b.name, round+1, err)
 			}
@@ -58,11 +58,12 @@ func withKeyedQueues(c *configs.Config) error {
 	return nil
 }
 
-// A groupLoad is one turn of compareGroups.
+// A groupLoad is one turn with groups that are spread over logs.
 type groupLoad struct {
 	turn
-	client  *natsClient
-	cluster *servers
+	client       *natsClient
+	cluster      *servers
+	logs, groups int
 
 	publishers sync.WaitGroup
 	published  int
@@ -71,6 +72,15 @@ type groupLoad struct {
 	pending map[string]bool // IDs of the messages that no member has received yet
 	failure error           // of the first publish that was given up
 }
+
+func newGroupLoad(s *session, server streamServer, round, logs, groups int) *groupLoad {
+	return &groupLoad{
+		turn: turn{session: s, system: server.system, round: round}, client: server.client, pending: map[string]bool{},
+		cluster: &servers{processes: server.processes[:clusterSize]}, logs: logs, groups: groups,
+	}
+}
+
+func (l *groupLoad) topic(group int) string { return fmt.Sprint(topicPrefix(group%l.logs), group) }
 
 func (l *groupLoad) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -96,10 +106,10 @@ func (l *groupLoad) run(ctx context.Context) error {
 }
 
 func (l *groupLoad) create(ctx context.Context) error {
-	for group := range l.session.groups {
-		config := jetstream.ConsumerConfig{Durable: fmt.Sprint("group", group), FilterSubject: fmt.Sprintf("orders.%d.*", group)}
+	for group := range l.groups {
+		config := jetstream.ConsumerConfig{Durable: fmt.Sprint("group", group), FilterSubject: l.topic(group) + ".*"}
 		err := retry(ctx, requestTimeout, func(ctx context.Context) error {
-			consumer, err := l.client.CreateOrUpdateConsumer(ctx, lab.Log, config)
+			consumer, err := l.client.CreateOrUpdateConsumer(ctx, logName(group%l.logs), config)
 			if err == nil {
 				_, err = consumer.Consume(l.receive) // it ends with the connection
 			}
@@ -123,7 +133,7 @@ func (l *groupLoad) measureIdle(ctx context.Context) error {
 	if err := l.reachAll(ctx); err != nil {
 		return err
 	}
-	sys.Sleep(ctx, sampleSeconds*time.Second)
+	sys.Sleep(ctx, l.session.rest)
 	err := l.recordCPU(ctx, "Idle", func(ctx context.Context) error {
 		sys.Sleep(ctx, sampleSeconds*time.Second)
 		return ctx.Err()
@@ -133,13 +143,13 @@ func (l *groupLoad) measureIdle(ctx context.Context) error {
 	}
 	l.record(row{label: "Idle, memory, MiB"}, float64(l.cluster.memory())/(1<<20))
 	ofConsumers, err := filepath.Glob(filepath.Join(l.system.dirs[0], "jetstream", "*", "_js_", "C-*"))
-	l.record(row{label: "Raft groups per consumer group"}, float64(len(ofConsumers))/float64(l.session.groups))
+	l.record(row{label: "Raft groups per consumer group"}, float64(len(ofConsumers))/float64(l.groups))
 	return err
 }
 
 // publishSteadily spreads each second's messages evenly.
 func (l *groupLoad) publishSteadily(ctx context.Context) error {
-	groups := l.session.groups
+	groups := l.groups
 	began := time.Now()
 	for i := range sampleSeconds * groups {
 		due := began.Add(time.Duration(i) * time.Second / time.Duration(groups))
@@ -151,7 +161,7 @@ func (l *groupLoad) publishSteadily(ctx context.Context) error {
 
 // reachAll sends every group several messages, and waits until it has received them.
 func (l *groupLoad) reachAll(ctx context.Context) error {
-	for group := range l.session.groups {
+	for group := range l.groups {
 		for key := range groupQueues {
 			l.publish(ctx, group, key)
 		}
@@ -169,7 +179,7 @@ func (l *groupLoad) publish(ctx context.Context, group, key int) {
 	l.mu.Unlock()
 	l.publishers.Go(func() {
 		err := retry(ctx, time.Second, func(ctx context.Context) error {
-			_, err := l.client.Publish(ctx, fmt.Sprintf("orders.%d.%d", group, key), body, jetstream.WithMsgID(id))
+			_, err := l.client.Publish(ctx, fmt.Sprint(l.topic(group), ".", key), body, jetstream.WithMsgID(id))
 			return err
 		})
 		l.mu.Lock()

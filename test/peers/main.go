@@ -34,6 +34,7 @@ var comparisons = []comparison{
 	{"nats", "A durable consumer on `ORDERS`", compareDurableConsumers(1)},
 	{"nats-replicated", "A durable consumer on `ORDERS`, three copies", compareDurableConsumers(3)},
 	{"groups", "Many consumer groups on three brokers", compareGroups},
+	{"logs", "Many logs on three brokers", compareLogs},
 	{"steady", "A link at a steady 1,000 events/s", compareSteadyLinks},
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
 }
@@ -52,6 +53,10 @@ type options struct {
 	events      int
 	volume      int
 	groups      int
+	logs        int
+	queues      int
+	history     int
+	rest        time.Duration
 	rounds      int
 	warmUp      int
 	pause       time.Duration
@@ -95,6 +100,10 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.events, "events", 200_000, "the size of a backlog; the other measurements scale with it")
 	flags.IntVar(&o.volume, "volume", 5_000_000, "the messages that the comparison volume stores between its measurements")
 	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparison groups")
+	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparison logs")
+	flags.IntVar(&o.queues, "queues", 4, "the number of queues of each of those logs")
+	flags.IntVar(&o.history, "history", 0, "the number of events that each of their parts stores before it is idle")
+	flags.DurationVar(&o.rest, "rest", 30*time.Second, "the time without messages before idle servers are measured")
 	flags.IntVar(&o.rounds, "rounds", 5, "the number of measured rounds")
 	flags.IntVar(&o.warmUp, "warm-up", 3, "the number of earlier rounds for servers in a JVM; the others get at most one")
 	flags.DurationVar(&o.pause, "pause", 2*time.Second, "the time after a measurement in which geomq starts to seal its log")
@@ -122,8 +131,10 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 		return o, fmt.Errorf("-events must be at least %d", minEvents)
 	case o.rounds < 1:
 		return o, errors.New("-rounds must be at least 1")
-	case o.groups < 1:
-		return o, errors.New("-groups must be at least 1")
+	case o.groups < 1 || o.logs < 1 || o.queues < 1:
+		return o, errors.New("-groups, -logs and -queues must be at least 1")
+	case o.history < 0 || o.history > o.events:
+		return o, errors.New("-history must be from 0 to -events")
 	case o.warmUp < 0 || o.volume < 0:
 		return o, errors.New("-warm-up and -volume must not be negative")
 	}

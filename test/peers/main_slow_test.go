@@ -13,7 +13,7 @@ import (
 // The round is too short for its figures to mean anything, so the test does not require that goals are met.
 func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
 	profiles := t.TempDir()
-	args := strings.Fields("-rounds 1 -warm-up 0 -events 2000 -volume 5000 -groups 3 -pause 0s -heap 512m")
+	args := strings.Fields("-rounds 1 -warm-up 0 -events 2000 -volume 5000 -groups 3 -logs 2 -history 10 -rest 1s -pause 0s -heap 512m")
 	args = append(args, "-input", os.Getenv("GEOMQ_EVENTS"), "-geomq", os.Getenv("GEOMQ_BINARY"), "-profiles", profiles)
 	o, err := parseOptions(args, t.Output())
 	check(t, err)
@@ -24,7 +24,7 @@ func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
 
 	verdict := regexp.MustCompile(`: (met|\*\*missed\*\*) \|\n`)
 	tables := strings.Split(out.String(), "\n### ")[1:]
-	goals := []int{4, 4, 0, 4, 2, 2, 0, 2, 1}
+	goals := []int{4, 4, 0, 4, 2, 2, 0, 0, 2, 1}
 	if len(tables) != len(goals) {
 		t.Fatalf("got %d tables, want %d", len(tables), len(goals))
 	}

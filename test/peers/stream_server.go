@@ -20,6 +20,7 @@ import (
 type streamServer struct {
 	*system
 	client *natsClient
+	nodes  []*lab.Node // of geomq
 }
 
 // streamBinaries returns the versions of geomq, and plain NATS.
@@ -42,7 +43,7 @@ func startStreamServer(ctx context.Context, s *session, b binary, brokers int, c
 		return streamServer{}, err
 	}
 	client, err := s.connect(ctx, d.nodes[0].NATS+","+d.nodes[brokers].NATS)
-	return streamServer{d.system, client}, err
+	return streamServer{d.system, client, d.nodes}, err
 }
 
 // startPlainNATS runs the version of nats-server that geomq embeds, without any of geomq's code in the data path.
@@ -83,7 +84,7 @@ func startPlainNATS(ctx context.Context, s *session, b binary, brokers int) (str
 		_, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: lab.Log, Subjects: []string{lab.Topic}, Replicas: brokers})
 		return err
 	})
-	return streamServer{s.addSystem(b.name, b.role, s.watch(processes, dirs)), client}, err
+	return streamServer{s.addSystem(b.name, b.role, s.watch(processes, dirs)), client, nil}, err
 }
 
 // requestTimeout is the default of nats.go.
