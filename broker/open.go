@@ -90,7 +90,20 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	if err := b.finishRemoval(ctx, id); err != nil {
 		return nil, err
 	}
-	if err := jsapi.Retry(ctx, func() error { return b.createOrAdopt(ctx, want, compare) }); err != nil {
+	var log *CommitLog
+	err := jsapi.Retry(ctx, func() (err error) {
+		log, err = b.tryOpen(ctx, id, want, compare)
+		// A broker that has not created its copy of a new stream yet denies that the stream exists.
+		if b.cfg.clustered() && (errors.Is(err, ErrNoLog) || jsapi.HasCode(err, jsapi.CodeStreamNotFound)) {
+			return jsapi.ErrNotYet
+		}
+		return err
+	})
+	return log, err
+}
+
+func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
+	if err := b.createOrAdopt(ctx, want, compare); err != nil {
 		return nil, err
 	}
 	if storage.SealsExpected(b.api, id) {

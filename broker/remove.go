@@ -51,13 +51,14 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
 	}
+	// The seals go first, or a failure could leave them to the next log of that name.
+	if err := b.seals.ClearShared(ctx, id); err != nil {
+		return fmt.Errorf("remove the seals of %s: %w", id, err)
+	}
 	for _, stream := range streamsOf(id) {
 		if err := b.removeStream(ctx, stream); err != nil {
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
-	}
-	if err := b.seals.ClearShared(ctx, id); err != nil {
-		return fmt.Errorf("remove the seals of %s: %w", id, err)
 	}
 	b.consumers.Cursors().Forget(ctx, id)
 	return nil

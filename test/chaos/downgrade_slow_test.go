@@ -3,26 +3,41 @@
 package chaos
 
 import (
+	"context"
+	"fmt"
 	"testing"
 
+	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
 // Nodes are downgraded one at a time to the previous release and upgraded again, while producers and a group run.
 // Nothing is lost as long as no new feature is enabled.
-func TestSlowRollingDowngrade(t *testing.T) { rollingDowngrade(t, 1) }
+func TestSlowRollingDowngrade(t *testing.T) { rollingDowngrade(t, 1, true) }
 
-func TestSlowRollingDowngradeOfCluster(t *testing.T) { rollingDowngrade(t, 3) }
+func TestSlowRollingDowngradeOfCluster(t *testing.T) { rollingDowngrade(t, 3, true) }
 
-func rollingDowngrade(t *testing.T, brokers int) {
+func TestSlowUnpreparedDowngradeOfCluster(t *testing.T) { rollingDowngrade(t, 3, false) }
+
+func rollingDowngrade(t *testing.T, brokers int, prepared bool) {
 	before := releases[len(releases)-1]
 	old := released(t, before.commit)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)
-	// eu-west is downgraded without this step, and must skip nothing either.
-	if out, code := testkit.Run(t, "group", "downgrade", "us-east", "--yes", "--admin", r.sites[0].Admin); code != 0 {
-		t.Fatal(out)
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) error { // so that there are seals to convert
+		ends, err := load.Ends(ctx)
+		for log, end := range ends {
+			if end < 2*geo.BlockSize {
+				return fmt.Errorf("%s ends at %d", log, end)
+			}
+		}
+		return err
+	})
+	if prepared { // eu-west is downgraded without this step, and must skip nothing either
+		if out, code := testkit.Run(t, "group", "downgrade", "us-east", "--yes", "--admin", r.sites[0].Admin); code != 0 {
+			t.Fatal(out)
+		}
 	}
 	var away []outage
 	for _, run := range []program{oldProgram(old, before.newerOptions), testkit.Start} {
@@ -37,4 +52,7 @@ func rollingDowngrade(t *testing.T, brokers int) {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 	work.check(t, away...)
+	if brokers > 1 {
+		r.awaitSharedSeals(t, "us-east")
+	}
 }

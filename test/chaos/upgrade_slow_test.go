@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
@@ -68,6 +69,9 @@ func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
 	}
 	work.check(t, away...)
 	r.awaitCursors(t, work.group)
+	if brokers > 1 {
+		r.awaitSharedSeals(t, "us-east")
+	}
 	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
 	}
@@ -87,6 +91,36 @@ func (r *Regions) awaitCursors(t *testing.T, group string) {
 			return nil
 		})
 	}
+}
+
+// awaitSharedSeals waits until a cluster has one stream of seals, which has those of all complete blocks of ORDERS.
+func (r *Regions) awaitSharedSeals(t *testing.T, region string) {
+	t.Helper()
+	s := r.site(t, r.Nodes(region)[0])
+	js := connect(t, s.Region)
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+		dedicated, _ := filepath.Glob(filepath.Join(s.data, "jetstream", "*", "streams", "GEOMQ-SEALS-*")) // fails only for a malformed pattern
+		if len(dedicated) > 0 {
+			return fmt.Errorf("%s still has %v", s.Name, dedicated)
+		}
+		seals, err := js.Stream(ctx, "GEOMQ-SEALS")
+		if err != nil {
+			return err
+		}
+		for _, name := range []string{"ORDERS@us-east", "ORDERS@eu-west"} {
+			log, err := js.Stream(ctx, name)
+			if err != nil {
+				return err
+			}
+			for block := range log.CachedInfo().State.Msgs / geo.BlockSize {
+				if _, err := seals.GetLastMsgForSubject(ctx, fmt.Sprintf("geomq.seal.%s.%d", name, block)); err != nil {
+					return fmt.Errorf("the seal of block %d of %s: %w", block, name, err)
+				}
+			}
+		}
+		return nil
+	})
+	verified(t, r)
 }
 
 // switchBinary restarts a node with another binary, and returns the outage.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/geo"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/leaderinfo"
 )
@@ -122,6 +123,16 @@ func (l *leaders) list(ctx context.Context, streams []string, timeout time.Durat
 			others = append(others, info.Config.Name)
 		}
 	})
+	// Through the JetStream API, a follower describes a stream without a leader. For a log that is needed only once,
+	// because the inventory remembers its state.
+	for _, stream := range covered {
+		if infos[stream] != nil || slices.Contains(others, stream) {
+			continue
+		}
+		if _, err := geo.ParseCommitLog(stream); err != nil || !l.view.Answered(stream) {
+			others = append(others, stream)
+		}
+	}
 	return others
 }
 

@@ -141,7 +141,7 @@ func (c *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 		return lastIn(store, subject)
 	}
 	leader := c.leaders.Load().query(ctx, stream, batchTimeout)
-	if leader == nil {
+	if leader == nil || c.led(stream) != nil { // in the second case, this leader has no quorum
 		return nil, false
 	}
 	if leader.State.Msgs == 0 {

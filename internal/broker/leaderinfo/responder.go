@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"reflect"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -26,6 +27,7 @@ type Responder struct {
 
 	mu      sync.Mutex
 	configs map[string]*hashedConfig
+	reading map[string]time.Time // when the calls of Local that are in progress began
 }
 
 // hashedConfig is a stream's configuration and the hash of its encoding. It is immutable.
@@ -37,6 +39,7 @@ type hashedConfig struct {
 // Serve starts answering queries, until conn is closed.
 func (r *Responder) Serve(conn *nats.Conn) error {
 	r.configs = map[string]*hashedConfig{}
+	r.reading = map[string]time.Time{}
 	handlers := make(chan struct{}, maxHandlers)
 	_, err := conn.Subscribe(subject, func(m *nats.Msg) {
 		select {
@@ -66,7 +69,7 @@ func (r *Responder) answer(m *nats.Msg) {
 		size = 0
 	}
 	for stream, known := range req.Streams {
-		info := r.Local(stream, req.Followers)
+		info := r.read(stream, req.Followers)
 		if info == nil {
 			continue
 		}
@@ -84,6 +87,25 @@ func (r *Responder) answer(m *nats.Msg) {
 	if size > 0 {
 		flush()
 	}
+}
+
+// read calls Local, unless an earlier call for the stream is blocked. The repeated queries for one stream that waits for
+// the disk would otherwise occupy all handlers.
+func (r *Responder) read(stream string, withFollowers bool) *server.StreamInfo {
+	r.mu.Lock()
+	since, busy := r.reading[stream]
+	if !busy {
+		r.reading[stream] = time.Now()
+	}
+	r.mu.Unlock()
+	if busy && time.Since(since) > minRetry/2 {
+		return nil
+	}
+	info := r.Local(stream, withFollowers)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.reading, stream)
+	return info
 }
 
 // hash returns the hash of a configuration. It encodes the configuration only if that has changed.

@@ -91,6 +91,13 @@ func (v *View) Query(ctx context.Context, q Query, found func(*server.StreamInfo
 	}
 }
 
+// Answered reports whether a leader of a stream has ever answered.
+func (v *View) Answered(stream string) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.configs[stream] != nil
+}
+
 func (v *View) register(q Query) *waiter {
 	v.mu.Lock()
 	defer v.mu.Unlock()

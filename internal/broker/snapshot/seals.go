@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -36,15 +37,16 @@ type sharedSeals struct {
 	averageSize uint64
 }
 
-// findSharedSeals returns nil unless name stands for a log's seals in the shared stream.
+// findSharedSeals returns ErrNoStream unless name stands for a log's seals in the shared stream.
 func findSharedSeals(ctx context.Context, a *Archives, team, name string) (*sharedSeals, error) {
 	stream, isSeals := strings.CutPrefix(name, jsapi.SealsPrefix)
 	log, err := geo.ParseCommitLog(stream)
-	if team != "" || !isSeals || err != nil || a.API.Assigned(name) || !a.API.Assigned(jsapi.SharedSeals) {
-		return nil, nil
+	notFound := fmt.Errorf("%w: %s", ErrNoStream, name)
+	if team != "" || !isSeals || err != nil || !a.API.Assigned(jsapi.SharedSeals) {
+		return nil, notFound
 	}
 	if dedicated, err := a.Seals.Dedicated(ctx, log); dedicated || err != nil {
-		return nil, err
+		return nil, cmp.Or(err, notFound)
 	}
 	info, err := a.API.Current(ctx, jsapi.SharedSeals)
 	if err != nil {
@@ -61,8 +63,12 @@ func findSharedSeals(ctx context.Context, a *Archives, team, name string) (*shar
 	return &sharedSeals{export, info.Created, info.State.Bytes / max(info.State.Msgs, 1)}, nil
 }
 
-// describe returns ErrNoStream if there are no seals.
-func (s *sharedSeals) describe() (stream saved.Stream, err error) {
+// describeSharedSeals returns ErrNoStream if there are no such seals.
+func describeSharedSeals(ctx context.Context, a *Archives, team, name string) (stream saved.Stream, err error) {
+	s, err := findSharedSeals(ctx, a, team, name)
+	if err != nil {
+		return stream, err
+	}
 	count := uint64(len(s.Sequences))
 	if count == 0 {
 		return stream, fmt.Errorf("%w: %s", ErrNoStream, s.Config.Name)

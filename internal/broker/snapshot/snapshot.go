@@ -105,6 +105,9 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			s, err := a.summary(ctx, team, name)
+			if errors.Is(err, ErrNoStream) {
+				s, err = describeSharedSeals(ctx, a, team, name)
+			}
 			if errors.Is(err, ErrNoStream) || errors.Is(err, errBucketMirror) {
 				continue
 			}
@@ -120,13 +123,6 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 var errBucketMirror = errors.New("the stream only mirrors a log")
 
 func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stream, err error) {
-	seals, err := findSharedSeals(ctx, a, team, name)
-	if err != nil {
-		return s, err
-	}
-	if seals != nil {
-		return seals.describe()
-	}
 	_, local, err := a.store(team, name)
 	if err != nil {
 		return s, err
@@ -157,13 +153,14 @@ func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stre
 
 // Stream returns the full current description of a stream.
 func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream, error) {
-	seals, err := findSharedSeals(ctx, a, team, name)
-	if err != nil {
-		return saved.Stream{}, err
+	s, err := a.describe(ctx, team, name)
+	if errors.Is(err, ErrNoStream) {
+		return describeSharedSeals(ctx, a, team, name)
 	}
-	if seals != nil {
-		return seals.describe()
-	}
+	return s, err
+}
+
+func (a *Archives) describe(ctx context.Context, team, name string) (saved.Stream, error) {
 	store, _, err := a.store(team, name)
 	if err != nil {
 		return saved.Stream{}, err
@@ -205,14 +202,14 @@ func (a *Archives) awaitOffset(ctx context.Context, team, name string, through g
 
 // Messages calls each for the stream's messages in r. A message is valid only during the call.
 func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range, each func(*entry.Entry) error) error {
-	seals, err := findSharedSeals(ctx, a, team, name)
-	if err != nil {
-		return err
-	}
-	if seals != nil {
+	store, err := a.awaitOffset(ctx, team, name, r.Last)
+	if errors.Is(err, ErrNoStream) {
+		seals, err := findSharedSeals(ctx, a, team, name)
+		if err != nil {
+			return err
+		}
 		return seals.Scan(ctx, r, each)
 	}
-	store, err := a.awaitOffset(ctx, team, name, r.Last)
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,8 @@ var (
 	ErrSeal = errors.New("corrupt seal")
 )
 
-// errSealsMoved makes a writer query the newest seal again.
-var errSealsMoved = errors.New("the seals have moved to another stream for an earlier release")
+// errSealsMissing makes a writer query the newest seal again.
+var errSealsMissing = errors.New("earlier seals are missing, as after a downgrade, and must be stored again")
 
 // Seals stores the seals of a CommitLog.
 type Seals struct {
@@ -29,13 +29,13 @@ type Seals struct {
 	streams *SealStreams
 	single  bool // the log has one copy
 	open    func(context.Context) error
-	// usedShared is set once this handle has used the shared stream.
-	usedShared *atomic.Bool
+	// newest is the newest sealed block that this handle has reported or stored, if any.
+	newest *atomic.Pointer[geo.Block]
 }
 
 // SealsOf returns the Seals of a log with the given number of copies. open must call streams.Open.
 func SealsOf(id geo.CommitLog, streams *SealStreams, copies int, open func(context.Context) error) Seals {
-	return Seals{id, streams, copies <= 1, open, new(atomic.Bool)}
+	return Seals{id, streams, copies <= 1, open, new(atomic.Pointer[geo.Block])}
 }
 
 // use calls op with the log's current store.
@@ -47,9 +47,6 @@ func (l *Seals) use(ctx context.Context, op func(sealStore) error) error {
 		store, err := l.streams.locate(ctx, l.id, l.single)
 		if err != nil {
 			return err
-		}
-		if store.shared() {
-			l.usedShared.Store(true)
 		}
 		err = op(store)
 		unopened := jsapi.HasCode(err, jsapi.CodeStreamNotFound) || errors.Is(err, nats.ErrNoResponders)
@@ -81,9 +78,8 @@ func (l *Seals) withNewest(ctx context.Context, op func(sealStore, *storedSeal) 
 func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 	defer l.streams.writing.Lock(l.id.Stream())()
 	err := l.use(ctx, func(store sealStore) error {
-		// The dedicated stream may not have all earlier seals, and none could be added after this one.
-		if !store.shared() && l.usedShared.Swap(false) {
-			return errSealsMoved
+		if err := l.checkPrevious(ctx, store); err != nil {
+			return err
 		}
 		if !SealsExpected(l.streams.API, l.id) {
 			if err := l.open(ctx); err != nil {
@@ -95,7 +91,22 @@ func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 	if err != nil {
 		return fmt.Errorf("seal block %d of %s: %w", seal.Block, l.id, err)
 	}
+	l.newest.Store(&seal.Block)
 	return nil
+}
+
+// checkPrevious fails once if the seal that the writer knows as the newest has disappeared. In a cluster that happens when
+// a broker of 0.4.0 creates an empty dedicated stream. Seals ascend, so the gap could not be filled after the next one.
+func (l *Seals) checkPrevious(ctx context.Context, store sealStore) error {
+	previous := l.newest.Load()
+	if previous == nil || l.streams.API.Standalone {
+		return nil
+	}
+	if found, err := store.get(ctx, *previous); found != nil || err != nil {
+		return err
+	}
+	l.newest.Store(nil)
+	return errSealsMissing
 }
 
 // Seals returns the existing seals of the blocks from first to last inclusive, in order. A corrupt seal results in
@@ -134,6 +145,11 @@ func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err err
 	if err != nil {
 		return 0, false, fmt.Errorf("read the newest seal of %s: %w", l.id, err)
 	}
+	if ok {
+		l.newest.Store(&block)
+	} else {
+		l.newest.Store(nil)
+	}
 	return block, ok, nil
 }
 
@@ -141,6 +157,8 @@ func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err err
 // otherwise never seal new entries at those offsets.
 func (l *Seals) DropSeals(ctx context.Context, last geo.Offset) error {
 	defer l.streams.writing.Lock(l.id.Stream())()
+	l.newest.Store(nil)
+	l.streams.movingOut.Delete(l.id) // the rest of that move could bring dropped seals back
 	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) (err error) {
 		for newest != nil && newest.block.Range().Last > last {
 			if err := store.remove(ctx, newest); err != nil {

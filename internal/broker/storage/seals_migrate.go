@@ -1,13 +1,15 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
@@ -22,6 +24,8 @@ const (
 	migrationInterval = time.Second
 	// settledInterval is the time between two rounds if there is nothing to migrate and no broker changes its release.
 	settledInterval = 30 * time.Second
+	// lockTimeout limits the steps of a move that block the writers of a log's seals.
+	lockTimeout = 10 * time.Second
 )
 
 // StartMigration keeps the seals of the replicated logs that this clustered broker leads in the streams that all brokers
@@ -82,19 +86,22 @@ func (s *SealStreams) migrateAll(ctx context.Context) (settled bool, failed erro
 
 // migrate moves the seals of one log if that is due, and reports whether it was.
 func (s *SealStreams) migrate(ctx context.Context, id geo.CommitLog, dedicated bool) (bool, error) {
-	due := s.Versions.Outdated()
-	if dedicated {
-		due = s.Versions.Upgraded()
+	if !s.API.Leads(id.Stream()) {
+		s.movingOut.Delete(id) // the next leader's sealer or link adds the remaining seals
+		return false, nil
 	}
-	if !due || !s.API.Leads(id.Stream()) {
+	_, resumes := s.movingOut.Load(id)
+	out := resumes || (!dedicated && s.Versions.Outdated())
+	in := dedicated && s.Versions.Upgraded()
+	if !out && !in {
 		return false, nil
 	}
 	info, err := s.API.Current(ctx, id.Stream())
 	switch {
 	case err != nil || info.Config.Metadata[jsapi.MetaRole] == "":
 		return false, ignoreMissing(err)
-	case !dedicated:
-		return true, s.open(ctx, id, info.Config.Replicas, info.Config.Placement)
+	case out:
+		return true, s.moveOut(ctx, id, &info.Config)
 	case info.Config.Replicas > 1:
 		return true, ignoreMissing(s.moveIn(ctx, id))
 	}
@@ -115,51 +122,111 @@ func (s *SealStreams) resizeShared(ctx context.Context) error {
 	return s.update(ctx, &info.Config, &want)
 }
 
-// moveIn moves a log's seals to the shared stream. It resumes an interrupted move, and blocks writers only at its end.
+// errMoveInterrupted means that a move must be repeated.
+var errMoveInterrupted = errors.New("the log's leader or its seals have changed while they were being moved")
+
+// moveIn moves a log's seals to the shared stream. It blocks writers only at its end.
 func (s *SealStreams) moveIn(ctx context.Context, id geo.CommitLog) error {
 	if err := s.openShared(ctx); err != nil {
 		return err
 	}
 	from, to := s.dedicated(id), s.shared(id)
-	if err := catchUp(ctx, from, to); err != nil {
+	if _, err := s.API.Current(ctx, from.stream); err != nil {
+		return err // the previous leader may have just completed the move
+	}
+	if err := to.clear(ctx); err != nil {
+		return err
+	}
+	next, err := s.copy(ctx, id, from, to, 1)
+	if err != nil {
 		return err
 	}
 	defer s.writing.Lock(id.Stream())()
-	if err := catchUp(ctx, from, to); err != nil {
+	if _, err := s.copy(ctx, id, from, to, next); err != nil {
 		return err
 	}
-	if !s.API.Leads(id.Stream()) || !s.Versions.Upgraded() {
-		return nil // another broker may be writing seals
+	original, originalErr := from.newest(ctx)
+	copied, copyErr := to.newest(ctx)
+	if err := cmp.Or(originalErr, copyErr); err != nil {
+		return err
 	}
-	return s.API.Call(ctx, "STREAM.DELETE."+from.stream, nil, nil)
+	if !original.equal(copied) || !s.API.Leads(id.Stream()) || !s.Versions.Upgraded() {
+		return errMoveInterrupted
+	}
+	// A request that times out can still take effect, so writers stay blocked while it is repeated.
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	return jsapi.Retry(ctx, func() error { return s.API.Call(ctx, "STREAM.DELETE."+from.stream, nil, nil) })
 }
 
-// catchUp makes to a copy of from. Seals are dropped from the newest backwards, so if the newest in to is still valid, all are.
-func catchUp(ctx context.Context, from, to sealStore) error {
+// moveOut moves a log's seals to a new dedicated stream. After an error, the next call continues.
+func (s *SealStreams) moveOut(ctx context.Context, id geo.CommitLog, log *server.StreamConfig) error {
+	defer s.writing.Lock(id.Stream())()
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	dedicated, err := s.Dedicated(ctx, id)
+	if err != nil {
+		return err
+	}
+	if !dedicated {
+		s.movingOut.Store(id, true)
+		want := s.dedicatedConfig(id, log.Replicas)
+		want.Placement = log.Placement
+		if err := s.create(ctx, want); err != nil {
+			return err
+		}
+	}
+	if _, ours := s.movingOut.Load(id); !ours {
+		return nil // a broker of 0.4.0 has created it, and may have dropped seals that the shared stream still has
+	}
+	// A broker that has not created its copy of the new stream yet denies that it exists.
+	retryable := func(err error) bool { return jsapi.Temporary(err) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) }
+	err = sys.Retry(ctx, sys.Backoff{Min: 50 * time.Millisecond}, retryable, func() error { return s.fillDedicated(ctx, id) })
+	if err != nil {
+		return err
+	}
+	s.movingOut.Delete(id)
+	return s.ClearShared(ctx, id)
+}
+
+// fillDedicated copies the shared seals that follow the newest dedicated one.
+func (s *SealStreams) fillDedicated(ctx context.Context, id geo.CommitLog) error {
+	from, to := s.shared(id), s.dedicated(id)
+	last, err := from.newest(ctx)
+	if last == nil {
+		return ignoreMissing(err)
+	}
 	copied, err := to.newest(ctx)
 	if err != nil {
 		return err
 	}
-	if copied == nil {
-		return from.copyTo(ctx, to, 1)
+	next := uint64(1)
+	if copied != nil {
+		following, err := from.next(ctx, copied.block+1, last.block)
+		if following == nil {
+			return err
+		}
+		next = following.Sequence
 	}
-	original, err := from.get(ctx, copied.block)
-	if err != nil {
-		return err
-	}
-	if original != nil && bytes.Equal(original.Data, copied.Data) {
-		return from.copyTo(ctx, to, original.Sequence+1)
-	}
-	if err := to.removeBefore(ctx, copied.Sequence+1); err != nil {
-		return err
-	}
-	return from.copyTo(ctx, to, 1)
+	_, err = s.copy(ctx, id, from, to, next)
+	return err
 }
 
-// moveOut copies a log's seals to the dedicated stream that has just been created. If it is interrupted, the log's sealer or
-// link adds the remaining ones.
-func (s *SealStreams) moveOut(ctx context.Context, id geo.CommitLog) error {
-	return ignoreMissing(s.shared(id).copyTo(ctx, s.dedicated(id), 1))
+// copy copies the seals from a sequence on, while this broker leads the log. It returns the sequence at which to continue.
+func (s *SealStreams) copy(ctx context.Context, id geo.CommitLog, from, to sealStore, sequence uint64) (uint64, error) {
+	for {
+		seal, err := from.first(ctx, sequence)
+		if seal == nil {
+			return sequence, err
+		}
+		if !s.API.Leads(id.Stream()) {
+			return sequence, errMoveInterrupted
+		}
+		if err := to.put(ctx, seal.block, seal.Data); err != nil {
+			return sequence, fmt.Errorf("block %d: %w", seal.block, err)
+		}
+		sequence = seal.Sequence + 1
+	}
 }
 
 // OnlyShared reports whether a log has seals in the shared stream that 0.4.0 would not find.

@@ -55,6 +55,14 @@ type storedSeal struct {
 	block geo.Block
 }
 
+// equal reports whether two seals are the same, or both nil.
+func (s *storedSeal) equal(other *storedSeal) bool {
+	if s == nil || other == nil {
+		return s == other
+	}
+	return bytes.Equal(s.Data, other.Data)
+}
+
 // asSeal converts the result of a lookup. It returns nil if there is no such message.
 func asSeal(m *server.StoredMsg, err error) (*storedSeal, error) {
 	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
@@ -82,8 +90,8 @@ func (s sealStore) newest(ctx context.Context) (*storedSeal, error) {
 	return asSeal(s.api.NewestAt(ctx, s.stream, s.stored+"*"))
 }
 
-// from returns the first seal at or after a sequence, or nil.
-func (s sealStore) from(ctx context.Context, sequence uint64) (*storedSeal, error) {
+// first returns the first seal at or after a sequence, or nil.
+func (s sealStore) first(ctx context.Context, sequence uint64) (*storedSeal, error) {
 	return asSeal(s.api.NextAt(ctx, s.stream, s.stored+"*", sequence))
 }
 
@@ -111,7 +119,7 @@ func (s sealStore) search(ctx context.Context, first, last geo.Block) (found *st
 	}
 	for low, high := uint64(1), newest.Sequence; low <= high; {
 		middle := low + (high-low)/2
-		seal, err := s.from(ctx, middle)
+		seal, err := s.first(ctx, middle)
 		switch {
 		case err != nil:
 			return nil, err
@@ -181,7 +189,7 @@ func (s sealStore) removeBefore(ctx context.Context, sequence uint64) error {
 	if s.shared() {
 		request.Subject = s.stored + "*"
 		for range maxRemovals {
-			oldest, err := s.from(ctx, 1)
+			oldest, err := s.first(ctx, 1)
 			if oldest == nil || oldest.Sequence >= sequence {
 				return err
 			}
@@ -200,18 +208,4 @@ func (s sealStore) clear(ctx context.Context) error {
 		return err
 	}
 	return s.removeBefore(ctx, newest.Sequence+1)
-}
-
-// copyTo appends the seals from a sequence on to another store. Two concurrent copies are harmless.
-func (s sealStore) copyTo(ctx context.Context, to sealStore, sequence uint64) error {
-	for {
-		seal, err := s.from(ctx, sequence)
-		if seal == nil {
-			return err
-		}
-		if err := to.put(ctx, seal.block, seal.Data); err != nil {
-			return fmt.Errorf("block %d: %w", seal.block, err)
-		}
-		sequence = seal.Sequence + 1
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -26,6 +27,8 @@ type SealStreams struct {
 
 	// writing is held for a log while a seal is added or dropped, and while a migration completes.
 	writing jsapi.Locks
+	// movingOut has the logs whose dedicated stream this broker has created and not filled yet.
+	movingOut sync.Map
 	// names has the sorted names of all streams, as of the last round of the migration. It is nil if they are unknown.
 	names atomic.Pointer[[]string]
 }
@@ -68,10 +71,13 @@ func (s *SealStreams) locate(ctx context.Context, id geo.CommitLog, verify bool)
 		return s.shared(id), nil
 	}
 	_, err := s.API.Current(ctx, SealStream(id))
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		return s.shared(id), nil
+	switch {
+	case !jsapi.HasCode(err, jsapi.CodeStreamNotFound):
+		return s.dedicated(id), err
+	case s.API.Assigned(SealStream(id)): // it is being created or deleted
+		return s.dedicated(id), jsapi.ErrNotYet
 	}
-	return s.dedicated(id), err
+	return s.shared(id), nil
 }
 
 // absent reports whether the dedicated stream of a replicated log was not in the last listing, and nobody creates it.
@@ -92,25 +98,41 @@ func (s *SealStreams) Open(ctx context.Context, id geo.CommitLog, copies int, at
 }
 
 func (s *SealStreams) open(ctx context.Context, id geo.CommitLog, copies int, at *server.Placement) error {
-	sharing := !s.API.Standalone && copies > 1 && !s.Versions.Outdated()
-	if sharing && s.absent(SealStream(id)) {
+	if copies > 1 && s.Versions.Upgraded() && s.absent(SealStream(id)) {
 		return s.openShared(ctx)
 	}
 	want := s.dedicatedConfig(id, copies)
 	want.Placement = at
 	info, err := s.API.Seen(ctx, want.Name)
-	switch {
-	case err == nil:
+	if err == nil {
 		return s.update(ctx, &info.Config, &want)
-	case !jsapi.HasCode(err, jsapi.CodeStreamNotFound):
+	}
+	if !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return err
-	case sharing:
+	}
+	shares, err := s.shares(ctx, id, copies)
+	switch {
+	case err != nil:
+		return err
+	case shares:
 		return s.openShared(ctx)
 	}
-	if err := s.create(ctx, want); err != nil || s.API.Standalone {
-		return err
+	return s.create(ctx, want)
+}
+
+// shares reports whether a log that has no dedicated stream should use the shared one.
+func (s *SealStreams) shares(ctx context.Context, id geo.CommitLog, copies int) (bool, error) {
+	if s.API.Standalone {
+		return false, nil
 	}
-	return s.moveOut(ctx, id)
+	newest, err := s.shared(id).newest(ctx)
+	switch {
+	case jsapi.HasCode(err, jsapi.CodeStreamNotFound): // it cannot be created before all brokers have been seen
+		return copies > 1 && s.Versions.Upgraded(), nil
+	case newest != nil: // only the log's leader moves seals
+		return true, nil
+	}
+	return copies > 1 && !s.Versions.Outdated(), err
 }
 
 func (s *SealStreams) openShared(ctx context.Context) error {

@@ -89,7 +89,11 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	interval := roundInterval
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
+	var quietUntil time.Time
 	for all := true; ctx.Err() == nil; {
+		if all {
+			quietUntil = time.Now().Add(sys.UntilTick(quietInterval))
+		}
 		definitions, changed := c.Positions.Definitions()
 		_, decided := c.Regions.States()
 		w.notePresence(presence)
@@ -101,7 +105,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 			tick = nil
 			announced = presence // they concern the groups of other logs
 		case w.quiet():
-			tick = time.After(sys.UntilTick(quietInterval))
+			tick = time.After(time.Until(quietUntil))
 			announced = presence
 			written = w.log.written
 			w.watchdog.suspend()

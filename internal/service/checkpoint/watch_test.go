@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,4 +147,31 @@ func TestTailIgnoresOlderObservation(t *testing.T) {
 	if _, ok := tail.seen(time.Minute); ok {
 		t.Error("an observation survived the reset")
 	}
+}
+
+func TestIdleLeaderIsPolledAtItsNextWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var polls atomic.Int32
+		written := make(chan struct{})
+		log := WatchedLog{Tail: new(Tail), Written: func() <-chan struct{} { return written }}
+		log.Extent = func(context.Context) (geo.Extent, error) {
+			polls.Add(1)
+			return geo.Extent{}, nil
+		}
+		go WatchTails(t.Context(), WatchConfig{
+			Open:       func() []WatchedLog { return []WatchedLog{log} },
+			Checkpoint: func(string, geo.Offset, uint64) error { return nil },
+		})
+		expect := func(after time.Duration, want int32) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			if got := polls.Load(); got != want {
+				t.Fatalf("%d polls, want %d", got, want)
+			}
+		}
+		expect(4*clusterPollInterval, 1)
+		close(written)
+		expect(clusterPollInterval, 2)
+	})
 }

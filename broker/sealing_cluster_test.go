@@ -1,0 +1,225 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+	"geomq/internal/testkit"
+)
+
+// sealCluster is a cluster that migrates seals.
+type sealCluster struct {
+	*testing.T
+	node    *testNode
+	brokers []*Broker
+}
+
+func TestClusterSharesOneSealStream(t *testing.T) {
+	t.Parallel()
+	node, cfgs := &testNode{}, clusterConfigs(t)
+	for i := range cfgs {
+		cfgs[i].Catalog = node
+	}
+	brokers := openBrokers(t, cfgs)
+	run := func(name string, test func(sealCluster)) {
+		t.Run(name, func(t *testing.T) {
+			c := sealCluster{t, node, brokers}
+			c.setDowngrading(false)
+			test(c)
+		})
+	}
+	run("logs do not affect each other", sealCluster.checkIsolation)
+	run("seals survive a downgrade and an upgrade", sealCluster.checkMigration)
+	run("a backup has a stream for each log", sealCluster.checkBackup)
+	run("the stream of an earlier release is authoritative", sealCluster.checkUnpreparedDowngrade)
+}
+
+func (c sealCluster) must(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c sealCluster) setDowngrading(on bool) {
+	c.node.downgrading.Store(on)
+	for _, b := range c.brokers {
+		await(c.T, func() bool { return b.consumers.Upgraded() != on })
+	}
+}
+
+// open returns a new log with seals for the blocks.
+func (c sealCluster) open(name geo.LogName, blocks ...geo.Block) *CommitLog {
+	c.Helper()
+	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "eu-west"}
+	l, err := c.brokers[0].OpenReplica(deadline(c.T), ReplicaConfig{ID: id, Replicas: 3})
+	c.must(err)
+	l = atLeader(c.T, c.brokers, l)
+	for _, block := range blocks {
+		c.put(l, sealOf(block))
+	}
+	return l
+}
+
+func (c sealCluster) put(l *CommitLog, seal geo.Seal) {
+	c.Helper()
+	testkit.Await(c.T, time.Minute, func(ctx context.Context) error { return l.PutSeal(ctx, seal) })
+}
+
+// expect checks a log's seals at every broker.
+func (c sealCluster) expect(id geo.CommitLog, want ...geo.Seal) {
+	c.Helper()
+	for _, b := range c.brokers {
+		var got []geo.Seal
+		testkit.Await(c.T, time.Minute, func(ctx context.Context) error {
+			l, err := b.Lookup(ctx, id)
+			if err == nil {
+				got, err = l.Seals(ctx, 0, 1<<40)
+			}
+			return err
+		})
+		if !reflect.DeepEqual(got, want) {
+			c.Fatalf("%s has the seals %v at %s, want %v", id, got, b.Name(), want)
+		}
+	}
+}
+
+func (c sealCluster) awaitDedicated(id geo.CommitLog, want bool) {
+	c.Helper()
+	for _, b := range c.brokers {
+		testkit.Await(c.T, time.Minute, func(context.Context) error {
+			if b.api.Assigned(storage.SealStream(id)) != want {
+				return fmt.Errorf("%s has a dedicated stream at %s: %t", id, b.Name(), !want)
+			}
+			return nil
+		})
+	}
+}
+
+func (c sealCluster) checkIsolation() {
+	ctx := deadline(c.T)
+	a, b := c.open("A"), c.open("B")
+	for _, block := range []geo.Block{0, 1, 2, 5000} {
+		c.put(b, sealOf(block))
+		c.put(a, sealOf(block))
+	}
+	if c.brokers[0].api.Assigned(storage.SealStream(a.id)) {
+		c.Error("a new log has a dedicated stream")
+	}
+	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, ErrSealed) {
+		c.Errorf("a different seal: %v, want ErrSealed", err)
+	}
+	c.must(a.TrimSeals(ctx, geo.BlockSize+1))
+	c.must(a.DropSeals(ctx, 3*geo.BlockSize))
+	c.expect(a.id, sealOf(1), sealOf(2))
+	c.must(c.brokers[0].Remove(ctx, a.id))
+	c.expect(c.open("A").id)
+
+	var many []geo.Block // too many to remove individually
+	for block := range geo.Block(300) {
+		many = append(many, block)
+	}
+	large := c.open("LARGE", many...)
+	c.must(large.TrimSeals(deadline(c.T), 299*geo.BlockSize+1))
+	c.expect(large.id, sealOf(299))
+	c.expect(b.id, sealOf(0), sealOf(1), sealOf(2), sealOf(5000))
+}
+
+func (c sealCluster) checkMigration() {
+	l := c.open("MOVES", 3, 4, 900)
+	c.setDowngrading(true)
+	await(c.T, func() bool {
+		shared, err := l.broker.seals.OnlyShared(deadline(c.T), l.id)
+		return err == nil && !shared
+	})
+	c.put(l, sealOf(901))
+	// This is how 0.4.0 reads a seal.
+	_, err := l.broker.api.NewestAt(deadline(c.T), "GEOMQ-SEALS-MOVES@eu-west", "geomq.seal.3")
+	c.must(err)
+	c.expect(l.id, sealOf(3), sealOf(4), sealOf(900), sealOf(901))
+
+	c.setDowngrading(false)
+	want := []geo.Seal{sealOf(3), sealOf(4), sealOf(900), sealOf(901)}
+	await(c.T, func() bool { // seals are added throughout the move
+		want = append(want, sealOf(want[len(want)-1].Block+1))
+		c.put(l, want[len(want)-1])
+		return !l.broker.api.Assigned(storage.SealStream(l.id))
+	})
+	c.expect(l.id, want...)
+}
+
+func (c sealCluster) checkBackup() {
+	ctx := deadline(c.T)
+	l := c.open("SAVED", 2, 3, 700)
+	archives := c.brokers[1].Archives()
+	var all []saved.Stream
+	testkit.Await(c.T, time.Minute, func(ctx context.Context) (err error) {
+		all, err = archives.Streams(ctx)
+		return err
+	})
+	has := func(name string) bool {
+		return slices.ContainsFunc(all, func(s saved.Stream) bool { return s.Name == name })
+	}
+	if has(jsapi.SharedSeals) || !has(storage.SealStream(l.id)) {
+		c.Fatalf("the backup has the streams %v", all)
+	}
+	stream, err := archives.Stream(ctx, "", storage.SealStream(l.id))
+	c.must(err)
+	if stream.Range().Len()-stream.Gaps.Len() != 3 {
+		c.Errorf("three seals have the sequences %v without %v", stream.Range(), stream.Gaps)
+	}
+
+	single := sealCluster{T: c.T, brokers: openBrokers(c.T, []Config{testConfig(c.T, "us-east")})}
+	c.must(single.brokers[0].Archives().Restore(ctx, stream, func(yield func(*entry.Entry, error) bool) {
+		err := archives.Messages(ctx, "", stream.Name, stream.Range(), func(e *entry.Entry) error {
+			yield(e, nil)
+			return nil
+		})
+		if err != nil {
+			yield(nil, err)
+		}
+	}))
+	restored, err := single.brokers[0].OpenReplica(ctx, ReplicaConfig{ID: l.id})
+	c.must(err)
+	single.put(restored, sealOf(701))
+	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))
+}
+
+// A broker of 0.4.0 creates an empty stream for a log, and may then seal a block differently, after a recovery.
+func (c sealCluster) checkUnpreparedDowngrade() {
+	ctx := deadline(c.T)
+	l := c.open("OLD", 0, 1)
+	for _, b := range c.brokers {
+		b.stopMigration()
+	}
+	shared, err := l.broker.api.StreamInfo(ctx, jsapi.SharedSeals)
+	c.must(err)
+	cfg := shared.Config
+	cfg.Name = storage.SealStream(l.id)
+	cfg.Subjects = []string{"geomq.seal." + l.broker.token(cfg.Name) + ".>"}
+	cfg.SubjectTransform.Source = cfg.Subjects[0]
+	c.must(jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
+	c.awaitDedicated(l.id, true)
+	c.expect(l.id)
+	if err := l.PutSeal(ctx, sealOf(2)); err == nil {
+		c.Fatal("a writer has continued after the seals that are now missing")
+	}
+	c.put(l, sealOf(0, 7))
+	c.put(l, sealOf(1))
+
+	for _, b := range c.brokers {
+		b.stopMigration = b.seals.StartMigration(ctx)
+	}
+	c.awaitDedicated(l.id, false)
+	c.expect(l.id, sealOf(0, 7), sealOf(1))
+}
