@@ -26,7 +26,7 @@ const (
 	minGrowth, defaultGrowth, maxGrowth = 50, 100, 400
 	// maxHeadroom bounds the growth in bytes when it exceeds defaultGrowth.
 	maxHeadroom = 64 << 20
-	// idleAfter is the time without a collection after which the node counts as idle. It is longer than the store's
+	// idleAfter is the time without frequent collections after which the node counts as idle. It is longer than the store's
 	// block cache expiry.
 	idleAfter = 20 * time.Second
 )
@@ -100,8 +100,9 @@ func (p *pacer) collected() {
 		return // collections forced by releaseMemory do not indicate load
 	}
 	p.seen = collections
-	// A node that stays idle also collects from time to time. It has nothing more to release, and would triple that cost.
-	if time.Since(p.last) < p.idleAfter || live > p.live+p.live/4 {
+	// An idle node with hundreds of logs also collects, about every ten seconds. That must neither postpone a release
+	// nor cause another.
+	if time.Since(p.last) < idleGCInterval/2 || live > p.live+p.live/4 {
 		p.idle.Reset(p.idleAfter)
 	}
 	p.live = live

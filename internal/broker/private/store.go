@@ -66,6 +66,7 @@ func OpenStore(store server.StreamStore) (*Store, error) {
 
 // blockLayout caches the result of checkBlockLayout.
 var blockLayout struct {
+	template *block // of an unused block, for the offsets of its fields
 	sync.Once
 	err error
 }
@@ -80,7 +81,7 @@ func checkBlockLayout(store reflect.Type) error {
 		if fmt.Sprint(blocks.Type, numbers.Type) != "[]*server.msgBlock map[uint32]*server.msgBlock" || subjects.Type == nil || !isSubjectIndex(subjects.Type) {
 			return
 		}
-		_, blockLayout.err = blockOf(reflect.New(blocks.Type.Elem().Elem()))
+		blockLayout.template, blockLayout.err = blockOf(reflect.New(blocks.Type.Elem().Elem()))
 	})
 	return blockLayout.err
 }
@@ -89,6 +90,7 @@ func checkBlockLayout(store reflect.Type) error {
 type block struct {
 	at     unsafe.Pointer
 	number uint32
+	index  *uint32 // the address of number; set only in blockLayout.template
 
 	mu          *sync.RWMutex // guards the fields below
 	first, last *messageID
@@ -109,8 +111,7 @@ type messageID struct {
 
 func blockOf(v reflect.Value) (*block, error) {
 	b, parts := &block{at: v.UnsafePointer()}, v.Elem()
-	var number *uint32
-	err := errors.Join(fieldPtr(parts, "index", &number), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
+	err := errors.Join(fieldPtr(parts, "index", &b.index), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
 		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed),
 		fieldPtr(parts, "fss", &b.subjects), fieldPtr(parts, "mfd", &b.file),
 		fieldPtr(parts, "needSync", &b.unsynced), fieldPtr(parts, "cmp", &b.compression))
@@ -121,7 +122,6 @@ func blockOf(v reflect.Value) (*block, error) {
 		}
 		*id = (*messageID)(f.Addr().UnsafePointer())
 	}
-	b.number = *number
 	return b, nil
 }
 
@@ -136,8 +136,19 @@ func (id *messageID) set(seq uint64, time int64) {
 func (s *Store) block(i int) *block { return s.blockAt((*s.blocks)[i]) }
 
 func (s *Store) blockAt(at unsafe.Pointer) *block {
-	b, _ := blockOf(reflect.NewAt(s.blockType, at)) // OpenStore has checked the layout
-	return b
+	t := blockLayout.template // OpenStore has checked the layout
+	return &block{
+		at: at, number: *sameField(t.index, at), mu: sameField(t.mu, at), first: sameField(t.first, at), last: sameField(t.last, at),
+		messages: sameField(t.messages, at), bytes: sameField(t.bytes, at), deleted: sameField(t.deleted, at),
+		closed: sameField(t.closed, at), unsynced: sameField(t.unsynced, at), compression: sameField(t.compression, at),
+		file: sameField(t.file, at), subjects: sameField(t.subjects, at),
+	}
+}
+
+// sameField returns the field of another block that corresponds to a field of the template.
+func sameField[T any](field *T, other unsafe.Pointer) *T {
+	offset := uintptr(unsafe.Pointer(field)) - uintptr(blockLayout.template.at)
+	return (*T)(unsafe.Add(other, offset))
 }
 
 // search returns the index of the first block that ends at or after seq. The caller must hold s.mu.

@@ -14,7 +14,6 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/logs"
 )
 
 // Problems returns the groups that are stuck on this node, have lost messages to retention or damage in this
@@ -103,10 +102,6 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 	for _, wait := range g.Backoff {
 		shown.BackoffSeconds = append(shown.BackoffSeconds, wait.Seconds())
 	}
-	on := map[string]*logs.Log{}
-	for _, l := range c.Workers.Logs() {
-		on[l.ID.Stream()] = l
-	}
 	table, _ := c.Regions.States()
 	silent := c.Regions.Silent()
 	absent := func(r geo.Region) bool {
@@ -125,13 +120,15 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 		case !s.Current || s.Life < g.Start(s.Part).Life:
 			part.LeftUnknown = fmt.Sprintf("%s has not reported it yet", worker)
 		}
-		if d := on[log]; d != nil && (own == "" || own == string(c.Config.Region)) {
+		id, _ := geo.ParseCommitLog(log) // an invalid name matches no log
+		d := c.Workers.Find(id)
+		if d != nil && (own == "" || own == string(c.Config.Region)) {
 			c.of(d).annotate(g.Name, &part)
 		}
-		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
+		if d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
 			continue // no retries are waiting
 		}
-		if d := on[log]; d != nil && part.Left > 0 {
+		if d != nil && part.Left > 0 {
 			part.LagSeconds = c.of(d).age(ctx, cmp.Or(c.Dead.Logs.Retries(&d.Config, g), g), s.Part, part.Floor).Seconds()
 		}
 		shown.Parts = append(shown.Parts, part)

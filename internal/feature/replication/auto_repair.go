@@ -121,6 +121,8 @@ func (a *autoRepair) done(ctx context.Context) bool {
 	case errors.Is(err, errOriginUnknown):
 		a.releaseLink() // whatever the link appends would be copied again
 		return false
+	case err != nil && ctx.Err() != nil:
+		return false
 	case err != nil:
 		a.report("can't be looked at", fmt.Sprintf("cannot determine which offsets are missing: %v", err))
 		return false
