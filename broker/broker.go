@@ -15,6 +15,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/backpressure"
 	"geomq/internal/broker/blocks"
 	"geomq/internal/broker/cluster"
 	"geomq/internal/broker/consumers"
@@ -48,6 +49,7 @@ type Broker struct {
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
 	blocks  *blocks.Manager
+	memory  *backpressure.Controller
 
 	seals         *storage.SealStreams // set when the first server starts
 	stopMigration func()               // nil unless seals are migrated
@@ -93,6 +95,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
+	b.memory = backpressure.New(backpressure.Config{
+		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
+	})
 	b.consumers = newConsumers(ctx, b)
 	b.infos.Cursors = b.consumers.Count
 	b.engine = embedded.New(b.embedded())
@@ -139,6 +144,9 @@ func (b *Broker) embedded() embedded.Config {
 		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
 			return err
 		}
+		if b.cfg.Memory != nil {
+			opts.JetStreamMaxCatchup = min(b.cfg.Memory.Publishes()/2, 64<<20) // at most the server's default
+		}
 		if b.logins != nil {
 			b.logins.Before(opts)
 		}
@@ -166,6 +174,9 @@ func (b *Broker) start(ctx context.Context) error {
 	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
+	}
+	if err := b.memory.Start(ctx, b.api.System); err != nil {
+		return fmt.Errorf("%w: apply the memory budget: %w", ErrStart, err)
 	}
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
@@ -340,6 +351,7 @@ func (b *Broker) Close() error {
 		b.reports.Close()
 		b.blocks.Close()
 		b.engine.End()
+		b.memory.Close()
 		b.gate.Close()
 		b.engine.Close()
 		b.lock.Close()

@@ -8,6 +8,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/base/membudget"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/streams"
 )
@@ -55,6 +56,8 @@ type Config struct {
 	MaxPayload int64
 	// MaxStore bounds the JetStream store, in bytes; 0 is no limit.
 	MaxStore int64
+	// Memory, if not nil, bounds the buffers for publishes and deliveries.
+	Memory *membudget.Budget
 	// SyncAlways syncs every entry to disk before it is acknowledged. A standalone server exempts the logs for which
 	// Lazy, if not nil, returns true.
 	SyncAlways bool

@@ -34,7 +34,7 @@ type (
 func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
-		Consumers: b.consumers,
+		Consumers: b.consumers, Memory: b.memory,
 	})
 }
 
@@ -42,6 +42,7 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	reports := cluster.CursorReports{Reports: b.reports}
 	cfg := consumers.ManagerConfig{Cluster: reports, Config: cursors.Config{
 		Name: b.cfg.Name, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload), Server: b.server, Damage: b.blocks, Log: b.cfg.Log,
+		Memory:     b.memory,
 		Token:      access.Token(b.cfg.Secret, jsapi.CursorsStream),
 		CheckInbox: func(subject string) error { return b.virtual.CheckInbox(subject) },
 	}}

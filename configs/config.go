@@ -37,6 +37,7 @@ type Config struct {
 	RocketMQ  RocketMQ
 	Link      Link
 	Disk      Disk
+	Memory    Memory
 	Scrub     Scrub
 	Failover  Failover
 	Own       Own
@@ -204,6 +205,12 @@ type Disk struct {
 	StopReplicas int
 	// FenceOrigins is the threshold at which producers are rejected.
 	FenceOrigins int
+}
+
+// Memory configures the memory budget of a node.
+type Memory struct {
+	// Limit is the budget, unless the cgroup or GOMEMLIMIT has a lower limit. Zero sets none.
+	Limit Bytes
 }
 
 // Scrub configures background verification of sealed entries.

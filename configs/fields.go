@@ -35,6 +35,7 @@ func (c *Config) fields() section {
 		{"rocketmq", c.RocketMQ.fields(), "", ""},
 		{"link", c.Link.fields(), "", ""},
 		{"disk", c.Disk.fields(), "", ""},
+		{"memory", c.Memory.fields(), "", ""},
 		{"scrub", c.Scrub.fields(), "", ""},
 		{"failover", c.Failover.fields(), "", ""},
 		{"own", c.Own.fields(), "", ""},
@@ -123,6 +124,12 @@ func (d *Disk) fields() section {
 	}
 }
 
+func (m *Memory) fields() section {
+	return section{
+		{"limit", sizeOf(&m.Limit), "", "The node's memory budget; 0 sets none. A lower limit of the cgroup or in GOMEMLIMIT takes precedence."},
+	}
+}
+
 func (s *Scrub) fields() section {
 	return section{
 		{"rate", sizeOf(&s.Rate), "", "Bytes per second that are verified against their seals in the background; 0 disables it."},
@@ -148,7 +155,7 @@ func (o *Own) fields() section {
 
 func (l *Link) fields() section {
 	return section{
-		{"credit", sizeOf(&l.Credit), "", "Bytes that a link may have in flight and in memory, 1MiB to 1GiB. The default grows up to threefold on high-latency paths."},
+		{"credit", sizeOf(&l.Credit), "", "Bytes that a link may have in flight and in memory, 1MiB to 1GiB. The default shrinks to fit a memory budget, and grows up to 48MiB on high-latency paths."},
 		{"frame", sizeOf(&l.Frame), "", "Uncompressed size of a frame, 64KiB to 256KiB."},
 		{"compression", linkCompression{l}, "zstd", "zstd, s2 or none. If it is not set, a link that is short of CPU time catches up with s2."},
 		{"host_congestion", optionalFlagOf(&l.HostCongestion), "false", "Keep the host's TCP congestion control for new link connections, instead of selecting BBR."},

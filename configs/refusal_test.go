@@ -179,6 +179,7 @@ var refusals = []struct {
 	{"open_wait too long", good + "broker: {open_wait: 2h}\n", "broker.open_wait", 3, "allowed values are 0s to 1h", true},
 	{"more than half the disk free", good + "disk: {stop_replicas: 51}\n", "disk.stop_replicas", 3, "allowed values are 1 to 50", true},
 	{"origins fenced before replicas stop", good + "disk: {fence_origins: 10}\n", "disk.fence_origins", 3, "not below disk.stop_replicas (10)", true},
+	{"a negative memory limit", good + "memory: {limit: -1}\n", "memory.limit", 3, "negative", true},
 	{"a negative scrub rate", good + "scrub: {rate: -1}\n", "scrub.rate", 3, "negative", true},
 	{"heartbeat too often", good + "link: {heartbeat: 99ms}\n", "link.heartbeat", 3, "allowed values are 100ms to 10s", true},
 	{"heartbeat too seldom", good + "link: {heartbeat: 11s}\n", "link.heartbeat", 3, "allowed values are 100ms to 10s", true},

@@ -61,6 +61,9 @@ func (c *Config) Validate() Problems {
 	if c.Status.Tolerance != 0 {
 		checkRange(&ps, "status.tolerance", Duration(c.Status.Tolerance), Duration(minTolerance), Duration(time.Hour))
 	}
+	if c.Memory.Limit < 0 {
+		ps.add("memory.limit", "%v is negative; 0 sets no limit", c.Memory.Limit)
+	}
 	if c.Scrub.Rate < 0 {
 		ps.add("scrub.rate", "%v is negative; 0 disables scrubbing", c.Scrub.Rate)
 	}

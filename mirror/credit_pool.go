@@ -10,9 +10,8 @@ const (
 	// creditRoundTrips is how many round trips a credit window should cover: one for the data, one until the source
 	// learns of new credit, and the rest for entries waiting to be written.
 	creditRoundTrips = 4
-	// maxCreditFactor limits a link's bytes in flight to this multiple of its configured credit. Brokers disconnect a
-	// client that has 64 MiB pending.
-	maxCreditFactor = 3
+	// maxPooledCredit is the credit up to which a link borrows. Brokers disconnect a client that has 64 MiB pending.
+	maxPooledCredit = 48 << 20
 )
 
 // CreditPool is a pool of credit that the links of a node share in addition to their own. A link borrows from it while it

@@ -190,7 +190,7 @@ func (s *Sink) waitsForPath() bool {
 func (s *Sink) wants(rate float64) uint64 {
 	credit := s.cfg.Credit
 	if s.state == sinkStreaming && s.allowed.PerSec == 0 {
-		credit = max(credit, min(uint64(creditRoundTrips*rate*s.cfg.RoundTrip.Seconds()), s.backlog(), maxCreditFactor*credit))
+		credit = max(credit, min(uint64(creditRoundTrips*rate*s.cfg.RoundTrip.Seconds()), s.backlog(), maxPooledCredit))
 	}
 	return max(credit, s.granted-min(s.freed, s.granted)) - s.cfg.Credit
 }

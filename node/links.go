@@ -76,7 +76,7 @@ func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkCon
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
 	cfg := mirror.LinkConfig{
 		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.replicas.Tuning.Dialer(id), Replicas: n.shared.Store,
-		MaxEntry: n.shared.MaxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
+		MaxEntry: n.shared.MaxEntry(), Credit: uint64(n.shared.Memory.LinkCredit(n.config())), Frame: int(link.Frame), Codec: codec,
 		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
 	if !id.Control() { // control logs are small, and the other logs depend on them

@@ -202,6 +202,9 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n.failures = sys.NewFailureMonitor(n.log, statusNode{n}.explains)
 	n.initial = n.config()
 	n.shared = n.newShared()
+	if n.shared.Memory, err = planMemory(cfg, n.log); err != nil {
+		return nil, err
+	}
 	n.confirmations = confirmations.New(&n.shared)
 	return n, nil
 }

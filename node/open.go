@@ -86,6 +86,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.logs.SomeFlushed()
 	cfg.Groups = assigned
+	cfg.Memory = n.shared.Memory.Budget
 	n.linkSockets.WantsBBR = n.wantsBBR
 	if len(keys) > 0 || n.cfg.Insecure { // otherwise the node listens only on loopback
 		cfg.LinkConnected = n.linkSockets.Add
@@ -229,6 +230,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		Profiles: profiles.Handler,
 		Latency:  func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
+	adminConfig.Collectors = append(adminConfig.Collectors, n.shared.Memory.Collectors()...)
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status
 	}

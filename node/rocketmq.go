@@ -27,6 +27,7 @@ func newRocketMQ(n *Node) (*rocketmq.Server, error) {
 		return nil, nil
 	}
 	cfg := rocketmq.Config{Listen: n.cfg.Listen.RocketMQ, Advertise: n.cfg.Advertise.RocketMQ, OptionalTLS: n.cfg.TLS.Optional, Node: rocketMQNode{n}, Commits: n.commits, Log: n.log}
+	cfg.Memory = n.shared.Memory.Budget
 	cfg.Admin = rocketMQAdmin{n}
 	if n.credentials.Identity != nil { // access keys replace client certificates, which not all clients can present
 		cfg.TLS = n.credentials.Server(certs.ClientPolicy(n.cfg.TLS.Verify && len(n.cfg.RocketMQ.AccessKeys) == 0))

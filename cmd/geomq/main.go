@@ -5,10 +5,12 @@ import (
 	"os"
 
 	"geomq/internal/base/gcpacer"
+	"geomq/internal/base/membudget"
 )
 
 func main() {
 	gcpacer.Start()
+	gcpacer.Limit(membudget.Detect(0))
 	stderr := duplicateStderr()
 	a := newApp()
 	a.err.Writer = stderr

@@ -5,12 +5,15 @@ import (
 	"log/slog"
 
 	"geomq/configs"
+	"geomq/internal/base/gcpacer"
+	"geomq/internal/base/membudget"
 	"geomq/internal/tool/dev"
 	"geomq/node"
 )
 
 // serveNode is the serveFunc that runs a real node.
 func serveNode(ctx context.Context, version string, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger, ready func(nats, admin string)) error {
+	gcpacer.Limit(membudget.Detect(int64(cfg.Memory.Limit)))
 	return node.Run(ctx, cfg, node.Options{Version: version, Log: log}, func(ctx context.Context, n *node.Node) {
 		for up := n.Ready(); ; {
 			select {

@@ -26,6 +26,7 @@ import (
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
+	"geomq/internal/service/memory"
 	"geomq/internal/service/peers"
 	"geomq/mirror"
 )
@@ -50,6 +51,7 @@ type Shared struct {
 	ControlLog ControlLog
 	Features   *lifecycle.Registry // consulted by operations
 	Disk       *diskspace.Monitor
+	Memory     memory.Plan
 	Stall      *diskstall.Detector
 	Gossip     *peers.Gossip // unusable in constructors, because gossip starts last
 	Peers      *peers.Peers

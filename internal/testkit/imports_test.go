@@ -47,6 +47,7 @@ const private = "geomq/internal/broker/private"
 var privateUsers = []string{
 	"geomq/internal/broker/datadir",           // files of a stopped server
 	"geomq/internal/broker/access",            // the connection of a rejected client
+	"geomq/internal/broker/backpressure",      // the buffers of connections and queues
 	"geomq/internal/broker/blocks",            // block files
 	"geomq/internal/broker/cluster",           // Raft groups
 	"geomq/internal/broker/consumers",         // consumers

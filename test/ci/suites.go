@@ -148,6 +148,7 @@ func fullSuites(all testSet) []*suite {
 		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, all.tagged("damage,slow")),
 		isolated(suite{name: "volumes", workers: 1, build: []string{"-tags=slow,volumes"}, timeout: 30 * time.Minute},
 			all.tagged("slow,volumes")),
+		isolated(suite{name: "memory", workers: 1, build: []string{"-tags=slow,memory"}, timeout: 45 * time.Minute}, all.tagged("memory,slow")),
 		isolated(suite{name: "wan", workers: 2, build: []string{"-tags=slow,wan"}, timeout: 30 * time.Minute}, all.tagged("slow,wan")),
 		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, all.tagged("planned,slow")),
 		// Some tests run twenty subtests at once on one deployment, whose instrumented brokers then miss deadlines.

@@ -23,6 +23,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/base/membudget"
+	"geomq/internal/service/memory"
 	"geomq/mirror/verify"
 )
 
@@ -99,7 +101,9 @@ func servedMetrics(t *testing.T) []string {
 	t.Helper()
 	latency := admin.NewPublishLatency()
 	latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
-	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: []prometheus.Collector{latency}, Log: slog.New(slog.DiscardHandler)})
+	collectors := []prometheus.Collector{latency}
+	collectors = append(collectors, memory.Plan{Budget: membudget.New(1 << 30)}.Collectors()...)
+	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -96,6 +96,7 @@ storage:
   size: 100Gi               # per broker
   class: ""                 # the cluster's default if empty
 
+# A memory limit is also the node's budget: near it, the node slows producers and deliveries.
 resources:
   requests: {cpu: "1", memory: 2Gi}
 

@@ -51,6 +51,9 @@ const (
 	ProblemConfiguration ProblemKind = "configuration"
 )
 
+// ProblemMemory is a memory budget that is too small, or that affects clients.
+const ProblemMemory ProblemKind = "memory"
+
 // ProblemRisk is a region with old unreplicated entries. Only CriticalProblems returns it, because the region's assessment has
 // the same information.
 const ProblemRisk ProblemKind = "risk"

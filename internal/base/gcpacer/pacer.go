@@ -12,6 +12,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"geomq/internal/base/membudget"
 )
 
 const (
@@ -52,6 +54,20 @@ func Start() {
 	if os.Getenv("GOGC") == "" {
 		newPacer(shrinkAfter, idleAfter)
 	}
+}
+
+// Limit makes the collector keep the process within a memory limit, if there is one. That also bounds the store's block
+// caches, which each collection drops.
+func Limit(limit membudget.Limit) {
+	if limit.Bytes > 0 && limit.Source != membudget.FromRuntime { // GOMEMLIMIT keeps its usual meaning
+		debug.SetMemoryLimit(min(heapLimit(limit.Bytes), debug.SetMemoryLimit(-1)))
+	}
+}
+
+// heapLimit leaves room for the program's code, for socket buffers, and for allocations during a collection.
+func heapLimit(limit int64) int64 {
+	reserve := max(min(limit*3/8, 192<<20), limit/8)
+	return limit - reserve
 }
 
 // pacer adjusts the GC percentage after each collection, and when there has been none for a while.

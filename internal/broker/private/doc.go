@@ -32,6 +32,8 @@
 //	message IDs for deduplication       ids.go          TestServerFunctionSignatures, TestServerMessageIDLayout
 //	the subscribers of a subject        listeners.go    TestServerSublistLayout
 //	subscriptions of connections        subscribers.go  TestSubscribersExcludeStreams
+//	connections' backlogs and sockets   connections.go  backpressure.TestOnlyProducersAreSlowedUntilPeerPressureExpires
+//	queued bytes, pacing consumers      queues.go       backpressure.TestJetStreamConsumerWaitsForMemory
 //	removing imports                    imports.go      TestServerFunctionSignatures
 //	the CAs of new routes               routes.go       TestServerFunctionSignatures, chaos.TestSlowCAReplacement
 //	delivering messages to clients      sender.go       TestServerFunctionSignatures

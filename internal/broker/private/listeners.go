@@ -75,8 +75,13 @@ func (l *Listeners) At(subject []byte, prefix string) bool {
 // Connections returns the IDs of the connections that have subscribed to an inbox: to the subject itself, or with a
 // wildcard for its last token. Wider subscriptions only observe it.
 func (l *Listeners) Connections(inbox string) (ids []uint64) {
+	l.eachClient(inbox, func(client unsafe.Pointer) { ids = append(ids, *(*uint64)(unsafe.Add(client, l.id))) })
+	return ids
+}
+
+func (l *Listeners) eachClient(inbox string, visit func(client unsafe.Pointer)) {
 	if l.all == nil {
-		return nil
+		return
 	}
 	parent := inbox[:strings.LastIndexByte(inbox, '.')+1]
 	add := func(subscriptions []unsafe.Pointer) {
@@ -84,7 +89,7 @@ func (l *Listeners) Connections(inbox string) (ids []uint64) {
 			rest, below := bytes.CutPrefix(*(*[]byte)(unsafe.Add(one, l.listed)), []byte(parent))
 			client := *(*unsafe.Pointer)(unsafe.Add(one, l.client))
 			if below && string(rest) != ">" && client != nil {
-				ids = append(ids, *(*uint64)(unsafe.Add(client, l.id)))
+				visit(client)
 			}
 		}
 	}
@@ -93,7 +98,6 @@ func (l *Listeners) Connections(inbox string) (ids []uint64) {
 	for _, queue := range *(*[][]unsafe.Pointer)(unsafe.Add(match, l.queued)) {
 		add(queue)
 	}
-	return ids
 }
 
 // Exactly reports whether there is a subscription to exactly this subject, in this queue group if one is given. JetStream

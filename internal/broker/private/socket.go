@@ -16,12 +16,17 @@ func SocketOf(client server.ClientAuthentication) (*net.TCPConn, error) {
 		return nil, err
 	}
 	conn, _ := field.Interface().(net.Conn)
+	return tcpOf(conn), nil
+}
+
+// tcpOf returns the TCP connection below conn, or nil.
+func tcpOf(conn net.Conn) *net.TCPConn {
 	for {
 		switch c := conn.(type) {
 		case nil:
-			return nil, nil
+			return nil
 		case *net.TCPConn:
-			return c, nil
+			return c
 		case *tls.Conn:
 			conn = c.NetConn()
 		default: // with optional TLS, the server wraps the connection to replay its first bytes

@@ -10,6 +10,7 @@ import (
 	"geomq/geo/states"
 	"geomq/geo/users"
 	"geomq/internal/base/schedule"
+	"geomq/internal/broker/datadir"
 )
 
 // Account returns the name of a team's account, which is also the directory of its streams.
@@ -60,6 +61,16 @@ func (r rights) rewrite(info *server.ConsumerInfo) bool {
 func (r rights) inbox() string { return inboxes + r.Name + "." }
 
 const inboxes = "geomq.to."
+
+// Locate returns the account and the subject at which an inbox of the logs' account is subscribed.
+func Locate(inbox string) (account, subject string) {
+	rest, ofTeam := strings.CutPrefix(inbox, inboxes)
+	if !ofTeam {
+		return datadir.AppAccount, inbox
+	}
+	team, subject, _ := strings.Cut(rest, ".")
+	return Account(team), subject
+}
 
 // outbox returns the prefix in the logs' account below which the team's $JS messages arrive.
 func (r rights) outbox() string { return outboxes + r.Name + "." }

@@ -7,6 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/backpressure"
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/sequence"
@@ -176,5 +177,6 @@ type Config struct {
 	API        *jsapi.Client
 	Broker     Broker
 	Catalog    Catalog
+	Memory     *backpressure.Controller
 	Log        *slog.Logger
 }

@@ -77,7 +77,7 @@ func (s *session) oldest() (oldest *source) {
 // false if no client is left.
 func (s *session) deliver(src *source, m *message) bool {
 	for len(s.waiting) > 0 && !s.paused() {
-		r := s.waiting[0]
+		r := s.nextRequest(src)
 		if !s.sender.HasInterest(r.inbox) {
 			s.finish(r, "")
 			continue
@@ -92,6 +92,7 @@ func (s *session) deliver(src *source, m *message) bool {
 			s.finish(r, statusTooLarge)
 			continue
 		}
+		r.to.Sending(len(m.body))
 		s.transmit(r, src, m, reply, size)
 		s.delivered++
 		if s.merges() {

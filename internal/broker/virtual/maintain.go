@@ -302,6 +302,7 @@ func (s *session) openSource(src *source, consumer string) {
 }
 
 func (s *session) closeSource(src *source) {
+	src.releaseMemory()
 	for _, unsubscribe := range src.subscriptions {
 		unsubscribe()
 	}

@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo/group"
 	"geomq/internal/base/cancelpull"
+	"geomq/internal/broker/backpressure"
 )
 
 // Statuses that JetStream sends to consumers.
@@ -48,7 +49,8 @@ type request struct {
 	expires, heartbeatAt time.Time
 	// messages and bytes remain to be delivered; bytes applies only with options.MaxBytes.
 	messages, bytes int
-	fetch           *fetch // nil for other requests
+	to              backpressure.Destination // set when it is first needed
+	fetch           *fetch                   // nil for other requests
 	// acceptsPacks is set if the client has asked for packs. pack has the deliveries that are not sent yet, or is nil.
 	acceptsPacks bool
 	pack         *pack

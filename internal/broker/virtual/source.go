@@ -43,7 +43,7 @@ type source struct {
 	subscriptions    []func() // each ends one subscription
 
 	ready    bool   // the consumer probably has a message
-	oversize bool   // its next message exceeds maxBatchBytes
+	oversize bool   // its next message probably exceeds batchBytes
 	pending  uint64 // its backlog at the last delivery
 	received uint64 // consumer sequence of the last delivery
 	queue    []*message
@@ -57,6 +57,10 @@ type source struct {
 	// snapshot is the number of initial deliveries of last_per_subject. JetStream drops such a message if it exceeds
 	// a request's byte limit, so there must be no probe and no limit until all have arrived.
 	snapshot uint64
+
+	// batchBytes is the limit of the last pull.
+	batchBytes int
+	reserved   reservation
 
 	// watch is a probe that waits, check a probe that returns at once, and pull a request for messages.
 	watch, check, pull call
@@ -161,11 +165,10 @@ func (s *session) inspect(src *source) {
 
 // sendPull requests messages. clientBytes is what the clients accept in total, or 0.
 func (s *session) sendPull(src *source, messages, clientBytes int, now time.Time) {
-	request := server.JSApiConsumerGetNextRequest{Batch: min(messages, maxBatch), MaxBytes: maxBatchBytes, NoWait: true, Expires: pullExpiry}
-	clientLimit := clientBytes > 0 && (clientBytes <= maxBatchBytes || src.oversize)
+	request := server.JSApiConsumerGetNextRequest{Batch: min(messages, maxBatch), MaxBytes: src.batchBytes, NoWait: true, Expires: pullExpiry}
+	clientLimit := clientBytes > 0 && (clientBytes <= src.batchBytes || src.oversize)
 	if src.oversize {
 		request.Batch, request.MaxBytes = 1, 0
-		src.oversize = false
 	}
 	if clientLimit {
 		request.MaxBytes = clientBytes
@@ -224,6 +227,7 @@ func (src *source) countDelivery(size int) (done bool) {
 	}
 	*c = call{}
 	src.ready = src.pending > 0
+	src.oversize = size > src.batchBytes
 	return true
 }
 
@@ -244,7 +248,10 @@ func (s *session) receiveStatus(src *source, m *wire.Msg) {
 	switch {
 	case !ended.active(): // the call was complete, or had timed out
 	case code == 409 && strings.HasSuffix(description, "Exceeds MaxBytes"):
-		src.ready, src.oversize = true, isPull && !ended.received && !ended.clientLimit
+		src.ready = true
+		if isPull {
+			src.oversize = !ended.received && !ended.clientLimit
+		}
 		if ended.clientLimit && len(s.waiting) > 0 && s.waiting[0].arrived.Before(ended.sent) {
 			s.finish(s.waiting[0], statusTooLarge)
 		}

@@ -77,8 +77,9 @@ func (tuner Tuner) Tune() (next time.Time) {
 	}
 	// The producers of a confirmed log wait for its link, so another log's priority must not starve it.
 	implied := len(t.first.First) > 0 && tuner.Current().Confirm.Enabled()
+	credit := tuner.controller.Memory.LinkCredit(tuner.controller.Settings.Current())
 	tuner.Link.Tune(mirror.Tuning{
-		Credit: cmp.Or(t.credit.Credit, uint64(link.Credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: pool,
+		Credit: cmp.Or(t.credit.Credit, uint64(credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: pool,
 		Purse: tuner.controller.limiters.of(tuner.limiterKey(&t)), First: implied || slices.Contains(t.first.First, tuner.ID.Log),
 		Adaptive: t.compression.Compression == "" && !link.AlwaysZstd,
 	})
@@ -179,7 +180,7 @@ func (tuner Tuner) Settings() []api.LinkSetting {
 	all := []api.LinkSetting{
 		setting("max-rate", "none", &t.rate, false),
 		setting("first", "none", &t.first, false),
-		setting("credit", link.Credit.String(), &t.credit, link.Credit != defaults.Credit),
+		setting("credit", tuner.controller.Memory.LinkCredit(tuner.controller.Settings.Current()).String(), &t.credit, link.Credit != defaults.Credit),
 		setting("frame", link.Frame.String(), &t.frame, link.Frame != defaults.Frame),
 		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression || link.AlwaysZstd),
 	}

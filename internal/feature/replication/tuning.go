@@ -19,9 +19,6 @@ type TuningDeps struct {
 	Decisions peers.Decisions
 }
 
-// creditPoolSize is how many bytes the links of a node may have in flight together beyond their own credit.
-const creditPoolSize = 128 << 20
-
 // Tuning tracks the overrides for a node's links. It is safe for concurrent use.
 type Tuning struct {
 	TuningDeps
@@ -33,7 +30,7 @@ type Tuning struct {
 
 // NewTuning returns a Tuning without overrides.
 func NewTuning(deps TuningDeps) *Tuning {
-	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(creditPoolSize)}
+	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(deps.Memory.CreditPool())}
 }
 
 // restoreTimeout limits the wait of AwaitOverrides, since the control log may be waiting for an unreachable region.

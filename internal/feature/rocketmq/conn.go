@@ -21,6 +21,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/base/membudget"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/rocketmq/remoting"
 )
@@ -41,6 +42,7 @@ type conn struct {
 	// key is the access key of the last accepted request, and the zero value if none was required.
 	key atomic.Pointer[configs.AccessKey]
 
+	memory   *membudget.Receiver
 	presence presence
 	producer producer
 	consumer consumer
@@ -50,7 +52,8 @@ type conn struct {
 
 	mu      sync.Mutex
 	unsent  []byte
-	writing int // the bytes that the writer has taken from unsent
+	writing int   // the bytes that the writer has taken from unsent
+	queued  int64 // the bytes that were ever added to unsent
 	closed  bool
 	// halfClosed is set once a shutdown has ended the responses. The client's last requests are still read.
 	halfClosed bool
@@ -189,7 +192,7 @@ func (c *conn) admit(req *request, size int) (key *configs.AccessKey, refusal *r
 	}
 	req.size = int64(size)
 	buffered := c.server.received.Add(req.size) // finish subtracts it, also after a refusal
-	overLimit := size > 0 && buffered > maxBuffered
+	overLimit := size > 0 && buffered > c.server.maxReceived()
 	if overLimit || c.requests.Load() > maxRequests {
 		return nil, failure(remoting.Unavailable, "the listener in %s has too many requests in progress; retry", c.server.region)
 	}
@@ -315,6 +318,7 @@ func (c *conn) write(command *remoting.Command) {
 		_ = c.socket.SetDeadline(time.Now())
 	} else {
 		c.unsent = command.Append(c.unsent)
+		c.queued += int64(len(c.unsent) - before)
 		c.server.unsent.Add(int64(len(c.unsent) - before))
 	}
 	c.wake.Notify()

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/copyrule"
+	"geomq/internal/base/membudget"
 	"geomq/internal/base/sys"
 )
 
@@ -35,6 +36,7 @@ type member struct {
 	key     memberKey
 	users   int // guarded by session.mu
 	stop    context.CancelFunc
+	memory  *membudget.Receiver
 	// fetchNow and verifyNow wake the goroutines of fetch and verify.
 	fetchNow, verifyNow sys.Signal
 
@@ -50,6 +52,7 @@ type member struct {
 	scratch []byte // reused by publishList
 	// ready and readyBytes count the messages that no client has taken.
 	ready, readyBytes int
+	fetched           int64         // the bytes of all deliveries
 	arrived           chan struct{} // closed when more messages can be taken
 	waiting           int           // clients that wait for arrived
 	askedAt           time.Time
@@ -90,6 +93,9 @@ func startMember(s *session, key memberKey) *member {
 	m := &member{
 		session: s, key: key, stop: cancel, parts: map[string]*part{}, ackWait: ackWait,
 		fetchNow: sys.NewSignal(), verifyNow: sys.NewSignal(), arrived: make(chan struct{}),
+	}
+	if budget := s.server.cfg.Memory; budget != nil {
+		m.memory = budget.ReadAhead.NewReceiver(m.backlog)
 	}
 	s.server.tasks.Go(func() { m.fetch(ctx) })
 	s.server.tasks.Go(func() { m.verify(ctx) })
@@ -141,7 +147,7 @@ func (m *member) fetchOnce(ctx context.Context, batch int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.session.server.heldPulls(), cancel)()
-	request := pullRequest{Batch: batch, MaxBytes: fetchBytes, Expires: fetchWait, Packed: true}
+	request := pullRequest{Batch: batch, MaxBytes: fetchBytes, Expires: fetchWait, Packed: true, memory: m.memory}
 	return m.session.pull(ctx, m.key.stream, m.key.group, request, m.receive)
 }
 
@@ -166,6 +172,7 @@ func (m *member) receive(d *delivery, more bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.broker = cmp.Or(d.broker, m.broker)
+	m.fetched += int64(d.size())
 	p := m.partOf(d)
 	p.exclusive = p.exclusive && d.sequence == p.sequence+1
 	p.sequence = d.sequence
@@ -195,19 +202,25 @@ type taken struct {
 	stored *stored
 }
 
-// take returns up to limit messages for a lane that serves one of a topic's queues. If there are none, it returns a
-// channel for wait.
-func (m *member) take(t taker, queue, queues, limit int) (messages []taken, arrived <-chan struct{}) {
+// take returns up to limit messages for a lane that serves one of a topic's queues. If there are none, or its connection
+// has no memory, it returns a channel for wait.
+func (m *member) take(t taker, memory *membudget.Receiver, queue, queues, limit int) (messages []taken, arrived <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.askedAt = time.Now()
 	m.fetchNow.Notify()
+	maxBytes := min(maxPullBytes, memory.Window())
+	reserved := min(m.readyBytes, maxPullBytes)
+	if m.ready > 0 && !memory.Reserve(reserved, m) {
+		return nil, m.arrived
+	}
+	defer memory.Release(reserved)
 	size := 0
 	for _, p := range m.parts { // in random order, so that no part starves
 		if m.ordered && (!p.exclusive || p.queue%queues != queue%queues || !p.claim(t, m.parts)) {
 			continue
 		}
-		for len(p.ready) > 0 && len(messages) < limit && size < maxPullBytes {
+		for len(p.ready) > 0 && len(messages) < limit && size < maxBytes {
 			l := p.ready[0]
 			messages = append(messages, taken{l, l.message})
 			p.ownership = ownership{owner: t}

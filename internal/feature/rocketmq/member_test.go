@@ -11,7 +11,7 @@ func TestMemberPassesOnTheOldestMessagesFirst(t *testing.T) {
 	for _, offset := range []uint64{5, 6, 3, 4, 1, 2} {
 		m.receive(&delivery{stored: stored{stream: "RMQ@us-east", offset: offset}}, false)
 	}
-	messages, _ := m.take(taker{lane: &lane{}}, 0, 1, 3)
+	messages, _ := m.take(taker{lane: &lane{}}, nil, 0, 1, 3)
 	var got []uint64
 	for _, message := range messages {
 		got = append(got, message.offset)

@@ -199,7 +199,7 @@ func (p *pull) deliver(ctx context.Context, m *member, orderly bool) (next int64
 			limit = 0
 		}
 		if limit > 0 {
-			batch, arrived = m.take(taker{p.consumer, &p.q.lane}, p.key.id, p.topic.queues(), limit)
+			batch, arrived = m.take(taker{p.consumer, &p.q.lane}, p.memory, p.key.id, p.topic.queues(), limit)
 			p.number(m, batch, orderly)
 		}
 		if len(batch) == 0 {
@@ -291,6 +291,7 @@ func (p *pull) selected(s *stored) *remoting.Message {
 func (p *pull) add(m *remoting.Message) {
 	m.Queue = p.key.id
 	m.StoreHost = p.local
+	p.memory.Sending(len(m.Body))
 	p.out.body = m.Append(p.out.body)
 }
 
@@ -307,14 +308,20 @@ func (p *pull) read(ctx context.Context, stream string) (next int64, err error) 
 	_, filter := p.topic.source(p.key.id)
 	if r == nil || r.next != p.from || r.stream != stream {
 		r.close(p.session)
-		r = &reader{stream: stream, filter: filter, next: p.from}
+		r = &reader{stream: stream, filter: filter, next: p.from, expected: 2 * maxPullBytes}
 	}
 	for first := true; len(p.out.body) == 0 && err == nil && (first || ctx.Err() == nil); first = false {
+		release := p.reserveRead(ctx, r.expected)
+		if release == nil {
+			break
+		}
 		err = r.read(ctx, p.session, p.limit, func(s *stored) {
 			if m := p.selected(s); m != nil {
 				p.add(m)
 			}
 		})
+		release()
+		r.expected = len(p.out.body)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

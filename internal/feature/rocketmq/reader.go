@@ -16,6 +16,7 @@ type reader struct {
 	stream, filter string
 	next           int64 // the offset from which the next read continues
 	consumer       string
+	expected       int    // the size of the last response, which is reserved for the next
 	sequence       uint64 // of the consumer's last delivery
 }
 

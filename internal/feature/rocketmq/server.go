@@ -21,6 +21,7 @@ import (
 	"geomq/geo/states"
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/membudget"
 	"geomq/internal/base/sys"
 )
 
@@ -75,6 +76,7 @@ type Config struct {
 	Node        Node
 	Commits     *Commits
 	Admin       Admin
+	Memory      *membudget.Budget // nil without a limit
 	Log         *slog.Logger
 }
 
@@ -292,6 +294,10 @@ func (s *Server) serve(ctx context.Context, socket net.Conn) {
 	c := &conn{
 		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, tcp: socket.(*net.TCPConn), opened: time.Now(), wake: sys.NewSignal(),
 		local: socket.LocalAddr().(*net.TCPAddr).AddrPort(), remote: socket.RemoteAddr().(*net.TCPAddr).AddrPort(),
+	}
+	if budget := s.cfg.Memory; budget != nil {
+		budget.LimitSocket(c.tcp)
+		c.memory = budget.Deliveries.NewReceiver(c.backlog)
 	}
 	c.producer.conn = c
 	c.consumer.conn = c

@@ -12,6 +12,7 @@ import (
 
 	"geomq/client"
 	"geomq/geo/users"
+	"geomq/internal/base/membudget"
 )
 
 // ConnectionName is the name of the listener's connections to the broker.
@@ -87,6 +88,8 @@ type pullRequest struct {
 	NoWait bool `json:"no_wait,omitempty"`
 	// Packed allows the broker to send several deliveries in one message.
 	Packed bool `json:"geomq_packed,omitempty"`
+
+	memory *membudget.Receiver // is charged for the deliveries, unless it is nil
 }
 
 // pull sends a pull request, and calls receive for each message until the request ends. more reports whether the next
@@ -99,6 +102,10 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 	defer func() { _ = inbox.Unsubscribe() }() // fails only if it has been drained, or the connection is closed
 	if err := inbox.SetPendingLimits(-1, -1); err != nil {
 		return err
+	}
+	if request.memory != nil {
+		unbind := s.server.cfg.Memory.Bind(inbox.Subject, request.memory)
+		defer unbind()
 	}
 	request.MaxBytes += int(s.nc.MaxPayload()) + 8<<10 // any message fits, with its subjects
 	body, _ := json.Marshal(request)                   // numbers only

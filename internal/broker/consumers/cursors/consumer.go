@@ -173,6 +173,9 @@ func (c *consumer) deliver(now time.Time) supply {
 	c.dropRemoved()
 	foundCopy := c.copies.beginTurn(&c.pulls)
 	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy; {
+		if c.part.out.isFull() && !c.part.out.admits(c, now) { // before a message is loaded in vain
+			break
+		}
 		m, supply := c.peek(&budget, now)
 		if m == nil {
 			return supply
@@ -180,14 +183,38 @@ func (c *consumer) deliver(now time.Time) supply {
 		if time.Since(now) > time.Millisecond { // the disk is slow, and requests may have ended meanwhile
 			now = time.Now()
 		}
-		r := c.pulls.first(now)
-		if r == nil || !c.part.out.admits(c, now) {
+		if c.pulls.first(now) == nil || !c.part.out.admits(c, now) {
+			break
+		}
+		size := len(m.Body)
+		r := c.reserve(size, now)
+		if r == nil {
 			break
 		}
 		c.offer(r, m, now)
+		r.to.Release(size)
 	}
 	return available
 }
+
+// reserve returns the first request whose client has memory for a message. If there is none, the consumer is resumed later.
+func (c *consumer) reserve(size int, now time.Time) *pull {
+	for _, r := range c.pulls.requests {
+		if hasPassed(r.deadline(available), now) || !c.pulls.hasSubscriber(r, now) {
+			continue
+		}
+		if r.to.Receiver == nil {
+			r.to = c.part.service.cfg.Memory.Destination(r.inbox)
+		}
+		if r.to.Reserve(size, c) {
+			return r
+		}
+	}
+	return nil
+}
+
+// Resume implements membudget.Waiter. It does not need the part's lock.
+func (c *consumer) Resume() { c.part.intake.addTimer(c) }
 
 // peek returns the next message, or the reason why there is none. It passes the offsets before it.
 func (c *consumer) peek(budget *int, now time.Time) (*private.Message, supply) {
@@ -282,6 +309,7 @@ func (c *consumer) offer(r *pull, m *private.Message, now time.Time) {
 	c.cursor.Deliver(offset, now.UnixNano())
 	c.reader.backlog = backlog
 	c.deliveredAt = now
+	r.to.Sending(len(m.Body))
 	c.part.out.deliver(now, output{
 		inbox: r.inbox, subject: m.Subject, reply: string(reply), header: m.Header, body: m.Body,
 		consumer: c, offset: offset, deliveries: deliveries,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"geomq/internal/broker/backpressure"
 	"geomq/internal/broker/consumers/cursors/machine"
 	"geomq/internal/broker/jsapi"
 
@@ -35,6 +36,10 @@ const (
 	interestInterval = 20 * time.Millisecond
 )
 
+// relayGrace extends the request of a relay while it waits for its turn. Such a request expires within milliseconds, so with
+// many groups and large messages, most would be repeated without ever being served. A relay waits for a second.
+const relayGrace = 750 * time.Millisecond
+
 // pull is a waiting pull request.
 type pull struct {
 	inbox string
@@ -48,7 +53,8 @@ type pull struct {
 	expires, heartbeatAt time.Time
 	// subscribedAt is when the inbox was last seen to have a subscriber.
 	subscribedAt time.Time
-	served       bool // it has had a delivery
+	served       bool                     // it has had a delivery
+	to           backpressure.Destination // set when it is first needed
 }
 
 // parsePull parses a pull request: empty, a batch size, or JSON.
@@ -75,6 +81,14 @@ func parsePull(inbox, body string, now time.Time) (*pull, error) {
 		r.heartbeatAt = now.Add(r.heartbeat)
 	}
 	return r, nil
+}
+
+// deadline returns when the request ends at a consumer with that supply, or zero.
+func (r *pull) deadline(supply supply) time.Time {
+	if supply == available && r.noWait && !r.served && !r.expires.IsZero() && jsapi.FromBroker(r.inbox) {
+		return r.expires.Add(relayGrace)
+	}
+	return r.expires
 }
 
 func (r *pull) withRemainder(status string) string {
@@ -141,7 +155,7 @@ func (q *pullQueue) present(now time.Time) (n int) {
 func (q *pullQueue) first(now time.Time) *pull {
 	for i := 0; i < len(q.requests); {
 		switch r := q.requests[i]; {
-		case hasPassed(r.expires, now):
+		case hasPassed(r.deadline(available), now):
 			q.finish(r, r.withRemainder(statusTimeout))
 		case q.hasSubscriber(r, now):
 			return r
@@ -189,7 +203,7 @@ func (q *pullQueue) serveDeadlines(cursor *machine.Cursor, supply supply, now ti
 	for _, r := range slices.Backward(q.requests) {
 		immediate := r.noWait && r.expires.IsZero()
 		switch {
-		case hasPassed(r.expires, now):
+		case hasPassed(r.deadline(supply), now):
 			q.finish(r, r.withRemainder(statusTimeout))
 		case r.subscribedAt.IsZero() && !q.isAbandoned(r, now):
 			next = earlier(next, now.Add(interestInterval))
@@ -199,7 +213,7 @@ func (q *pullQueue) serveDeadlines(cursor *machine.Cursor, supply supply, now ti
 			q.finish(r, statusNoMessages)
 		default:
 			q.sendHeartbeat(r, cursor, now)
-			next = earlier(next, earlier(r.expires, r.heartbeatAt))
+			next = earlier(next, earlier(r.deadline(supply), r.heartbeatAt))
 		}
 	}
 	return next

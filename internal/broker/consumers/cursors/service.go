@@ -15,6 +15,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/copyrule"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/backpressure"
 	"geomq/internal/broker/consumers/cursors/copies"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/embedded"
@@ -65,6 +66,7 @@ type Config struct {
 	// CheckInbox returns an error if messages may not be delivered to a client's subject.
 	CheckInbox func(subject string) error
 	Damage     Damage
+	Memory     *backpressure.Controller
 	// Reasons is nil if every absent entry counts as deleted.
 	Reasons Reasons
 	// Groups is nil if the cursors deliver every message.

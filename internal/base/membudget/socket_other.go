@@ -1,0 +1,7 @@
+//go:build !linux
+
+package membudget
+
+import "net"
+
+func limitUnsent(*net.TCPConn, int) {}
