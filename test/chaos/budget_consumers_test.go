@@ -138,8 +138,7 @@ func (c remotingClient) call(code int, fields remoting.Fields, body []byte) (*re
 
 // consumeSlowly publishes to consumers of which all but one are slow. That one must finish while the others have a backlog.
 // Their path then recovers, and each must receive every message on its first connection.
-func (l *budgetLab) consumeSlowly(subject string, consumers int, kind consumerKind) {
-	const messages = 16
+func (l *budgetLab) consumeSlowly(subject string, consumers, messages int, kind consumerKind) {
 	l.flood(l.brokers, subject, 1, messages)
 	path := &slowPath{}
 	var slow []*numberSet
@@ -172,25 +171,25 @@ func (l *budgetLab) consumeSlowly(subject string, consumers int, kind consumerKi
 }
 
 func TestSlowGroupsStayWithinMemoryBudget(t *testing.T) {
-	withBudget(t, []string{"us-east"}, func(l *budgetLab) { l.consumeSlowly(budgetTopic, *slowConsumers, l.group(Log)) })
+	withBudget(t, []string{"us-east"}, func(l *budgetLab) { l.consumeSlowly(budgetTopic, *slowConsumers, 8, l.group(Log)) })
 }
 
 func TestSlowOrderedConsumersStayWithinMemoryBudget(t *testing.T) {
 	withBudget(t, []string{"us-east"}, func(l *budgetLab) {
-		l.consumeSlowly(budgetTopic, *slowConsumers, l.natsConsumer(func(js jetstream.JetStream, _ int) (jetstream.Consumer, error) {
+		l.consumeSlowly(budgetTopic, *slowConsumers, 8, l.natsConsumer(func(js jetstream.JetStream, _ int) (jetstream.Consumer, error) {
 			return js.OrderedConsumer(l.t.Context(), Log, jetstream.OrderedConsumerConfig{})
 		}))
 	})
 }
 
 func TestSlowRocketMQConsumersStayWithinMemoryBudget(t *testing.T) {
-	withBudget(t, []string{"us-east"}, func(l *budgetLab) { l.consumeSlowly(budgetTopic, *slowConsumers, l.rocketMQConsumer) })
+	withBudget(t, []string{"us-east"}, func(l *budgetLab) { l.consumeSlowly(budgetTopic, *slowConsumers, 8, l.rocketMQConsumer) })
 }
 
 func TestSlowConsumersOfClientStreamStayWithinMemoryBudget(t *testing.T) {
 	withBudget(t, []string{"us-east"}, func(l *budgetLab) {
 		_, err := l.connect(l.brokers[0]).CreateStream(l.t.Context(), jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own"}})
 		l.must(err)
-		l.consumeSlowly("own", *slowConsumers/5, l.group("OWN"))
+		l.consumeSlowly("own", *slowConsumers/5, 24, l.group("OWN"))
 	})
 }

@@ -181,12 +181,10 @@ func (c *committer) sendStatus(inbox, status string, ordered bool) {
 	}
 }
 
-func (c *committer) isFull() bool { return len(c.next.buffer) >= maxHeldBytes }
-
 // admits reports whether a consumer may lease another message. If not, it is scheduled after the next write.
 func (c *committer) admits(consumer *consumer, now time.Time) bool {
 	stalled := c.replicated && c.writing != nil && now.Sub(c.began) > stallTimeout
-	if !stalled && !c.isFull() {
+	if !stalled && len(c.next.buffer) < maxHeldBytes {
 		return true
 	}
 	if !consumer.throttled {

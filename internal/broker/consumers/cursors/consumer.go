@@ -58,6 +58,8 @@ type consumer struct {
 	timer  *time.Timer
 	alarm  time.Time // when timer fires; zero if it does not run
 	closed bool
+	// refused is set if the committer has not admitted the last message that was loaded.
+	refused bool
 	// These are set while the consumer is in part.runnable, part.hungry, committer.changed and committer.throttled.
 	scheduled, hungry, unsaved, throttled bool
 }
@@ -173,9 +175,10 @@ func (c *consumer) deliver(now time.Time) supply {
 	c.dropRemoved()
 	foundCopy := c.copies.beginTurn(&c.pulls)
 	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy; {
-		if c.part.out.isFull() && !c.part.out.admits(c, now) { // before a message is loaded in vain
+		if c.refused && !c.part.out.admits(c, now) { // before a message is loaded in vain
 			break
 		}
+		c.refused = false
 		m, supply := c.peek(&budget, now)
 		if m == nil {
 			return supply
@@ -183,11 +186,20 @@ func (c *consumer) deliver(now time.Time) supply {
 		if time.Since(now) > time.Millisecond { // the disk is slow, and requests may have ended meanwhile
 			now = time.Now()
 		}
-		if c.pulls.first(now) == nil || !c.part.out.admits(c, now) {
+		r := c.pulls.first(now)
+		if r == nil {
 			break
 		}
 		size := len(m.Body)
-		r := c.reserve(size, now)
+		if r.bytes > 0 && size > r.bytes { // such as a relay's probe, which needs neither a write nor memory
+			c.pulls.finish(r, r.withRemainder(statusTooLarge))
+			continue
+		}
+		if !c.part.out.admits(c, now) {
+			c.refused = true
+			break
+		}
+		r = c.reserve(size, now)
 		if r == nil {
 			break
 		}
