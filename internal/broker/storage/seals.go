@@ -158,7 +158,8 @@ func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err err
 func (l *Seals) DropSeals(ctx context.Context, last geo.Offset) error {
 	defer l.streams.writing.Lock(l.id.Stream())()
 	l.newest.Store(nil)
-	l.streams.movingOut.Delete(l.id) // the rest of that move could bring dropped seals back
+	l.streams.movingOut.Delete(l.id)
+	l.streams.movingIn.Delete(l.id)
 	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) (err error) {
 		for newest != nil && newest.block.Range().Last > last {
 			if err := store.remove(ctx, newest); err != nil {

@@ -131,11 +131,24 @@ func (s *SealStreams) moveIn(ctx context.Context, id geo.CommitLog) error {
 		return err
 	}
 	from, to := s.dedicated(id), s.shared(id)
-	if _, err := s.API.Current(ctx, from.stream); err != nil {
-		return err // the previous leader may have just completed the move
-	}
-	if err := to.clear(ctx); err != nil {
+	s.movingIn.Store(id, true)
+	defer s.movingIn.Delete(id)
+	// Another leader may complete the move at any time. Only the seals that were in the shared stream while the dedicated
+	// one still existed, and this broker was the leader, are known to be leftovers.
+	leftover, err := to.newest(ctx)
+	if err != nil {
 		return err
+	}
+	if _, err := s.API.Current(ctx, from.stream); err != nil {
+		return err
+	}
+	if !s.API.Leads(id.Stream()) {
+		return errMoveInterrupted
+	}
+	if leftover != nil {
+		if err := to.removeBefore(ctx, leftover.Sequence+1); err != nil {
+			return err
+		}
 	}
 	next, err := s.copy(ctx, id, from, to, 1)
 	if err != nil {
@@ -150,7 +163,8 @@ func (s *SealStreams) moveIn(ctx context.Context, id geo.CommitLog) error {
 	if err := cmp.Or(originalErr, copyErr); err != nil {
 		return err
 	}
-	if !original.equal(copied) || !s.API.Leads(id.Stream()) || !s.Versions.Upgraded() {
+	_, valid := s.movingIn.Load(id)
+	if !valid || !original.equal(copied) || !s.API.Leads(id.Stream()) || !s.Versions.Upgraded() {
 		return errMoveInterrupted
 	}
 	// A request that times out can still take effect, so writers stay blocked while it is repeated.

@@ -27,8 +27,9 @@ type SealStreams struct {
 
 	// writing is held for a log while a seal is added or dropped, and while a migration completes.
 	writing jsapi.Locks
-	// movingOut has the logs whose dedicated stream this broker has created and not filled yet.
-	movingOut sync.Map
+	// These have the logs whose seals this broker is moving to or from the shared stream. Dropping seals cancels the move,
+	// which could otherwise bring them back.
+	movingIn, movingOut sync.Map
 	// names has the sorted names of all streams, as of the last round of the migration. It is nil if they are unknown.
 	names atomic.Pointer[[]string]
 }
