@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -177,12 +178,19 @@ func (q *Queues) pace(account string, queue reflect.Value, mu *sync.Mutex) error
 	if err != nil {
 		return err
 	}
-	owner, _ := field(queue.Elem(), "elts").Type().Elem().Elem().FieldByName("o") // sizeFuncOf has checked the layout
+	elements := field(queue.Elem(), "elts")
+	owner, _ := elements.Type().Elem().Elem().FieldByName("o") // sizeFuncOf has checked the layout
 	kind := owner.Type.Elem()
 	if _, err := consumerOf(reflect.New(kind)); err != nil {
 		return err
 	}
 	pacers.Store(mu, func(m *outbound) {
+		if elements.Len() > longQueue {
+			shrink(AsMessage(&m.Message))
+		}
+		if m.Consumer == nil {
+			return
+		}
 		c := PacedConsumer{m.Consumer, kind}
 		if !q.Delivered(c, account, m.Destination, len(AsMessage(&m.Message).Body)) {
 			c.parts().setHold(paceKey, true)
@@ -196,7 +204,23 @@ func (q *Queues) pace(account string, queue reflect.Value, mu *sync.Mutex) error
 	return nil
 }
 
-// pace is called for each delivery of a consumer, which holds its lock.
+// longQueue is the length of an outbound queue from which its messages are shrunk.
+const longQueue = 16
+
+// shrink frees a buffer that is much larger than its message. The server takes them from one pool, so after large messages,
+// each status in a queue can occupy a megabyte.
+func shrink(m *Message) {
+	split := len(m.Header)
+	if cap(m.Buffer) < 64<<10+4*(split+len(m.Body)) {
+		return
+	}
+	m.Subject = strings.Clone(m.Subject) // a loaded message has it in the buffer
+	m.Buffer = slices.Concat(m.Header, m.Body)
+	m.Header = m.Buffer[:split:split]
+	m.Body = m.Buffer[split:]
+}
+
+// pace is called for each new message, with the locks of the queue and of the message's consumer held.
 func (q outboundQueue) pace(m *outbound) {
 	if pacer, ok := pacers.Load(q.mu); ok {
 		pacer.(func(*outbound))(m)

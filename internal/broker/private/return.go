@@ -166,8 +166,8 @@ func (q outboundQueue) correct(m *outbound) (size uint64) {
 		q.maskDeletion(AsMessage(&m.Message))
 	} else {
 		correctCount(m)
-		q.pace(m)
 	}
+	q.pace(m)
 	return 0
 }
 

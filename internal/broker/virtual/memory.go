@@ -51,7 +51,7 @@ func (s *session) reserve(src *source, messages int, now time.Time) int {
 		to := r.to
 		batchBytes := min(src.batchBytes, to.Window())
 		bytes := batchBytes
-		if src.oversize || src.inSnapshot() {
+		if src.oversize || s.ephemeral != nil { // a JetStream consumer loads a message before it compares the size
 			bytes = int(s.srv.cfg.MaxPayload)
 		}
 		if !to.Reserve(bytes, s) {
