@@ -118,6 +118,7 @@ const (
 	ProblemLink          = api.ProblemLink
 	ProblemDamage        = api.ProblemDamage
 	ProblemGroup         = api.ProblemGroup
+	ProblemMemory        = api.ProblemMemory
 	ProblemDisk          = api.ProblemDisk
 	ProblemRegion        = api.ProblemRegion
 	ProblemCertificate   = api.ProblemCertificate

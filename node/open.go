@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/geo/users"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/vote"
 	"geomq/internal/base/wan"
@@ -230,7 +231,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		Profiles: profiles.Handler,
 		Latency:  func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
-	adminConfig.Collectors = append(adminConfig.Collectors, n.shared.Memory.Collectors()...)
+	adminConfig.Collectors = append(adminConfig.Collectors, apiserver.MemoryCollectors(n.shared.Memory.Budget)...)
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status
 	}

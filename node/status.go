@@ -9,7 +9,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/status"
 	"geomq/internal/service/peers"
@@ -63,7 +62,7 @@ func (s statusNode) findings() (all []admin.Problem) {
 	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupNode{n}.groupNames()))
 	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
-	add(api.ProblemMemory, n.shared.Memory.Problems(n.config(), time.Now()))
+	add(admin.ProblemMemory, n.shared.Memory.Problems(n.config(), time.Now()))
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}

@@ -23,8 +23,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/base/membudget"
-	"geomq/internal/service/memory"
 	"geomq/mirror/verify"
 )
 
@@ -102,7 +102,7 @@ func servedMetrics(t *testing.T) []string {
 	latency := admin.NewPublishLatency()
 	latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
 	collectors := []prometheus.Collector{latency}
-	collectors = append(collectors, memory.Plan{Budget: membudget.New(1 << 30)}.Collectors()...)
+	collectors = append(collectors, apiserver.MemoryCollectors(membudget.New(1<<30))...)
 	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

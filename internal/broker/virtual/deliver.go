@@ -266,3 +266,21 @@ func (s *session) returnSurplus(src *source, deadline time.Time) {
 		s.advance()
 	}()
 }
+
+// nextRequest moves the request that gets a source's next message to the front, and returns it. Requests take turns, but
+// one that is short of memory is passed over for the request that has the reservation.
+func (s *session) nextRequest(src *source) *request {
+	first := s.waiting[0]
+	if first.to.Receiver == nil {
+		first.to = s.srv.cfg.Memory.Destination(first.inbox)
+	}
+	owner := src.reserved.request
+	if first == owner || !first.to.Constrained() {
+		return first
+	}
+	if i := slices.Index(s.waiting, owner); i > 0 {
+		copy(s.waiting[1:], s.waiting[:i])
+		s.waiting[0] = owner
+	}
+	return s.waiting[0]
+}

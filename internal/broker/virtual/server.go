@@ -370,3 +370,9 @@ func (s *Server) removeSession(one *session) {
 		s.numEphemerals--
 	}
 }
+
+func (s *Server) countEphemerals() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.numEphemerals
+}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"geomq/internal/base/sys"
-	"geomq/internal/feature/rocketmq/remoting"
 )
 
 // With a memory budget, the broker reserves memory for a member before it delivers to it, and a pull reserves memory for
@@ -14,14 +13,6 @@ import (
 
 // readReservation is how long a read keeps its reservation while it waits for messages.
 const readReservation = 250 * time.Millisecond
-
-// maxReceived returns the limit of the request bodies in progress.
-func (s *Server) maxReceived() int64 {
-	if s.cfg.Memory == nil {
-		return maxBuffered
-	}
-	return min(max(s.cfg.Memory.Publishes(), remoting.MaxFrame), maxBuffered)
-}
 
 func (c *conn) backlog() (pending, total int64) {
 	c.mu.Lock()

@@ -23,6 +23,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/base/membudget"
 	"geomq/internal/base/sys"
+	"geomq/internal/feature/rocketmq/remoting"
 )
 
 // Node is the node in which a Server runs. Its methods must be safe for concurrent use.
@@ -316,4 +317,12 @@ func (s *Server) serve(ctx context.Context, socket net.Conn) {
 	c.tasks.Wait()
 	c.consumer.close()
 	s.unregister(c)
+}
+
+// maxReceived returns the limit of the request bodies in progress.
+func (s *Server) maxReceived() int64 {
+	if s.cfg.Memory == nil {
+		return maxBuffered
+	}
+	return min(max(s.cfg.Memory.Publishes(), remoting.MaxFrame), maxBuffered)
 }

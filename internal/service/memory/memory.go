@@ -1,13 +1,11 @@
-// Package memory derives a node's memory budget from its configuration, and reports the budget's effects in the status and
-// the metrics. Package membudget divides the budget.
+// Package memory derives a node's memory budget from its configuration, and reports the budget's effects in the status.
+// Package membudget divides the budget.
 package memory
 
 import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"geomq/configs"
 	"geomq/internal/base/membudget"
@@ -106,27 +104,4 @@ func (p Plan) Problems(cfg *configs.Config, now time.Time) (all []string) {
 			cfg.Node, last.Client, events.Disconnects.Load(), p.limit.Source))
 	}
 	return all
-}
-
-// Collectors returns the metrics of the budget, if there is one.
-func (p Plan) Collectors() []prometheus.Collector {
-	b := p.Budget
-	if b == nil {
-		return nil
-	}
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-	}
-	counter := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, value)
-	}
-	return []prometheus.Collector{
-		gauge("geomq_memory_budget_bytes", "The node's memory budget.", func() float64 { return float64(p.limit.Bytes) }),
-		gauge("geomq_memory_waiting_clients", "Connections and RocketMQ groups whose deliveries wait for memory.",
-			func() float64 { return float64(b.Deliveries.Waiting() + b.ReadAhead.Waiting()) }),
-		counter("geomq_memory_backpressure_seconds_total", "Time for which producers were slowed to stay within the memory budget.",
-			func() float64 { return time.Duration(b.Events.Slowed.Load()).Seconds() }),
-		counter("geomq_memory_disconnects_total", "Clients that were disconnected to stay within the memory budget.",
-			func() float64 { return float64(b.Events.Disconnects.Load()) }),
-	}
 }
