@@ -18,6 +18,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/apiserver"
+	"geomq/internal/base/membudget"
 	"geomq/internal/testkit"
 	"geomq/mirror/verify"
 )
@@ -65,7 +67,7 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 		var err error
 		latency := admin.NewPublishLatency()
 		latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
-		r.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: []prometheus.Collector{latency}, Log: slog.New(slog.DiscardHandler)})
+		r.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: append([]prometheus.Collector{latency}, apiserver.MemoryCollectors(membudget.New(1<<30))...), Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
