@@ -14,6 +14,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/internal/feature/alerts"
+	"geomq/internal/tool/plan"
 )
 
 func newConfig(a *app) *cobra.Command {
@@ -40,7 +41,8 @@ tls.ca, has not expired, covers the hosts that others connect to, and allows the
 key usages that the node needs.
 
 It lists users with unrestricted rights, and warns about logs and topics in the
-users file that are not in the configuration. Neither changes the exit code.
+users file that are not in the configuration, and about sizes beyond those that
+were measured. None of these changes the exit code.
 
 It starts nothing and does not touch the data directory. The exit code is 0 if
 the file is valid, and 1 otherwise.
@@ -62,16 +64,22 @@ the file is valid, and 1 otherwise.
 				err = sendTestAlert(cmd.Context(), cfg)
 			}
 			var review usersReview
+			var oversize []configs.Problem
 			if err == nil {
+				oversize = plan.SizeWarnings(cfg)
 				review, err = reviewUsers(cfg)
 			}
 			if asJSON {
+				review.Warnings = append(review.Warnings, oversize...)
 				return a.configDocument(err, review)
 			}
 			if err != nil {
 				return describeConfig(args[0], err)
 			}
 			lines := append(configSummary(args[0], cfg), review.lines()...)
+			for _, w := range oversize {
+				lines = append(lines, "warning: "+w.Path+": "+w.Text)
+			}
 			if cfg.TLS.On() && !read {
 				lines = append(lines, "the tls files are not on this machine: run this check again on the machine that has them")
 			}

@@ -84,3 +84,23 @@ func TestConfigCheckGivesNoHandshakeHintForTLSProblems(t *testing.T) {
 		t.Errorf("exit code %d, stderr %q; want a failure that does not mention %s", r.code, r.err, certEnv)
 	}
 }
+
+func TestConfigCheckWarnsAboveTheMeasuredSize(t *testing.T) {
+	const cluster = "broker: {brokers: 3, routes: [127.0.0.1:6223, 127.0.0.1:6224]}\n"
+	head, _, _ := strings.Cut(validConfig, "logs:")
+	for _, c := range []struct {
+		broker, queues string
+		warns          bool
+	}{{cluster, "50", false}, {cluster, "51", true}, {"", "51", false}} {
+		text := head + c.broker + "logs:\n"
+		for _, name := range []string{"A", "B", "C"} {
+			text += "  - {name: " + name + ", topics: [" + name + ".>], queues: " + c.queues + "}\n"
+		}
+		for _, format := range []string{"--json=false", "--json"} {
+			r := newCLI(nil).run(t.Context(), "config", "check", writeConfig(t, text), format)
+			if r.code != exitOK || strings.Contains(r.out, "that were measured") != c.warns {
+				t.Errorf("%+v: exit code %d:\n%s%s", c, r.code, r.out, r.err)
+			}
+		}
+	}
+}

@@ -136,7 +136,8 @@ func newGroupDowngrade(a *app) *cobra.Command {
 		Short: "Prepare a region's groups for release 0.4.0",
 		Long: `downgrade converts the groups in REGION to the JetStream consumers that 0.4.0
 uses, with their delivery counts and retry times. Members keep running. Without
-this step, 0.4.0 delivers all unacknowledged messages as new ones.
+this step, 0.4.0 delivers all unacknowledged messages as new ones. In a cluster
+it also moves the seals of logs, which 0.4.0 would otherwise compute again.
 
 To undo it, restart the node that it names with this release.` + operationHelp,
 		Example: "  geomq group downgrade us-east --dry-run",

@@ -38,6 +38,10 @@ is contacted.
 Each distinct subject takes about 100 bytes of memory in every copy of a log. If
 subjects contain a key, such as an order number, pass --subjects.
 
+--logs, --queues and --groups add to the memory. With --copies 3, they also give
+the cost of an idle cluster. --rate is the total of all logs, and the figures
+for a link assume that one link carries all of it.
+
 With --confirm N, each publish waits for the N-th nearest other region, so pass
 the round trip to that region as --rtt.
 
@@ -73,6 +77,9 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.IntVar(&l.Regions, "regions", 3, "number of `REGIONS` that hold the log")
 	f.IntVar(&l.Writers, "writers", 0, "number of `REGIONS` with producers (default: all)")
 	f.IntVar(&l.Copies, "copies", 1, "number of `BROKERS` per region that store each message: 3 with mode sync")
+	f.IntVar(&l.Logs, "logs", 1, "number of `LOGS`")
+	f.IntVar(&l.Queues, "queues", 1, "number of `QUEUES` of each log")
+	f.IntVar(&l.Groups, "groups", 0, "number of consumer `GROUPS` on all logs together")
 	f.IntVar(&l.Confirm, "confirm", 0, "number of other `REGIONS` that must store a message before it is acknowledged (RPO 0)")
 	f.StringVar(&l.subjects, "subjects", "1000", "number of distinct `SUBJECTS` that each region with producers uses within the retention")
 	f.Float64Var(&l.Compression, "compression", 0, "compression ratio of links, such as 3 (default: as measured with JSON events)")
@@ -159,6 +166,10 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s.title(term.Strong, "Memory")
 	s.pair("each broker", "%s with up to %s distinct subjects per origin (--subjects)", term.Bytes(uint64(p.Memory)), term.Count(l.Subjects))
 	s.pair("with one subject per message", "%s, at %d bytes per subject", term.Bytes(uint64(p.MemoryUnique)), geo.SubjectMemory)
+	if p.Idle != nil {
+		s.title(term.Strong, "While no messages are published")
+		s.pair("each broker", "%.0f %% of a core at 2 GHz, and %s plus the index of its messages", 100*p.Idle.Cores, term.Bytes(uint64(p.Idle.Memory)))
+	}
 	s.title(term.Strong, "Rebuilding a region from empty disks")
 	if r := p.Rebuild; l.Regions > 1 {
 		s.pair("until it accepts producers", "at least %s", formatSeconds(r.OwnSeconds))
@@ -263,6 +274,9 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 	}
 	if p.WithoutBBR > 0 {
 		document["link_without_bbr"] = rounded(p.WithoutBBR, 0)
+	}
+	if p.Idle != nil {
+		document["idle"] = map[string]float64{"cores": rounded(p.Idle.Cores, 3), "memory_bytes": rounded(p.Idle.Memory, 0)}
 	}
 	if c := p.Confirm; c != nil {
 		document["confirm"] = map[string]any{"latency_seconds": c.Latency.Seconds(), "in_flight_messages": c.InFlight, "spare_regions": c.SpareRegions}

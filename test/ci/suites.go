@@ -142,7 +142,7 @@ func fullSuites(all testSet) []*suite {
 	return []*suite{
 		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
 			func(t test) bool { return t.Dir == "internal/broker/private" }),
-		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, all.tagged("load,slow")),
+		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}, timeout: 30 * time.Minute}, all.tagged("load,slow")),
 		isolated(suite{name: "features", workers: 1, build: []string{"-tags=slow,features"}, timeout: 30 * time.Minute},
 			all.tagged("features,slow")),
 		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, all.tagged("damage,slow")),

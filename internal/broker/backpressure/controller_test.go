@@ -61,6 +61,9 @@ func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
 	sample(t, c, now)
 	publish(producer, 2*freeBytes)
 	publish(agent, 2*freeBytes)
+	for range freeBytes / 2 {
+		must(t, consumer.Publish("any", server.AckAck))
+	}
 	publish(consumer, 4)
 	sample(t, c, now)
 

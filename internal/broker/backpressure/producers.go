@@ -51,7 +51,7 @@ func (p *producers) meter(clients []private.Conn, now time.Time) {
 		return
 	}
 	for conn, restore := range p.restore {
-		if conn.Published() == p.published[conn] || roleOf(conn) == closed {
+		if conn.Published() <= p.published[conn] || roleOf(conn) == closed {
 			restore()
 			delete(p.restore, conn)
 		}

@@ -39,6 +39,7 @@ func memberAt[T any](path ...string) member[T] {
 var (
 	connKind     = memberAt[int]("kind")        // constant
 	connReceived = memberAt[int64]("inBytes")   // atomic
+	connMessages = memberAt[int64]("inMsgs")    // atomic
 	connLock     = memberAt[sync.RWMutex]("mu") // guards the fields below
 	connSocket   = memberAt[net.Conn]("nc")
 	connOptions  = memberAt[server.ClientOpts]("opts")
@@ -81,8 +82,11 @@ func Conns(s *server.Server) (all []Conn, err error) {
 // Kind returns server.CLIENT, server.LEAF or server.ROUTER.
 func (c Conn) Kind() int { return *connKind.of(c) }
 
-// Published returns the bytes of the messages that the server has read from the connection.
-func (c Conn) Published() int64 { return atomic.LoadInt64(connReceived.of(c)) }
+// Published returns the bytes of the messages that the server has read from the connection. It deducts the size of an
+// acknowledgement from each, so that those add nothing.
+func (c Conn) Published() int64 {
+	return atomic.LoadInt64(connReceived.of(c)) - int64(len(server.AckAck))*atomic.LoadInt64(connMessages.of(c))
+}
 
 // Identity returns the user and the name that the client has sent, and its socket, which is nil once it is closed.
 func (c Conn) Identity() (user, name string, socket *net.TCPConn) {

@@ -367,7 +367,8 @@ func (s *session) reserve(src *source, messages int, now time.Time) int {
 	if memory == nil {
 		return messages
 	}
-	if s.merges() { // it keeps a batch of each source until the client asks for it
+	src.releaseMemory() // the previous pull may have just timed out
+	if s.merges() {     // it keeps a batch of each source until the client asks for it
 		src.batchBytes = memory.ReadAhead(s.srv.countEphemerals()*len(s.sources), maxBatchBytes)
 	}
 	for _, r := range s.waiting {

@@ -47,7 +47,7 @@ func assessFiles(c *configs.Config, limit uint64, whose string) Finding {
 }
 
 func assessMemory(c *configs.Config, limit uint64) Finding {
-	needs := plan.NodeMemory(copies(c))
+	needs := plan.NodeMemory(copies(c), c.Broker.Clustered())
 	switch {
 	case limit == 0:
 		return Finding{"limits", Untried, "the memory limit is not available on this system"}

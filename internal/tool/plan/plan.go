@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geo"
 )
 
 // ErrLoad means that a Load is invalid.
@@ -21,6 +22,10 @@ type Load struct {
 	Regions, Writers int
 	// Copies is the replication factor within a region: 1, or 3 with mode sync.
 	Copies int
+	// Logs is the number of logs that share the Rate, and Queues that of each log. Zero means one.
+	Logs, Queues int
+	// Groups is the number of consumer groups, each of which reads one log.
+	Groups int
 	// RTT is the round trip between regions.
 	RTT time.Duration
 	// Loss is the fraction of packets that the paths lose at random.
@@ -52,6 +57,8 @@ type Plan struct {
 	Disk, Region configs.Bytes
 	// Memory is the memory per broker in bytes. MemoryUnique is the same if every message has its own subject.
 	Memory, MemoryUnique float64
+	// Idle is nil unless the brokers form a cluster.
+	Idle *Idle
 	// Rebuild is zero if there is no other region.
 	Rebuild Rebuild
 	// Retention is logs[].retention.max_age.
@@ -166,6 +173,7 @@ func New(l Load) (*Plan, error) {
 
 	retained := l.Rate * p.Retention.Seconds()
 	p.Memory, p.MemoryUnique = memory(l, retained, float64(l.Subjects)), memory(l, retained, retained)
+	p.Idle = idle(l)
 	p.Rebuild = rebuild(l, retained, p.Behind)
 
 	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / creditUtilization)
@@ -239,6 +247,9 @@ func (p *Plan) addWarnings(l Load, faster float64) {
 	if p.Confirm != nil && l.RTT >= slowConfirmation {
 		add("a round trip of %s leaves little time for a confirmation: raise confirm.timeout and the producers' timeouts", l.RTT)
 	}
+	for _, w := range sizeWarnings(l.parts(), l.Regions, l.Copies, l.cursors()) {
+		add("%s", w.Text)
+	}
 	if l.Rate > maxPublishRate {
 		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench publish", l.Rate, maxPublishRate)
 	}
@@ -262,6 +273,9 @@ func (l Load) problems() error {
 	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; it must be from 1 to all of them", l.Writers, l.Regions)
 	check(l.Confirm >= 0 && l.Confirm < max(l.Regions, 1), "%d other regions must confirm each message; with %d regions it must be from 0 to %d", l.Confirm, l.Regions, l.Regions-1)
 	check(l.Copies >= 1 && l.Copies <= 7, "the number of copies per region is %d; it must be from 1 to 7", l.Copies)
+	check(l.Logs >= 0 && l.Logs <= 1000, "there are %d logs; there must be from 1 to 1,000", l.Logs)
+	check(l.Queues >= 0 && l.Queues <= geo.MaxQueues, "a log has %d queues; it must have from 1 to %d", l.Queues, geo.MaxQueues)
+	check(l.Groups >= 0 && l.Groups <= 100_000, "there are %d groups; there must be from 0 to 100,000", l.Groups)
 	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip is %s; it must be from 0 to 10s", l.RTT)
 	check(l.Loss == 0 || (l.Loss >= 1e-8 && l.Loss <= 0.1), "the packet loss is %g %%; it must be 0, or from 0.000001 to 10 %%", 100*l.Loss)
 	check(l.Outage >= 0 && l.Outage <= maxDuration, "the outage is %s; it must be from 0 to 10 years", configs.Duration(l.Outage))

@@ -155,7 +155,7 @@ func TestPlanEstimatesMemoryAndRebuild(t *testing.T) {
 	small := planned(t, l)
 	l.Regions, l.Writers = 1, 1
 	for what, c := range map[string][2]float64{
-		"memory":                      {base.Memory, 319<<20 + 2*retained*3},
+		"memory":                      {base.Memory, 391<<20 + 2*retained*3},
 		"subjects of two origins":     {keyed.Memory - base.Memory, 200e6},
 		"one subject per message":     {base.MemoryUnique - base.Memory, 2 * retained * 100},
 		"more subjects than messages": {small.Memory, base.MemoryUnique},

@@ -6,6 +6,8 @@ const (
 	// Memory use of an idle node, of each CommitLog, and the additional use while links catch up. See
 	// docs/performance.md.
 	idleMemory, logMemory, busyMemory = 60 << 20, 1 << 20, 256 << 20
+	// raftMemory is the additional use of a busy broker in a cluster.
+	raftMemory = 72 << 20
 	// messageMemory is the memory per stored message. Measured at rest: 57 MiB with 1 million, 85 MiB with 10 million.
 	messageMemory = 3
 	// rebuildRate is the messages per second that an origin with an empty disk fetches. Measured: 13 s of CPU time per
@@ -26,12 +28,18 @@ type Rebuild struct {
 
 // NodeMemory returns the peak memory in bytes of a node with that many CommitLogs, excluding the memory that grows with
 // their contents.
-func NodeMemory(commitLogs int) int64 { return idleMemory + logMemory*int64(commitLogs) + busyMemory }
+func NodeMemory(commitLogs int, clustered bool) int64 {
+	peak := idleMemory + logMemory*int64(commitLogs) + busyMemory
+	if clustered {
+		peak += raftMemory
+	}
+	return peak
+}
 
 // memory returns a broker's memory in bytes, given the retained messages and the distinct subjects of each origin.
 func memory(l Load, retained, subjects float64) float64 {
 	perOrigin := retained*messageMemory + min(subjects, retained)*geo.SubjectMemory
-	return float64(NodeMemory(l.Regions)) + float64(l.Writers)*perOrigin
+	return float64(NodeMemory(l.parts(), l.Copies > 1)) + float64(l.cursors())*cursorMemory + float64(l.Writers)*perOrigin
 }
 
 // rebuild estimates a rebuild, given the retained messages of each origin and the link's compression ratio.

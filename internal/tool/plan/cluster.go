@@ -1,0 +1,79 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"geomq/configs"
+)
+
+// These are the costs of one idle broker in a cluster of three: a base, each part, and each cursor, which is one group on
+// one part. They are fitted to the comparisons logs and groups of test/peers, on a Xeon with 2 GHz.
+const (
+	baseCores, partCores, cursorCores    = 0.033, 0.0004, 0.00001
+	baseMemory, partMemory, cursorMemory = 18 << 20, 460 << 10, 10 << 10
+)
+
+// These are the largest sizes in docs/performance.md.
+const (
+	measuredClusterParts = 300
+	measuredSingleParts  = 2000
+	measuredRegions      = 16
+	measuredBrokers      = 5
+	measuredCursors      = 12_000
+)
+
+// Idle is what each broker of a cluster uses while no messages are published.
+type Idle struct {
+	Cores float64
+	// Memory is in bytes. It excludes the program's file, and the index of the stored messages.
+	Memory float64
+}
+
+func (l Load) partsPerLog() int { return max(l.Queues, 1) * l.Regions }
+func (l Load) parts() int       { return max(l.Logs, 1) * l.partsPerLog() }
+func (l Load) cursors() int     { return l.Groups * l.partsPerLog() }
+
+func idle(l Load) *Idle {
+	if l.Copies == 1 {
+		return nil
+	}
+	parts, cursors := float64(l.parts()), float64(l.cursors())
+	return &Idle{
+		Cores:  baseCores + partCores*parts + cursorCores*cursors,
+		Memory: baseMemory + partMemory*parts + cursorMemory*cursors,
+	}
+}
+
+// SizeWarnings reports where a valid configuration is larger than any deployment that was measured.
+func SizeWarnings(c *configs.Config) []configs.Problem {
+	parts := 0
+	for _, log := range c.Logs {
+		if slices.Contains(log.Regions, c.Region) {
+			parts += max(log.Queues, 1) * len(log.Origins())
+		}
+	}
+	brokers := 1
+	if c.Broker.Clustered() {
+		brokers = c.Broker.Brokers
+	}
+	return sizeWarnings(parts, len(c.Regions), brokers, 0)
+}
+
+func sizeWarnings(parts, regions, brokers, cursors int) (warnings []configs.Problem) {
+	check := func(path string, size, measured int, unit string) {
+		if size > measured {
+			text := fmt.Sprintf("%d %s exceed the %d that were measured: test this size before you rely on it", size, unit, measured)
+			warnings = append(warnings, configs.Problem{Path: path, Text: text})
+		}
+	}
+	if brokers > 1 {
+		check("logs", parts, measuredClusterParts, "parts (logs × queues × regions) in a cluster")
+	} else {
+		check("logs", parts, measuredSingleParts, "parts (logs × queues × regions) on one broker")
+	}
+	check("regions", regions, measuredRegions, "regions")
+	check("broker.brokers", brokers, measuredBrokers, "brokers in a cluster")
+	check("groups", cursors, measuredCursors, "cursors (groups × queues × regions)")
+	return warnings
+}
