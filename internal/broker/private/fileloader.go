@@ -8,10 +8,10 @@ import (
 	"unsafe"
 )
 
-// fileChunk is the number of bytes that a FileLoader reads at a time.
-const fileChunk = 256 << 10
+// fileChunk is the number of bytes that a FileLoader reads at a time. It grows for a record of up to maxChunk bytes.
+const fileChunk, maxChunk = 256 << 10, 9 << 20
 
-var errInvalidRecord = errors.New("the record is corrupt, incomplete, compressed or longer than a chunk")
+var errInvalidRecord = errors.New("the record is corrupt, incomplete or compressed")
 
 // FileLoader loads messages in ascending order from the block files, one chunk at a time. The server would instead load each
 // block of up to 8 MiB into a pooled buffer, so that a slow scan keeps several such buffers in memory for as long as it runs.
@@ -34,7 +34,7 @@ func NewFileLoader(s *Store) *FileLoader {
 }
 
 // Load loads the message at seq into m, and reports whether it succeeded. Otherwise the caller must ask the store, because
-// the message may be deleted, corrupt, compressed, longer than a chunk or not yet written to the file.
+// the message may be deleted, corrupt, compressed or not yet written to the file.
 func (l *FileLoader) Load(seq uint64, m *Message) bool {
 	if l == nil || !l.selectBlock(seq) || !l.holds(seq) {
 		return false
@@ -95,6 +95,12 @@ func (l *FileLoader) next() (record, error) {
 	}
 	if len(l.unread) < minRecord {
 		return record{}, errInvalidRecord
+	}
+	if length := lengthOf(l.unread); length > len(l.chunk) && length <= maxChunk {
+		l.chunk = make([]byte, length+length/8)
+		if err := l.readChunk(); err != nil || len(l.unread) < length {
+			return record{}, errInvalidRecord
+		}
 	}
 	r, length := l.codec.recordAt(l.unread)
 	if length == 0 {

@@ -29,7 +29,7 @@ func TestFileLoaderMatchesServer(t *testing.T) {
 		}
 
 		loader := NewFileLoader(s.Store)
-		loader.chunk = loader.chunk[:rapid.IntRange(200, 5000).Draw(rt, "chunk")]
+		loader.chunk = loader.chunk[:rapid.IntRange(minRecord, 5000).Draw(rt, "chunk")]
 		var got Message
 		for seq := rapid.Uint64Range(1, 123).Draw(rt, "from"); seq <= 124; seq++ {
 			want := stored[seq]

@@ -29,8 +29,8 @@ const (
 	busyInterval = 10 * time.Millisecond
 )
 
-// scanEntries is the number of entries after which a Replay that has not reached the log's end bypasses the server's cache.
-const scanEntries = 4096
+// A Replay that has read scanEntries or scanBytes without reaching the log's end bypasses the server's cache.
+const scanEntries, scanBytes = 4096, 16 << 20
 
 // Replay is like Reader, but much cheaper, because it reads the in-process store and is woken by its writes. In a
 // cluster it uses a Reader if this broker has no current copy, and from an offset that a follower's copy is missing until it
@@ -42,6 +42,7 @@ type Replay struct {
 	backlog *backlog     // nil while the Reader is in use
 	current time.Time    // when the local copy was last seen to be current
 	recent  int          // entries read since the last wait
+	scanned int          // bytes read from the store
 	opened  chan struct{}
 	resume  geo.Offset // where to continue from the store once the Reader has reached the end, otherwise 0
 
@@ -141,7 +142,9 @@ func (r *Replay) stored(ctx context.Context, wait bool) ([]entry.Entry, error) {
 		complete := !wait && r.log.API.Leads(r.log.ID.Stream()) // a follower may not have applied the newest entries
 		entries, err := r.backlog.read()
 		r.recent += len(entries)
-		if r.recent >= scanEntries && r.backlog.loader == nil && r.backlog.files == nil {
+		r.scanned += r.backlog.borrowed.size
+		scanning := r.recent >= scanEntries || r.scanned >= scanBytes
+		if scanning && r.backlog.loader == nil && r.backlog.files == nil {
 			r.BypassCache()
 		}
 		switch {
