@@ -170,3 +170,21 @@ func TestPlanEstimatesMemoryAndRebuild(t *testing.T) {
 		}
 	}
 }
+
+// The measurements are totals of three brokers, from the comparisons logs and groups of test/peers.
+func TestIdleCostIsWithin30PercentOfMeasurements(t *testing.T) {
+	for _, m := range []struct {
+		logs, queues, groups int
+		cores, mib           float64
+	}{{1, 4, 1, 0.10, 69}, {8, 4, 8, 0.26, 189}, {25, 4, 25, 0.44, 454}, {100, 1, 100, 0.49, 489}, {1, 4, 1000, 0.52, 428}} {
+		l := sampleLoad()
+		l.Logs = m.logs
+		l.Queues = m.queues
+		l.Groups = m.groups
+		idle := planned(t, l).Idle
+		cores, mib := 3*idle.Cores, 3*idle.Memory/(1<<20)
+		if math.Abs(cores/m.cores-1) > 0.3 || math.Abs(mib/m.mib-1) > 0.3 {
+			t.Errorf("%+v: predicted %.2f cores and %.0f MiB", m, cores, mib)
+		}
+	}
+}
