@@ -94,6 +94,10 @@ func (p *provingReader) Next(ctx context.Context) ([]entry.Entry, error) {
 		if p.err != nil {
 			return nil, p.err
 		}
+		// A reader ignores the context while it has entries, and verifying a block of large ones takes many seconds.
+		if p.blockMode == proving && p.held.dropped && ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
 		if err := p.step(ctx); ctx.Err() != nil && err != nil {
 			return nil, err
 		} else if err != nil {
