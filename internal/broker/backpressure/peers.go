@@ -12,7 +12,7 @@ import (
 
 const (
 	// pressureSubject is in the system account, whose route carries no messages of clients.
-	pressureSubject = "geomq.memory.pressure"
+	pressureSubject = "$GEOMQ.MEMORY"
 	// A broker repeats its pressure at announceInterval. It expires after pressureTimeout, in case that broker fails.
 	announceInterval, pressureTimeout = 20 * time.Millisecond, time.Second
 	maxInboxes                        = 1024
