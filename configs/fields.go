@@ -126,7 +126,7 @@ func (d *Disk) fields() section {
 
 func (m *Memory) fields() section {
 	return section{
-		{"limit", sizeOf(&m.Limit), "", "The node's memory budget; 0 sets none. A lower limit of the cgroup or in GOMEMLIMIT takes precedence."},
+		{"limit", optionalSizeOf(&m.Limit), "0", "The node's memory budget; 0 sets none. A lower limit of the cgroup or in GOMEMLIMIT takes precedence."},
 	}
 }
 

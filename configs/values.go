@@ -92,6 +92,21 @@ func (i optionalInteger) encode() *yaml.Node {
 	return i.integer.encode()
 }
 
+// optionalSize is a size that is not written if it is zero, for the same reason.
+type optionalSize struct {
+	value
+	at *Bytes
+}
+
+func optionalSizeOf(at *Bytes) value { return optionalSize{sizeOf(at), at} }
+
+func (s optionalSize) encode() *yaml.Node {
+	if *s.at == 0 {
+		return nil
+	}
+	return s.value.encode()
+}
+
 // integer is a decimal integer. It rejects the forms that YAML parsers disagree on (010, 0x10, 1_000).
 type integer[T int | int64] struct{ at *T }
 
