@@ -23,9 +23,3 @@ func pollRLock(mu *sync.RWMutex) {
 	}
 	mu.RLock()
 }
-
-// awaitUnlocked waits until mu is free, so that a server function called next is unlikely to queue for it.
-func awaitUnlocked(mu *sync.RWMutex) {
-	pollRLock(mu)
-	mu.RUnlock()
-}
