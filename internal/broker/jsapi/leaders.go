@@ -60,7 +60,7 @@ func (l *leaders) covers(stream string) bool {
 // Assigned reports whether this broker knows that its cluster has placed a copy of a stream on it.
 func (c *Client) Assigned(stream string) bool {
 	s := c.Server()
-	return s != nil && s.JetStreamIsStreamAssigned(cmp.Or(c.account, datadir.AppAccount), stream)
+	return s != nil && s.JetStreamIsClustered() && s.JetStreamIsStreamAssigned(cmp.Or(c.account, datadir.AppAccount), stream)
 }
 
 // batchTimeout is longer than most elections. After it, the JetStream API gets explainTimeout to say why no leader answers.

@@ -15,6 +15,12 @@ import (
 // FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
 const FollowerTimeout = 1500 * time.Millisecond
 
+// IsStreamLeader reports whether a clustered server leads a stream of the logs' account. The server reads its cluster's
+// state without a lock, which is safe only once it reports that it is clustered.
+func IsStreamLeader(s *server.Server, stream string) bool {
+	return s.JetStreamIsClustered() && s.JetStreamIsStreamLeader(datadir.AppAccount, stream)
+}
+
 // led returns a stream that this clustered broker leads, or nil.
 func (c *Client) led(stream string) *localStream {
 	s := c.Server()
@@ -81,7 +87,7 @@ func (c *Client) LocalCopy(stream string) (private.Copy, bool) {
 	if err != nil {
 		return private.Copy{}, false
 	}
-	if !c.Standalone && !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
+	if !c.Standalone && !IsStreamLeader(s, stream) {
 		if raft, _ := found.Raft(); raft == nil || raft.Leaderless() || !raft.Healthy() {
 			return private.Copy{}, false
 		}

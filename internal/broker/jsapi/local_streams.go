@@ -36,7 +36,7 @@ func (l *localStreams) led(s *server.Server, name string) *localStream {
 		return nil
 	case found.raft != nil && found.raft.Leader():
 		return found
-	case found.raft == nil && s.JetStreamIsStreamLeader(datadir.AppAccount, name):
+	case found.raft == nil && IsStreamLeader(s, name):
 		// A stream that is growing from one copy may have no Raft group yet.
 		if cfg, err := found.Config(); err == nil && cfg.Replicas <= 1 {
 			return found

@@ -208,7 +208,7 @@ func (s *Service) indexOf(log geo.LogName) *copies.Index {
 func (s *Service) clustered() bool { return s.cfg.Brokers > 1 }
 
 func (s *Service) leads(stream string) bool {
-	return !s.clustered() || s.cfg.Server().JetStreamIsStreamLeader(datadir.AppAccount, stream)
+	return !s.clustered() || jsapi.IsStreamLeader(s.cfg.Server(), stream)
 }
 
 // Parts returns the logs that this broker serves.
