@@ -201,8 +201,10 @@ func (l *budgetLab) readAll(messages int) {
 func TestSlowFastProducersStayWithinMemoryBudget(t *testing.T) {
 	withBudget(t, []string{"us-east"}, func(l *budgetLab) {
 		const messages = 2000
+		got := newNumberSet()
+		l.group(Log)(0, &slowPath{}, got)() // reads blocks while they are written
 		l.flood(l.brokers, budgetTopic, 12, messages)
-		l.readAll(messages)
+		l.await("read", 10*time.Minute, func() error { return atLeast("messages", got.len(), messages) })
 	})
 }
 

@@ -41,3 +41,44 @@ func TestRecentBlocksBoundMemory(t *testing.T) {
 		t.Errorf("reading one message from each of %d blocks of 1 MiB took %d MiB", blocks, grown>>20)
 	}
 }
+
+func TestBlocksThatWereReadWhileWrittenCanBeCollected(t *testing.T) {
+	const blocks, perBlock, blockSize = 64, 4, 1 << 20
+	s := startFileServer(t, t.TempDir(), -1)
+	defer s.server.Shutdown()
+	s.mu.Lock()
+	s.cfg.BlockSize = blockSize
+	s.mu.Unlock()
+	liveHeap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	liveHeap() // empties the pools
+	before := liveHeap()
+
+	var caches WriteCaches
+	must(t, caches.Refresh(s.server))
+	for i := range blocks * perBlock {
+		seq, _, err := s.StoreMsg("events.a", nil, make([]byte, blockSize/perBlock-100), 0)
+		must(t, err)
+		if i%perBlock == 0 {
+			_, err = s.LoadMsg(seq, nil)
+			must(t, err)
+		}
+		if i%10 == 0 {
+			must(t, caches.Weaken())
+		}
+	}
+	// A buffer passes through a cleanup and a pool, which takes several collections.
+	for collections := 0; liveHeap()-before > blocks/4*blockSize; collections++ {
+		if collections == 50 {
+			t.Fatalf("%d blocks of 1 MiB still take %d MiB", blocks, (liveHeap()-before)>>20)
+		}
+	}
+	for seq := uint64(1); seq <= blocks*perBlock; seq++ {
+		_, err := s.LoadMsg(seq, nil)
+		must(t, err)
+	}
+}

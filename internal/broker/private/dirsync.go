@@ -24,9 +24,6 @@ import (
 // descriptorTimeout is how long a write waits for a free file descriptor with which to sync a directory.
 const descriptorTimeout = 10 * time.Second
 
-// errNoStore means that a stream has no store, like one that is offline because a newer server created it.
-var errNoStore = errors.New("the stream has no store")
-
 func outOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
@@ -45,24 +42,16 @@ func NewDirSyncer(s *server.Server, data string) *DirSyncer {
 
 // Scan hooks the streams of all accounts and the Raft logs that are new since the last call.
 func (d *DirSyncer) Scan() error {
-	groups, groupsErr := RaftNodes(d.server)
-	streams, streamsErr := allStreams(d.server)
-	if err := errors.Join(groupsErr, streamsErr); err != nil {
+	owners, err := storeOwners(d.server)
+	if err != nil {
 		return err
-	}
-	var owners []reflect.Value
-	for _, group := range groups {
-		owners = append(owners, reflect.ValueOf(group))
-	}
-	for _, stream := range streams {
-		owners = append(owners, stream.at)
 	}
 	var errs []error
 	done := make(map[unsafe.Pointer]bool, len(owners))
 	for _, owner := range owners {
 		var err error
 		if !d.done[owner.UnsafePointer()] {
-			err = d.hookOwner(owner)
+			err = d.hook(owner)
 		}
 		done[owner.UnsafePointer()] = err == nil
 		if !errors.Is(err, errNoStore) && !outOfDescriptors(err) { // the next scan retries these
@@ -77,30 +66,17 @@ func (d *DirSyncer) Scan() error {
 func (d *DirSyncer) Hook(stream Stream) error {
 	group, err := stream.Raft()
 	if group != nil {
-		err = d.hookOwner(reflect.ValueOf(group))
+		err = d.hook(reflect.ValueOf(group))
 	}
-	return errors.Join(err, d.hookOwner(stream.at))
+	return errors.Join(err, d.hook(stream.at))
 }
 
-// hookOwner hooks the store of a stream or of a Raft group.
-func (d *DirSyncer) hookOwner(owner reflect.Value) error {
-	if !field(owner.Elem(), "wal").IsValid() {
-		store, err := Stream{owner}.Store()
-		if err != nil && field(owner.Elem(), "store").IsValid() {
-			return errNoStore
-		} else if err != nil {
-			return err
-		}
-		return d.hook(reflect.ValueOf(store))
-	}
-	var wal *server.WAL // never changes
-	if err := fieldPtr(owner.Elem(), "wal", &wal); err != nil {
+// hook hooks the store of a stream or of a Raft group.
+func (d *DirSyncer) hook(owner reflect.Value) error {
+	store, err := ownedStore(owner)
+	if err != nil {
 		return err
 	}
-	return d.hook(reflect.ValueOf(*wal))
-}
-
-func (d *DirSyncer) hook(store reflect.Value) error {
 	if store.Type().String() == "*server.memStore" {
 		return nil
 	}

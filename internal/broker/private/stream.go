@@ -68,6 +68,38 @@ func allStreams(s *server.Server) (streams []Stream, err error) {
 	return streams, nil
 }
 
+// storeOwners returns the server's Raft groups and streams.
+func storeOwners(s *server.Server) (owners []reflect.Value, err error) {
+	groups, groupsErr := RaftNodes(s)
+	streams, streamsErr := allStreams(s)
+	for _, group := range groups {
+		owners = append(owners, reflect.ValueOf(group))
+	}
+	for _, stream := range streams {
+		owners = append(owners, stream.at)
+	}
+	return owners, errors.Join(groupsErr, streamsErr)
+}
+
+// errNoStore means that a stream has no store, like one that is offline because a newer server created it.
+var errNoStore = errors.New("the stream has no store")
+
+// ownedStore returns the store of a stream, or the log of a Raft group.
+func ownedStore(owner reflect.Value) (reflect.Value, error) {
+	if !field(owner.Elem(), "wal").IsValid() {
+		store, err := Stream{owner}.Store()
+		if err != nil && field(owner.Elem(), "store").IsValid() {
+			err = errNoStore
+		}
+		return reflect.ValueOf(store), err
+	}
+	var wal *server.WAL // never changes
+	if err := fieldPtr(owner.Elem(), "wal", &wal); err != nil {
+		return reflect.Value{}, err
+	}
+	return reflect.ValueOf(*wal), nil
+}
+
 // StoreUsed returns the number of bytes that the server counts against its max_file_store: those of its own copies
 // of the streams of all accounts. account may be any account with JetStream.
 func StoreUsed(s *server.Server, account string) (uint64, error) {
