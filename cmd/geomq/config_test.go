@@ -104,3 +104,12 @@ func TestConfigCheckWarnsAboveTheMeasuredSize(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigCheckRefusesAMemoryLimitThatIsTooLow(t *testing.T) {
+	for limit, want := range map[string]int{"200MiB": exitFailed, "512MiB": exitOK} {
+		r := newCLI(nil).run(t.Context(), "config", "check", writeConfig(t, validConfig+"memory: {limit: "+limit+"}\n"))
+		if r.code != want || strings.Contains(r.err, "needs 257MiB") != (want == exitFailed) {
+			t.Errorf("%s: exit code %d, want %d:\n%s", limit, r.code, want, r.err)
+		}
+	}
+}

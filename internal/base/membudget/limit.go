@@ -35,7 +35,7 @@ var runtimeLimit = debug.SetMemoryLimit(-1)
 
 // Detect returns the lowest of the option, which may be 0, GOMEMLIMIT and the limits of the process's cgroups.
 func Detect(option int64) Limit {
-	return lowest(Limit{option, FromOption}, Limit{runtimeLimit, FromRuntime}, Limit{cgroupLimit(os.DirFS("/")), FromCgroup})
+	return lowest(Limit{option, FromOption}, Limit{runtimeLimit, FromRuntime}, Limit{CgroupLimit(os.DirFS("/"), "/proc/self"), FromCgroup})
 }
 
 func lowest(limits ...Limit) (found Limit) {
@@ -48,8 +48,9 @@ func lowest(limits ...Limit) (found Limit) {
 	return found
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors, or unlimited.
-func cgroupLimit(root fs.FS) int64 {
+// CgroupLimit returns the lowest memory limit of a process's cgroup and its ancestors, or a value above any machine's memory.
+// process is its directory in /proc.
+func CgroupLimit(root fs.FS, process string) int64 {
 	read := func(name string) string {
 		text, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // a missing file sets no limit
 		return string(text)
@@ -61,7 +62,7 @@ func cgroupLimit(root fs.FS) int64 {
 			limit = min(limit, n)
 		}
 	}
-	for _, dir := range cgroupDirs(read("/proc/self/cgroup"), read("/proc/self/mountinfo")) {
+	for _, dir := range cgroupDirs(read(process+"/cgroup"), read("/proc/self/mountinfo")) {
 		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
 			consider(read(path.Join(dir, file)))
 		}

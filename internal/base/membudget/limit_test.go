@@ -33,7 +33,7 @@ func TestCgroupLimit(t *testing.T) {
 		for name, text := range c.files {
 			root[name] = &fstest.MapFile{Data: []byte(text + "\n")}
 		}
-		if got := cgroupLimit(root); got != c.want {
+		if got := CgroupLimit(root, "/proc/self"); got != c.want {
 			t.Errorf("%s: the limit is %d, want %d", c.name, got, c.want)
 		}
 	}

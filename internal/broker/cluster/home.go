@@ -20,13 +20,13 @@ func (l *Placement) Home() string { return streams.HomeOf(l.cfg.Placement) }
 func (l *Placement) Move(ctx context.Context, to string) error {
 	err := jsapi.Retry(ctx, func() error { return l.changeHome(ctx, to) })
 	if err == nil {
-		err = unlessShared(jsapi.Retry(ctx, func() error { return l.moveSeals(ctx, to) }))
+		err = jsapi.IgnoreNoStream(jsapi.Retry(ctx, func() error { return l.moveSeals(ctx, to) }))
 	}
 	if err == nil {
 		err = l.awaitMove(ctx, l.cfg.ID.Stream(), to)
 	}
 	if err == nil {
-		err = unlessShared(l.awaitMove(ctx, storage.SealStream(l.cfg.ID), to))
+		err = jsapi.IgnoreNoStream(l.awaitMove(ctx, storage.SealStream(l.cfg.ID), to))
 	}
 	if err != nil {
 		return fmt.Errorf("move %s to %s: %w", l.cfg.ID, to, err)

@@ -44,11 +44,3 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 	return context.Cause(ctx)
 }
-
-// unlessShared returns the error of a request for a log's dedicated seal stream, or nil if the log has none.
-func unlessShared(err error) error {
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		return nil
-	}
-	return err
-}

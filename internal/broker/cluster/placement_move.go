@@ -18,7 +18,7 @@ import (
 func (l *Placement) MoveCopy(ctx context.Context, from, to string) error {
 	err := l.moveCopy(ctx, l.cfg.ID.Stream(), from, to)
 	if err == nil {
-		err = unlessShared(l.moveCopy(ctx, storage.SealStream(l.cfg.ID), from, to))
+		err = jsapi.IgnoreNoStream(l.moveCopy(ctx, storage.SealStream(l.cfg.ID), from, to))
 	}
 	if err != nil {
 		return fmt.Errorf("move a copy of %s from %s to %s: %w", l.cfg.ID, from, to, err)

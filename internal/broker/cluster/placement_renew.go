@@ -66,7 +66,7 @@ func (l *Placement) KeepCopies(ctx context.Context, copies int) error {
 		if err == nil && Settled(info, copies) < copies {
 			err = jsapi.ErrNotYet
 		}
-		return unlessShared(err)
+		return jsapi.IgnoreNoStream(err)
 	})
 	if err == nil {
 		err = l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {

@@ -304,6 +304,14 @@ func HasCode(err error, code uint16) bool {
 	return errors.As(err, &apiErr) && apiErr.ErrCode == code
 }
 
+// IgnoreNoStream returns nil if err says that a stream does not exist, and err otherwise.
+func IgnoreNoStream(err error) error {
+	if HasCode(err, CodeStreamNotFound) {
+		return nil
+	}
+	return err
+}
+
 // ErrNotYet means that the cluster has committed a change that this server has not applied.
 var ErrNotYet = errors.New("the cluster has not caught up yet")
 

@@ -99,11 +99,11 @@ func (s *SealStreams) migrate(ctx context.Context, id geo.CommitLog, dedicated b
 	info, err := s.API.Current(ctx, id.Stream())
 	switch {
 	case err != nil || info.Config.Metadata[jsapi.MetaRole] == "":
-		return false, ignoreMissing(err)
+		return false, jsapi.IgnoreNoStream(err)
 	case out:
 		return true, s.moveOut(ctx, id, &info.Config)
 	case info.Config.Replicas > 1:
-		return true, ignoreMissing(s.moveIn(ctx, id))
+		return true, jsapi.IgnoreNoStream(s.moveIn(ctx, id))
 	}
 	return false, nil
 }
@@ -208,7 +208,7 @@ func (s *SealStreams) fillDedicated(ctx context.Context, id geo.CommitLog) error
 	from, to := s.shared(id), s.dedicated(id)
 	last, err := from.newest(ctx)
 	if last == nil {
-		return ignoreMissing(err)
+		return jsapi.IgnoreNoStream(err)
 	}
 	copied, err := to.newest(ctx)
 	if err != nil {
@@ -250,8 +250,8 @@ func (s *SealStreams) OnlyShared(ctx context.Context, id geo.CommitLog) (bool, e
 	}
 	shared, err := s.shared(id).newest(ctx)
 	if shared == nil {
-		return false, ignoreMissing(err)
+		return false, jsapi.IgnoreNoStream(err)
 	}
 	dedicated, err := s.dedicated(id).newest(ctx)
-	return dedicated == nil || dedicated.block < shared.block, ignoreMissing(err)
+	return dedicated == nil || dedicated.block < shared.block, jsapi.IgnoreNoStream(err)
 }

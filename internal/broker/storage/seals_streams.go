@@ -195,12 +195,5 @@ func (s *SealStreams) ClearShared(ctx context.Context, id geo.CommitLog) error {
 	if s.API.Standalone {
 		return nil
 	}
-	return ignoreMissing(jsapi.Retry(ctx, func() error { return s.shared(id).clear(ctx) }))
-}
-
-func ignoreMissing(err error) error {
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		return nil
-	}
-	return err
+	return jsapi.IgnoreNoStream(jsapi.Retry(ctx, func() error { return s.shared(id).clear(ctx) }))
 }

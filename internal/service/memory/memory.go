@@ -22,12 +22,12 @@ func Needed(cfg *configs.Config) configs.Bytes {
 	if cfg.Broker.Clustered() {
 		base, perPart = 368*mib, mib/2
 	}
-	needed := base + 16*cfg.Broker.MaxPayload + perPart*configs.Bytes(parts(cfg))
+	needed := base + 16*cfg.Broker.MaxPayload + perPart*configs.Bytes(Parts(cfg))
 	return (needed + mib - 1) / mib * mib
 }
 
-// parts returns the number of the configured logs' streams at a node.
-func parts(cfg *configs.Config) (n int) {
+// Parts returns the number of the configured logs' streams at a node.
+func Parts(cfg *configs.Config) (n int) {
 	for _, log := range cfg.Logs {
 		if slices.Contains(log.Regions, cfg.Region) {
 			n += max(log.Queues, 1) * len(log.Origins())
@@ -56,6 +56,15 @@ func NewPlan(cfg *configs.Config, limit membudget.Limit) (Plan, error) {
 	return p, nil
 }
 
+// CheckOption reports a memory.limit with which the node would refuse to start.
+func CheckOption(cfg *configs.Config) configs.Problems {
+	p := Plan{limit: membudget.Limit{Bytes: int64(cfg.Memory.Limit), Source: membudget.FromOption}}
+	if err := p.Check(cfg); err != nil {
+		return configs.Problems{{Path: "memory.limit", Text: err.Error()}}
+	}
+	return nil
+}
+
 // Check returns an error if the limit is too low for a configuration.
 func (p Plan) Check(cfg *configs.Config) error {
 	needed := Needed(cfg)
@@ -71,7 +80,7 @@ func (p Plan) LinkCredit(cfg *configs.Config) configs.Bytes {
 	if p.Budget == nil || cfg.Link.Credit != configs.Defaults().Link.Credit {
 		return cfg.Link.Credit
 	}
-	share := configs.Bytes(p.Budget.Links()) / configs.Bytes(max(parts(cfg), 1))
+	share := configs.Bytes(p.Budget.Links()) / configs.Bytes(max(Parts(cfg), 1))
 	return min(max(share/mib*mib, mib, 2*cfg.Link.Frame), cfg.Link.Credit)
 }
 

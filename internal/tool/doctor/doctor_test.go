@@ -90,7 +90,7 @@ func TestFindings(t *testing.T) {
 		{summary(assessFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and every publish to a log with flush: sync waits"},
 		{summary(assessFiles(node(), 1024, "the node")), "notice the node may open 1024 files, but the node needs 4112"},
 		{summary(assessFiles(node(), 0, "the node")), "untried "},
-		{summary(assessMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, but with 2 logs it may need 318.0 MiB"},
+		{summary(assessMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, but with 2 parts it needs 257.0 MiB"},
 		{summary(assessClock(false, true, time.Minute)), "notice the clock is not synchronised yet; the machine started 1m0s ago"},
 		{summary(assessClock(false, true, time.Hour)), "notice the clock is not synchronised: start"},
 		{summary(assessClock(true, true, time.Hour)), "ok "},

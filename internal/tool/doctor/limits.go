@@ -6,7 +6,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/base/wan"
-	"geomq/internal/tool/plan"
+	"geomq/internal/service/memory"
 )
 
 const (
@@ -24,19 +24,11 @@ func (chk *checker) limits() {
 	if chk.pid != 0 {
 		whose = "the node"
 	}
-	chk.found = append(chk.found, assessFiles(chk.Node, openFiles(chk.pid), whose), assessMemory(chk.Node, memory(chk.pid)))
-}
-
-// copies returns the number of CommitLogs that the node holds.
-func copies(c *configs.Config) (all int) {
-	for _, l := range c.Logs {
-		all += len(l.Origins()) * max(l.Queues, 1)
-	}
-	return all
+	chk.found = append(chk.found, assessFiles(chk.Node, openFiles(chk.pid), whose), assessMemory(chk.Node, memoryLimit(chk.pid)))
 }
 
 func assessFiles(c *configs.Config, limit uint64, whose string) Finding {
-	needs := uint64(minFiles + filesOfLog*copies(c))
+	needs := uint64(minFiles + filesOfLog*memory.Parts(c))
 	switch {
 	case limit == 0:
 		return Finding{"limits", Untried, "the open file limit is not available on this system"}
@@ -47,12 +39,12 @@ func assessFiles(c *configs.Config, limit uint64, whose string) Finding {
 }
 
 func assessMemory(c *configs.Config, limit uint64) Finding {
-	needs := plan.NodeMemory(copies(c), c.Broker.Clustered())
+	needs := int64(memory.Needed(c))
 	switch {
 	case limit == 0:
 		return Finding{"limits", Untried, "the memory limit is not available on this system"}
 	case int64(limit) < needs:
-		return Finding{"limits", Notice, fmt.Sprintf("the node may use %s of memory, but with %d logs it may need %s while catching up: raise the limit, or the system may kill it", size(int64(limit)), copies(c), size(needs))}
+		return Finding{"limits", Notice, fmt.Sprintf("the node may use %s of memory, but with %d parts it needs %s under load: raise the limit, or the system may kill it", size(int64(limit)), memory.Parts(c), size(needs))}
 	}
 	return Finding{"limits", OK, fmt.Sprintf("the node may use %s of memory", size(int64(limit)))}
 }

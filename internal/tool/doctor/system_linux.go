@@ -4,11 +4,12 @@ import (
 	"bufio"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"geomq/internal/base/membudget"
 )
 
 // fileSystems maps magic numbers to the file system types that are not local disks.
@@ -74,36 +75,9 @@ func openFiles(pid int) uint64 {
 	return 0
 }
 
-// memory returns the machine's memory, or the process's cgroup limit if that is lower.
-func memory(pid int) uint64 {
-	least := total()
-	text, err := os.ReadFile(process(pid) + "/cgroup")
-	if err != nil {
-		return least
-	}
-	for line := range strings.Lines(string(text)) {
-		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(parts) < 3 {
-			continue
-		}
-		root, file := "/sys/fs/cgroup", "memory.max"
-		if parts[1] != "" { // cgroup v1
-			if parts[1] != "memory" {
-				continue
-			}
-			root, file = "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		}
-		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
-			text, err := os.ReadFile(filepath.Join(root, group, file))
-			if limit, failed := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && failed == nil && limit > 0 {
-				least = min(least, limit)
-			}
-			if group == "/" {
-				break
-			}
-		}
-	}
-	return least
+// memoryLimit returns the machine's memory, or the process's cgroup limit if that is lower.
+func memoryLimit(pid int) uint64 {
+	return min(total(), uint64(membudget.CgroupLimit(os.DirFS("/"), process(pid))))
 }
 
 func total() uint64 {

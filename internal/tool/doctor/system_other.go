@@ -11,7 +11,7 @@ import (
 
 func fileSystem(string) string       { return "" }
 func holderOf(string) int            { return 0 }
-func memory(int) uint64              { return 0 }
+func memoryLimit(int) uint64         { return 0 }
 func synchronised() (is, known bool) { return false, false }
 func uptime() time.Duration          { return 0 }
 

@@ -2,9 +2,9 @@ package plan
 
 import (
 	"fmt"
-	"slices"
 
 	"geomq/configs"
+	"geomq/internal/service/memory"
 )
 
 // These are the costs of one idle broker in a cluster of three: a base, each part, and each cursor, which is one group on
@@ -47,17 +47,11 @@ func idle(l Load) *Idle {
 
 // SizeWarnings reports where a valid configuration is larger than any deployment that was measured.
 func SizeWarnings(c *configs.Config) []configs.Problem {
-	parts := 0
-	for _, log := range c.Logs {
-		if slices.Contains(log.Regions, c.Region) {
-			parts += max(log.Queues, 1) * len(log.Origins())
-		}
-	}
 	brokers := 1
 	if c.Broker.Clustered() {
 		brokers = c.Broker.Brokers
 	}
-	return sizeWarnings(parts, len(c.Regions), brokers, 0)
+	return sizeWarnings(memory.Parts(c), len(c.Regions), brokers, 0)
 }
 
 func sizeWarnings(parts, regions, brokers, cursors int) (warnings []configs.Problem) {

@@ -172,7 +172,7 @@ func New(l Load) (*Plan, error) {
 	p.Region = p.Disk * configs.Bytes(l.Copies)
 
 	retained := l.Rate * p.Retention.Seconds()
-	p.Memory, p.MemoryUnique = memory(l, retained, float64(l.Subjects)), memory(l, retained, retained)
+	p.Memory, p.MemoryUnique = brokerMemory(l, retained, float64(l.Subjects)), brokerMemory(l, retained, retained)
 	p.Idle = idle(l)
 	p.Rebuild = rebuild(l, retained, p.Behind)
 

@@ -26,9 +26,9 @@ type Rebuild struct {
 	Bandwidth float64
 }
 
-// NodeMemory returns the peak memory in bytes of a node with that many CommitLogs, excluding the memory that grows with
+// nodeMemory returns the peak memory in bytes of a node with that many CommitLogs, excluding the memory that grows with
 // their contents.
-func NodeMemory(commitLogs int, clustered bool) int64 {
+func nodeMemory(commitLogs int, clustered bool) int64 {
 	peak := idleMemory + logMemory*int64(commitLogs) + busyMemory
 	if clustered {
 		peak += raftMemory
@@ -36,10 +36,10 @@ func NodeMemory(commitLogs int, clustered bool) int64 {
 	return peak
 }
 
-// memory returns a broker's memory in bytes, given the retained messages and the distinct subjects of each origin.
-func memory(l Load, retained, subjects float64) float64 {
+// brokerMemory returns a broker's memory in bytes, given the retained messages and the distinct subjects of each origin.
+func brokerMemory(l Load, retained, subjects float64) float64 {
 	perOrigin := retained*messageMemory + min(subjects, retained)*geo.SubjectMemory
-	return float64(NodeMemory(l.parts(), l.Copies > 1)) + float64(l.cursors())*cursorMemory + float64(l.Writers)*perOrigin
+	return float64(nodeMemory(l.parts(), l.Copies > 1)) + float64(l.cursors())*cursorMemory + float64(l.Writers)*perOrigin
 }
 
 // rebuild estimates a rebuild, given the retained messages of each origin and the link's compression ratio.
