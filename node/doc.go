@@ -39,6 +39,7 @@
 //     describes the retention of their log. Dead letters have the retention of their source.
 //   - Memory holds 10,000 events. The control logs hold the latest event of each key, up to 100,000 in a region's own
 //     log. Operations, removed dead letters and the events of former bucket logs expire after 30 days.
+//   - The server remembers 10,000 closed connections for /connz.
 //   - A node remembers its open connections and up to as many closed ones, 65,536 accepted and 65,536 refused
 //     passwords, 1,000 unlisted callers, 1,000 gateways, and 512 nodes that have left.
 //   - The RocketMQ listener has up to 4,096 connections, each with 1,024 subscriptions, 4,096 queues and 256 producer

@@ -113,14 +113,22 @@ func brokerTable(rows []brokerRow) *term.Table {
 	)
 	styles := map[string]term.Style{"up": term.Good, "drained": term.Warn, "silent": term.Bad}
 	for _, r := range rows {
-		master := term.None
-		if len(r.Master) > 0 {
-			master = strings.Join(r.Master, ", ")
-		}
 		t.Row(term.Text(string(r.Region)), term.Text(r.Node), term.Cell{Text: r.State, Style: styles[r.State]},
-			term.Text(fmt.Sprint(r.Slave)), term.Text(fmt.Sprint(r.Behind)), term.Text(master))
+			term.Text(fmt.Sprint(r.Slave)), term.Text(fmt.Sprint(r.Behind)), term.Text(r.masterText()))
 	}
 	return t
+}
+
+// masterText names the first logs that the broker leads. --json has all.
+func (r *brokerRow) masterText() string {
+	const shown = 8
+	switch {
+	case len(r.Master) == 0:
+		return term.None
+	case len(r.Master) > shown:
+		return fmt.Sprintf("%s and %d more", strings.Join(r.Master[:shown], ", "), len(r.Master)-shown)
+	}
+	return strings.Join(r.Master, ", ")
 }
 
 func newBrokerDrain(a *app) *cobra.Command {

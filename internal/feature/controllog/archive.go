@@ -61,7 +61,7 @@ func (a Archive) Events(_ context.Context, after api.EventCursor, limit int) (ap
 		shown := api.Event{
 			Region: e.Origin, Offset: e.Offset, Time: e.At, Node: e.Node, Kind: string(e.Kind), Key: e.Key, Log: e.Log, Text: e.Text,
 		}
-		if e.Kind == control.RegionOperation || e.Kind == control.OperationRequested || e.Kind == control.LogRepaired { // other payloads are internal
+		if hasPublicPayload(e.Kind) {
 			shown.Data = json.RawMessage(e.Payload)
 		}
 		page.Events = append(page.Events, shown)

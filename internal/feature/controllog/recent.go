@@ -30,12 +30,20 @@ type Recent struct {
 // NewRecent returns a Recent that holds up to capacity events.
 func NewRecent(capacity int) *Recent { return &Recent{capacity: capacity} }
 
-// Add appends an event. The events of one origin must arrive in offset order.
+// hasPublicPayload reports whether the API shows the payloads of a kind of events.
+func hasPublicPayload(kind control.Kind) bool {
+	return kind == control.RegionOperation || kind == control.OperationRequested || kind == control.LogRepaired
+}
+
+// Add appends an event, without an internal payload. The events of one origin must arrive in offset order.
 func (rec *Recent) Add(e Event) {
+	if !hasPublicPayload(e.Kind) {
+		e.Payload = ""
+	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if len(rec.events) >= rec.capacity {
-		rec.events = append(rec.events[:0], rec.events[len(rec.events)-rec.capacity/2:]...)
+		rec.events = slices.Delete(rec.events, 0, len(rec.events)-rec.capacity/2)
 	}
 	rec.events = append(rec.events, e)
 }

@@ -71,8 +71,8 @@ func (p Plan) Check(cfg *configs.Config) error {
 	if p.limit.Bytes == 0 || p.limit.Bytes >= int64(needed) {
 		return nil
 	}
-	return fmt.Errorf("node %s needs %dMiB of memory, but %s is %dMiB: raise it, or configure fewer logs and queues",
-		cfg.Node, needed/mib, p.limit.Source, p.limit.Bytes/mib)
+	return fmt.Errorf("node %s needs %dMiB of memory, but %s is %s: raise it, or configure fewer logs and queues",
+		cfg.Node, needed/mib, p.limit.Source, configs.Bytes(p.limit.Bytes))
 }
 
 // LinkCredit returns the credit of a link. The default is lowered so that all links fit the budget.

@@ -54,6 +54,11 @@ func TestPlanYAML(t *testing.T) {
 	far := sampleLoad()
 	far.RTT, far.Outage, far.Size = 300*time.Millisecond, 30*time.Hour, 4096
 	p := planned(t, far)
+	partitioned := far
+	partitioned.Queues = 4
+	if got := p.YAML(partitioned, "ORDERS"); !strings.HasSuffix(got, "    queues: 4\n") {
+		t.Errorf("the configuration lacks the queues:\n%s", got)
+	}
 	if got := p.YAML(far, "ORDERS"); got != "link: {credit: 64MiB}\nlogs:\n  - name: ORDERS\n    retention: {max_age: 47h}\n" {
 		t.Errorf("%s%+v", got, p)
 	}

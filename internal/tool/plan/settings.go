@@ -21,6 +21,9 @@ func (p *Plan) YAML(l Load, log string) string {
 		fmt.Fprintf(&b, "broker: {max_payload: %s}\n", size)
 	}
 	fmt.Fprintf(&b, "logs:\n  - name: %s\n    retention: {max_age: %s}\n", log, configs.Duration(p.Retention))
+	if l.Queues > 1 {
+		fmt.Fprintf(&b, "    queues: %d\n", l.Queues)
+	}
 	if l.Confirm > 0 {
 		fmt.Fprintf(&b, "    confirm: {regions: %d}\n", l.Confirm)
 	}
