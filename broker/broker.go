@@ -54,6 +54,7 @@ type Broker struct {
 	seals         *storage.SealStreams // set when the first server starts
 	stopMigration func()               // nil unless seals are migrated
 
+	joined        atomic.Bool           // it has been a member of its cluster with this data directory
 	localSecret   []byte                // the secret for connections to this process's own server
 	logins        *access.Authenticator // nil if anyone may connect
 	members       *gate.HeldPulls       // holds back the requests of group members
@@ -89,6 +90,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.localSecret = []byte(rand.Text())
 	}
+	b.joined.Store(datadir.HasStreams(cfg.Data))
 	b.blocks = blocks.New(blocks.Config{
 		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain,
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, Log: cfg.Log, Server: b.server,
@@ -123,6 +125,12 @@ func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
 		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
+		c.SharingKey = func() []byte {
+			if !b.joined.Load() {
+				return nil // its own secret may be wrong
+			}
+			return b.logins.PrimaryKey()
+		}
 	}
 	c.Teams = b.teams.Accounts
 	c.Recovered = func() {
@@ -202,6 +210,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
+	b.joined.Store(true)
 	again, err := b.isolation.Join(ctx, b.api, b.inventory)
 	if again {
 		err = b.engine.Restart(ctx)

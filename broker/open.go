@@ -158,6 +158,7 @@ func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *serve
 	if !differs {
 		return b.api.SyncConfiguration(want.Name) // it is new, or its creator may have died before syncing
 	}
+	next.Replicas = b.api.FeasibleReplicas(have.Config.Replicas, next.Replicas)
 	err := b.api.UpdateStream(ctx, next)
 	var apiErr *server.ApiError
 	if errors.As(err, &apiErr) && !jsapi.Temporary(err) {

@@ -9,12 +9,14 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/export"
 	"geomq/internal/feature/failover"
 	"geomq/internal/feature/groups"
+	"geomq/internal/feature/ha/placement"
 	"geomq/internal/feature/kv"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/migrate"
@@ -37,6 +39,7 @@ type backend struct {
 	admin.Retirer
 	admin.Promoter
 	admin.Drainer
+	api.BrokerRemover
 	failover.Operations
 	admin.BacklogCounter
 	logadmin.MessageService
@@ -61,6 +64,7 @@ func newBackend(n *Node) backend {
 		Retirer:             logadmin.RetiredOperations{RetiredLogs: n.retired},
 		Promoter:            n.shared.Role,
 		Drainer:             n.balancer,
+		BrokerRemover:       &placement.Remover{Shared: &n.shared, Drainer: n.balancer},
 		Operations:          failover.Operations{Commands: n.failover.Commands()},
 		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
 		MessageService:      logadmin.MessageService{Ledger: n.ledger},

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/geo/users"
@@ -31,6 +30,7 @@ import (
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/integrity"
 	"geomq/internal/service/logs"
+	"geomq/internal/service/topology"
 	"geomq/mirror"
 )
 
@@ -61,6 +61,9 @@ func (n *Node) open(ctx context.Context) error {
 // openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
 // are blocked.
 func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
+	if err = topology.Check(n.config()); err != nil {
+		return nil, err
+	}
 	if n.shared.DataDir, err = n.openDataDir(); err != nil {
 		return nil, err
 	}
@@ -112,13 +115,16 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
 	}
-	if n.shared.Broker, err = broker.Open(ctx, cfg); err != nil {
+	if n.shared.Broker, err = openBroker(ctx, cfg); err != nil {
 		return nil, errors.Join(err, n.recordSyncFailure(err))
 	}
 	if n.cfg.Broker.Clustered() {
 		if err = n.shared.DataDir.Marker.MarkRejoined(); err != nil {
 			return nil, err
 		}
+	}
+	if err = topology.Save(n.config()); err != nil {
+		return nil, err
 	}
 	if n.shared.Records, err = logs.OpenRecords(ctx, n.shared.Broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/users"
+	"geomq/internal/service/topology"
 )
 
 // restartWarningInterval is how often the consequences of a pending restart are assessed.
@@ -69,7 +70,7 @@ func (r reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	r.reportAbandoned(ctx, prev, now)
 	known, _ := r.positions.Definitions()
 	r.deadLetterLogs.Ensure(known)
-	errs := []error{r.syncWorkers(ctx)}
+	errs := []error{topology.Save(now), r.syncWorkers(ctx)}
 	before := append(prev.DelayedLogs(), prev.Logs...)
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })

@@ -11,18 +11,19 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
 func newBroker(a *app) *cobra.Command {
 	group := &cobra.Command{
 		Use:     "broker",
-		Short:   "List brokers, and drain one before stopping it",
+		Short:   "List, drain and remove brokers",
 		Long:    "broker manages the individual brokers of a region.",
 		Example: "  geomq broker ls\n  geomq broker drain us-east-2",
 	}
 	asGroup(group)
-	group.AddCommand(newBrokerLs(a), newBrokerDrain(a))
+	group.AddCommand(newBrokerLs(a), newBrokerDrain(a), newBrokerEvacuate(a), newBrokerRemove(a))
 	return group
 }
 
@@ -132,8 +133,6 @@ func (r *brokerRow) masterText() string {
 }
 
 func newBrokerDrain(a *app) *cobra.Command {
-	var f operationFlags
-	var region string
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
@@ -145,27 +144,83 @@ Only the brokers of a cluster can be drained.` + operationHelp,
 		Example: `  geomq broker drain us-east-2 --dry-run
   geomq broker drain us-east-2 --yes
   geomq broker drain us-east-2 --undo --yes`,
-		Args: arguments("NODE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := a.find(cmd.Context(), f.connectionFlags)
-			if err != nil {
-				return err
-			}
-			st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
-			if err != nil {
-				return err
-			}
-			op := admin.DrainRequest{Node: args[0], Undo: undo}
-			if op.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
-				return err
-			}
-			_, err = a.execute(cmd.Context(), d, &f, op)
+	}
+	cmd.Flags().BoolVar(&undo, "undo", false, "return a drained broker to service")
+	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) admin.Operation {
+		return admin.DrainRequest{Region: region, Node: node, Undo: undo}
+	})
+}
+
+func newBrokerEvacuate(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "evacuate NODE",
+		Short: "Move all data off a running broker, so that it can be removed",
+		Long: `evacuate drains the broker NODE, and moves its copies of all logs and clients'
+streams to the other brokers of its cluster. A stream that is on every broker
+loses one copy. All other brokers must be running, and there must be three.
+
+Afterwards, stop the node and run "geomq broker remove".` + operationHelp,
+		Example: `  geomq broker evacuate us-east-4 --dry-run
+  geomq broker evacuate us-east-4 --yes`,
+	}
+	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) admin.Operation {
+		return api.EvacuateRequest{Region: region, Node: node}
+	})
+}
+
+func newBrokerRemove(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a stopped broker from its cluster",
+		Long: `remove takes the stopped broker NODE out of all quorums of its cluster. Other
+brokers replace the copies that it still has. The command is refused if a stream
+has no leader without that broker, or if fewer than three others are running.
+
+For a broker that no node remembers, pass --region. NODE can then also be the ID
+that "geomq status" reports.` + operationHelp,
+		Example: `  geomq broker remove us-east-4 --dry-run
+  geomq broker remove us-east-4 --region us-east --yes`,
+	}
+	locate := func(st *admin.Status, name string, region geo.Region) (geo.Region, error) {
+		if region != "" {
+			return region, nil
+		}
+		if !slices.Contains(brokerNames(st), name) {
+			return "", usagef("no node remembers a broker %s: name its region with --region", name)
+		}
+		return regionOfBroker(st, name, "")
+	}
+	return a.asBrokerOperation(cmd, locate, func(region geo.Region, node string) admin.Operation {
+		return api.RemoveBrokerRequest{Region: region, Node: node}
+	})
+}
+
+// brokerLocator has the signature of regionOfBroker.
+type brokerLocator func(st *admin.Status, name string, region geo.Region) (geo.Region, error)
+
+// asBrokerOperation makes cmd run an operation on the broker that its argument names.
+func (a *app) asBrokerOperation(cmd *cobra.Command, locate brokerLocator, operation func(geo.Region, string) admin.Operation) *cobra.Command {
+	var f operationFlags
+	var region string
+	cmd.Args = arguments("NODE")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		d, err := a.find(cmd.Context(), f.connectionFlags)
+		if err != nil {
 			return err
-		},
+		}
+		st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
+		if err != nil {
+			return err
+		}
+		in, err := locate(&st, args[0], geo.Region(region))
+		if err != nil {
+			return err
+		}
+		_, err = a.execute(cmd.Context(), d, &f, operation(in, args[0]))
+		return err
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the broker, if several regions have one of that name")
-	cmd.Flags().BoolVar(&undo, "undo", false, "return a drained broker to service")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the broker, if its name does not identify it")
 	a.completeFirst(cmd, &f.connectionFlags, brokerNames)
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd

@@ -16,6 +16,7 @@ import (
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/copies"
 	"geomq/internal/tool/drill"
 	"geomq/mirror/verify"
 )
@@ -207,7 +208,7 @@ func (a *app) unequalLogs(ctx context.Context, d *deployment, st *admin.Status) 
 	held, err := chooseLogs(st, nil, d.credentials)
 	unequal := []string{}
 	for _, h := range held {
-		v, failed := a.verifyOne(ctx, h, true)
+		v, failed := a.verifyOne(ctx, h, copies.Seals)
 		err = errors.Join(err, failed)
 		if v.Outcome != verify.Clean {
 			unequal = append(unequal, h.ID.Stream())

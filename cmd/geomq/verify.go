@@ -21,7 +21,7 @@ var errNoSuchLog = errors.New("no such log")
 
 func newVerify(a *app) *cobra.Command {
 	var w connectionFlags
-	var asJSON, quick bool
+	var asJSON, quick, brokers bool
 	cmd := &cobra.Command{
 		Use:   "verify [LOG]",
 		Short: "Verify that a log has the same messages at the same offsets in all regions",
@@ -31,11 +31,10 @@ seals. If they differ, it finds the first differing offset and shows each
 region's version of that message. LOG is a log name (ORDERS, for all origins) or
 one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
-verify reads one copy in each region: with several brokers, the leader's. It
-reads through the broker's cache, so it can miss damage to a file that was read
-recently. The scrubber of each broker checks the files of followers, with a
-pause of 10 minutes between passes. A block in the output is 1,024 offsets, not
-a block file.
+verify reads one copy in each region: with several brokers, the leader's. With
+--brokers it reads every broker's copy, and names a follower REGION/NODE. The
+output lists the brokers that were read. A block in it is 1,024 offsets, not a
+block file.
 
 With --quick it compares the stored seals, and reads only the messages that are
 not sealed yet or known to be damaged. That does not detect a message that
@@ -45,15 +44,26 @@ The exit code is 0 if all regions are equal, and 1 if they differ or one could
 not be read completely.`,
 		Example: `  geomq verify
   geomq verify ORDERS --quick
+  geomq verify ORDERS --brokers
   geomq verify ORDERS@us-east --json`,
 		Args: arguments("[LOG]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runVerify(cmd.Context(), w, args, asJSON, quick)
+			depth := copies.Leaders
+			switch {
+			case quick && brokers:
+				return usagef("--brokers reads all messages, so it cannot be combined with --quick")
+			case quick:
+				depth = copies.Seals
+			case brokers:
+				depth = copies.AllBrokers
+			}
+			return a.runVerify(cmd.Context(), w, args, asJSON, depth)
 		},
 	}
 	w.flags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object with the report of every log")
 	cmd.Flags().BoolVar(&quick, "quick", false, "compare stored seals instead of reading sealed messages")
+	cmd.Flags().BoolVar(&brokers, "brokers", false, "read the copy of every broker instead of one in each region")
 	a.completeFirst(cmd, &w, logNames)
 	return cmd
 }
@@ -64,7 +74,7 @@ type verification struct {
 	Logs  []copies.Verification `json:"logs"`
 }
 
-func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON, quick bool) error {
+func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON bool, depth copies.Depth) error {
 	d, err := a.find(ctx, w)
 	if err != nil {
 		return err
@@ -79,7 +89,7 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	}
 	document := verification{Clean: true}
 	for _, h := range held {
-		v, err := a.verifyOne(ctx, h, quick)
+		v, err := a.verifyOne(ctx, h, depth)
 		if err != nil {
 			return fmt.Errorf("verify %s: %w", h.ID, err)
 		}
@@ -103,9 +113,9 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	return nil
 }
 
-func (a *app) verifyOne(ctx context.Context, h copies.Log, quick bool) (copies.Verification, error) {
+func (a *app) verifyOne(ctx context.Context, h copies.Log, depth copies.Depth) (copies.Verification, error) {
 	progress := newScanProgress(a, h.ID.String(), "offsets compared")
-	v, err := h.Verify(ctx, quick, progress.show)
+	v, err := h.Verify(ctx, depth, progress.show)
 	progress.clear()
 	if err != nil {
 		return copies.Verification{}, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,10 @@ import (
 // verifiedLines formats the result for one CommitLog.
 func verifiedLines(out term.Output, log geo.CommitLog, v copies.Verification) []string {
 	lines := []string{outcomeLine(out, log, &v.Report)}
+	hasFollowers := slices.ContainsFunc(v.Brokers, func(c copies.BrokerCopy) bool { return !c.Leader })
+	if hasFollowers && v.Offsets > 0 {
+		lines = append(lines, "  "+term.Clean(coverageText(v.Brokers)))
+	}
 	for _, h := range v.Holders {
 		switch {
 		case h.Problem != "":
@@ -44,6 +49,22 @@ func verifiedLines(out term.Output, log geo.CommitLog, v copies.Verification) []
 		lines = append(append(lines, ""), sideBySide(v.Sides).Lines(out)...)
 	}
 	return lines
+}
+
+func coverageText(brokers []copies.BrokerCopy) string {
+	var read, unread []string
+	for _, c := range brokers {
+		if c.Read {
+			read = append(read, c.Node)
+		} else {
+			unread = append(unread, c.Node)
+		}
+	}
+	text := "brokers read: " + cmp.Or(strings.Join(read, ", "), "none")
+	if len(unread) > 0 {
+		text += "; not read: " + strings.Join(unread, ", ")
+	}
+	return text
 }
 
 func scrubbedText(s copies.ScrubbedRange) string {
@@ -81,6 +102,9 @@ func mayBeDamaged(v copies.Verification) bool {
 func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 	name := out.Paint(term.Strong, log.Stream())
 	holders := plural(len(r.Holders), "region")
+	if slices.ContainsFunc(r.Holders, func(h verify.HolderReport) bool { return strings.Contains(string(h.Region), "/") }) {
+		holders = fmt.Sprint(len(r.Holders), " copies")
+	}
 	switch {
 	case r.Outcome == verify.Different:
 		if r.DifferingBlocks == 0 {

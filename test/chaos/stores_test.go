@@ -23,6 +23,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/service/topology"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -95,6 +96,17 @@ func TestStoresFromEarlierReleasesOpen(t *testing.T) {
 			t.Parallel()
 			checkStore(t, store)
 		})
+	}
+}
+
+func TestStoreOfSingleBrokerIsRefusedInOtherTopologies(t *testing.T) {
+	dir := t.TempDir()
+	unpack(t, "testdata/stores/6-5b80faa3.tar.gz", dir)
+	for _, b := range []configs.Broker{{Brokers: 3}, {Brokers: 1, Nodes: []string{"us-east-1", "us-east-2"}}} {
+		err := topology.Check(&configs.Config{Region: "us-east", Node: "us-east-1", Data: filepath.Join(dir, "us-east"), Broker: b})
+		if !errors.Is(err, topology.ErrUnsafe) {
+			t.Errorf("%+v: got %v, want a refusal", b, err)
+		}
 	}
 }
 

@@ -51,17 +51,59 @@ func (DrainRequest) Verb() string { return "broker drain" }
 func (r DrainRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation. It returns the broker's region.
-func (r DrainRequest) In() (geo.Region, error) {
-	if r.Node == "" {
-		return "", fmt.Errorf("%w: specify the broker to drain; geomq broker ls lists them", ErrBadRequest)
+func (r DrainRequest) In() (geo.Region, error) { return checkBroker(r.Region, r.Node) }
+
+func checkBroker(region geo.Region, node string) (geo.Region, error) {
+	if node == "" {
+		return "", fmt.Errorf("%w: specify the broker; geomq broker ls lists them", ErrBadRequest)
 	}
-	return r.Region, checkRegion(r.Region)
+	return region, checkRegion(region)
 }
 
 // Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
 // another node.
 type Drainer interface {
 	Drain(ctx context.Context, op DrainRequest, report Report) (Outcome, error)
+}
+
+// EvacuateRequest drains a running broker, and moves its copies to the other brokers of its cluster.
+type EvacuateRequest struct {
+	Region geo.Region `json:"region"`
+	Node   string     `json:"node"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (EvacuateRequest) Verb() string { return "broker evacuate" }
+
+// Dry implements Operation.
+func (r EvacuateRequest) Dry() bool { return r.DryRun }
+
+// In implements Operation.
+func (r EvacuateRequest) In() (geo.Region, error) { return checkBroker(r.Region, r.Node) }
+
+// RemoveBrokerRequest removes a stopped broker from all quorums of its cluster.
+type RemoveBrokerRequest struct {
+	Region geo.Region `json:"region"`
+	// Node is the broker's name, or the ID by which the status reports it.
+	Node   string `json:"node"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (RemoveBrokerRequest) Verb() string { return "broker remove" }
+
+// Dry implements Operation.
+func (r RemoveBrokerRequest) Dry() bool { return r.DryRun }
+
+// In implements Operation.
+func (r RemoveBrokerRequest) In() (geo.Region, error) { return checkBroker(r.Region, r.Node) }
+
+// BrokerRemover is an optional Operator interface for shrinking a cluster. Evacuate returns ErrElsewhere if the operation
+// names another node.
+type BrokerRemover interface {
+	Evacuate(ctx context.Context, op EvacuateRequest, report Report) (Outcome, error)
+	RemoveBroker(ctx context.Context, op RemoveBrokerRequest, report Report) (Outcome, error)
 }
 
 // Election is the state of the master election in a region with mode async.

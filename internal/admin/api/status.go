@@ -295,6 +295,11 @@ type DigestQuery struct {
 	Quick bool
 }
 
+// CopyDigester is an optional Backend interface. CopyDigests is like Digests, but reads only the node's own copy of the log.
+type CopyDigester interface {
+	CopyDigests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error
+}
+
 // DoneLine marks the end of a complete digest stream.
 type DoneLine struct {
 	Done bool `json:"done"`

@@ -24,11 +24,20 @@ var errReadTimeout = errors.New("the node stopped responding")
 // Digests calls yield for each range of q, in order. It returns nil only if the node confirmed that the response is
 // complete. A truncated response wraps ErrNoAnswer, and an error from yield is returned unchanged.
 func (c *Client) Digests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
+	return c.digestsAt(ctx, "digests", q, yield)
+}
+
+// CopyDigests is like Client.Digests for the node's own copy of a log.
+func CopyDigests(ctx context.Context, c *Client, q api.DigestQuery, yield func(verify.Stretch) error) error {
+	return c.digestsAt(ctx, "digests/copy", q, yield)
+}
+
+func (c *Client) digestsAt(ctx context.Context, route string, q api.DigestQuery, yield func(verify.Stretch) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(c.readTimeout, func() { cancel(errReadTimeout) })
 	defer idleTimer.Stop()
-	response, err := c.open(ctx, digestPath(q))
+	response, err := c.open(ctx, digestPath(route, q))
 	if err != nil {
 		return err
 	}
@@ -49,14 +58,14 @@ func (c *Client) Digests(ctx context.Context, q api.DigestQuery, yield func(veri
 	return c.truncatedError(lines.Err())
 }
 
-func digestPath(q api.DigestQuery) string {
+func digestPath(route string, q api.DigestQuery) string {
 	values := url.Values{"stream": {q.Stream}, "step": {strconv.FormatUint(q.Step, 10)}}
 	values.Set("first", strconv.FormatUint(uint64(q.Range.First), 10))
 	values.Set("last", strconv.FormatUint(uint64(q.Range.Last), 10))
 	if q.Quick {
 		values.Set("quick", "1")
 	}
-	return api.Prefix + "digests?" + values.Encode()
+	return api.Prefix + route + "?" + values.Encode()
 }
 
 // digestLine handles one line: a digest, the end marker or an error.

@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -16,9 +17,23 @@ import (
 // linesPerDeadline is the number of lines after which the write deadline is extended.
 const linesPerDeadline = 64
 
-// serveDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
-// last line.
 func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
+	s.writeDigests(w, r, s.cfg.Backend.Digests)
+}
+
+// serveCopyDigests has a route of its own, because earlier releases would ignore a parameter, and read the leader's copy.
+func (s *Server) serveCopyDigests(w http.ResponseWriter, r *http.Request) {
+	digester, err := backendAs[api.CopyDigester](s.cfg.Backend)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	s.writeDigests(w, r, digester.CopyDigests)
+}
+
+// writeDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
+// last line.
+func (s *Server) writeDigests(w http.ResponseWriter, r *http.Request, digests func(context.Context, api.DigestQuery, func(verify.Stretch) error) error) {
 	query, err := s.digestQuery(r.URL.Query())
 	if err != nil {
 		fail(w, err)
@@ -26,7 +41,7 @@ func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
 	}
 	out := digestStream{w: w, lines: json.NewEncoder(w)}
 	if query.Range.Len() > 0 {
-		err = s.cfg.Backend.Digests(r.Context(), query, out.write)
+		err = digests(r.Context(), query, out.write)
 	}
 	out.end(err)
 }

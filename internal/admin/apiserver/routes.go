@@ -31,6 +31,7 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "desk":            {serve: s.serveDashboard},
 		api.Prefix + "lags":            {serve: s.serveLags},
 		api.Prefix + "digests":         {serve: s.serveDigests},
+		api.Prefix + "digests/copy":    {serve: s.serveCopyDigests},
 		api.Prefix + "ledger":          {serve: s.serveLedger},
 		api.Prefix + "ledger/entry":    {serve: s.serveLedgerEntry},
 		api.Prefix + "events":          {serve: s.serveEvents},
@@ -86,11 +87,14 @@ func (s *Server) operationTable() map[string]anyOperation {
 		"region/remove":  operation[api.RemoveRegionRequest]{role: users.Admin, run: api.Operator.RemoveRegion},
 		"region/add":     operation[api.AddRegionRequest]{role: users.Operate, run: api.Operator.AddRegion},
 		"region/drain":   operation[api.DrainRegionRequest]{role: users.Operate, run: api.Operator.DrainRegion},
-		"broker/drain":   operation[api.DrainRequest]{role: users.Operate, run: ifImplements(api.Drainer.Drain)},
 		"failover":       operation[api.FailoverRequest]{role: users.Operate, run: api.Operator.Failover},
 		"failback":       operation[api.FailbackRequest]{role: users.Operate, run: api.Operator.Failback},
 		"drill":          operation[api.DrillRequest]{role: users.Operate, run: s.drill},
 		"backup/done":    operation[api.BackupDoneRequest]{role: users.Admin, run: backupDone, command: "backup"},
+
+		"broker/remove":   operation[api.RemoveBrokerRequest]{role: users.Admin, run: ifImplements(api.BrokerRemover.RemoveBroker)},
+		"broker/evacuate": operation[api.EvacuateRequest]{role: users.Admin, run: ifImplements(api.BrokerRemover.Evacuate)},
+		"broker/drain":    operation[api.DrainRequest]{role: users.Operate, run: ifImplements(api.Drainer.Drain)},
 
 		"bucket/delete": operation[api.DeleteBucketRequest]{role: users.Admin, run: ifImplements(api.BucketService.DeleteBucket)},
 		"bucket/create": operation[api.CreateBucketRequest]{role: users.Operate, run: ifImplements(api.BucketService.CreateBucket)},

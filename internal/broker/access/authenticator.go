@@ -168,6 +168,13 @@ func (auth *Authenticator) node(c server.ClientAuthentication) *server.User {
 	return nil
 }
 
+// PrimaryKey returns the first of the current keys.
+func (auth *Authenticator) PrimaryKey() []byte {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	return auth.keys[0]
+}
+
 // SetKeys replaces the keys of other nodes and closes connections that used a removed key. Links reconnect immediately.
 func (auth *Authenticator) SetKeys(keys [][]byte) {
 	auth.mu.Lock()

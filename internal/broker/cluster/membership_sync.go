@@ -6,15 +6,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
 )
 
 // With flush async, the server does not sync its Raft logs, although they record more than messages. A group that grows from one
 // copy begins with a snapshot that has a single member. If the entries that add the others are lost, that member elects itself
 // beside their leader. If the meta group loses the entry that creates a stream, the server deletes the stream as an orphan.
-
-// metaGroup is the Raft group that assigns streams and consumers to brokers.
-const metaGroup = "_meta_"
 
 // syncMemberships syncs a Raft log soon after its members have changed, and the meta group's after every change.
 func (m *monitor) syncMemberships(ctx context.Context) {
@@ -24,7 +22,7 @@ func (m *monitor) syncMemberships(ctx context.Context) {
 		current := make(map[server.RaftNode]uint64, len(nodes))
 		for _, node := range nodes {
 			version := uint64(node.ClusterSize())
-			if node.Group() == metaGroup {
+			if node.Group() == datadir.MetaGroup {
 				version, _, _ = node.Progress()
 			}
 			if version != synced[node] && ctx.Err() == nil {

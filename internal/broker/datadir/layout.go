@@ -1,8 +1,10 @@
 package datadir
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -13,6 +15,8 @@ const (
 	AppAccount = "APP"
 	// SystemAccount holds the files of Raft groups.
 	SystemAccount = "SYS"
+	// MetaGroup is the Raft group that assigns streams and consumers to brokers.
+	MetaGroup = "_meta_"
 )
 
 // Streams returns the directory of all streams in a data directory.
@@ -37,4 +41,22 @@ func (s *Syncer) SyncConfiguration(data, stream string) error {
 		}
 	}
 	return nil
+}
+
+// ServerConfig returns the path of the configuration that is generated for the server.
+func ServerConfig(data string) string { return filepath.Join(data, "server.conf") }
+
+// MetaMembers returns the number of the meta group's members as the server last stored it, or 0 if that is unknown.
+func MetaMembers(data string) int {
+	// The file has the expected size, the number of members, their IDs, and flags.
+	const header, idSize, trailer = 8, 8, 2
+	state, err := os.ReadFile(filepath.Join(Group(data, MetaGroup), "peers.idx"))
+	if err != nil || len(state) < header {
+		return 0
+	}
+	members := int(binary.LittleEndian.Uint32(state[4:]))
+	if len(state) != header+members*idSize+trailer {
+		return 0
+	}
+	return members
 }

@@ -47,6 +47,9 @@ func AllStreams(data string) (stores []Store) {
 	return stores
 }
 
+// HasStreams reports whether any account has a stream.
+func HasStreams(data string) bool { return len(AllStreams(data)) > 0 }
+
 // Groups returns the Raft groups.
 func Groups(data string) (stores []Store) {
 	for _, dir := range subdirectories(Group(data, "")) {
@@ -72,14 +75,20 @@ func (s Store) Name() string { return filepath.Base(string(s)) }
 // Consumers returns the directories of a stream's consumers.
 func (s Store) Consumers() []string { return subdirectories(filepath.Join(string(s), "obs")) }
 
-// Layout returns the number of a stream's copies in its cluster, and the stream that it mirrors, if any. It returns
-// zero values if the configuration is unreadable.
-func (s Store) Layout() (replicas int, mirrors string) {
+// Configuration returns a stream's configuration, or the zero value if it is unreadable.
+func (s Store) Configuration() server.StreamConfig {
 	var info server.FileStreamInfo
 	text, err := os.ReadFile(filepath.Join(string(s), ConfigurationFile))
 	if err != nil || json.Unmarshal(text, &info) != nil {
-		return 0, ""
+		return server.StreamConfig{}
 	}
+	return info.StreamConfig
+}
+
+// Layout returns the number of a stream's copies in its cluster, and the stream that it mirrors, if any. It returns
+// zero values if the configuration is unreadable.
+func (s Store) Layout() (replicas int, mirrors string) {
+	info := s.Configuration()
 	if info.Mirror != nil {
 		mirrors = info.Mirror.Name
 	}

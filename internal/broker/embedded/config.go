@@ -35,6 +35,8 @@ type Config struct {
 	Users                        bool // clients may be listed users, who can always present certificates
 	Log                          *slog.Logger
 
+	// SharingKey, if set, returns the key with which Shared is encrypted for new brokers, or nil if it must not be sent yet.
+	SharingKey func() []byte
 	// Teams returns the team accounts, which have JetStream enabled.
 	Teams func() []string
 	// Before may modify the options before each server is created.

@@ -3,11 +3,14 @@ package embedded
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"net"
 	"slices"
 	"syscall"
@@ -118,26 +121,34 @@ func (c Config) connectPeer(ctx context.Context, address string) (*nats.Conn, er
 func (c Config) routeInfo(ctx context.Context, route string) (info server.Info, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	var conn net.Conn
+	_, lines, err := c.dialRoute(ctx, route)
+	if err != nil {
+		return info, err
+	}
+	if !lines.Scan() {
+		return info, cmp.Or(lines.Err(), io.EOF)
+	}
+	text, ok := bytes.CutPrefix(lines.Bytes(), []byte("INFO "))
+	if !ok {
+		return info, fmt.Errorf("%w: %s does not accept routes", ErrStart, route)
+	}
+	return info, json.Unmarshal(text, &info)
+}
+
+// dialRoute connects to a route address. The connection is closed when ctx is cancelled.
+func (c Config) dialRoute(ctx context.Context, route string) (conn net.Conn, lines *bufio.Scanner, err error) {
 	if c.Identity == nil {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", route)
 	} else {
 		conn, err = (&tls.Dialer{Config: c.Identity.Peers()}).DialContext(ctx, "tcp", route)
 	}
 	if err != nil {
-		return info, err
+		return nil, nil, err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	line, err := bufio.NewReader(conn).ReadBytes('\n')
-	if err != nil {
-		return info, err
-	}
-	text, ok := bytes.CutPrefix(line, []byte("INFO "))
-	if !ok {
-		return info, fmt.Errorf("%w: %s does not accept routes", ErrStart, route)
-	}
-	return info, json.Unmarshal(text, &info)
+	context.AfterFunc(ctx, func() { conn.Close() })
+	lines = bufio.NewScanner(conn)
+	lines.Buffer(nil, math.MaxInt32) // an INFO lists the subjects that a starting broker hides
+	return conn, lines, nil
 }
 
 // duplicateResponds reports whether a server of this broker's name responds anywhere in the cluster. It first asks the

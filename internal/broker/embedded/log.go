@@ -126,6 +126,9 @@ func (l *serverLog) Warnf(format string, args ...any) {
 const routeError = "Error trying to connect to route (attempt %v): %v"
 
 func (l *serverLog) Errorf(format string, args ...any) {
+	if isSecretRequest(args) {
+		return
+	}
 	text := l.recordError(fmt.Sprintf(format, args...))
 	if format == routeError {
 		l.log.Warn(text)

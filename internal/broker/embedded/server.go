@@ -355,6 +355,9 @@ func (e *Server) launch(ctx context.Context) error {
 	opts.WriteTimeout = server.WriteTimeoutPolicyRetry
 	opts.AuthTimeout = handshakeTimeout
 	e.cfg.secure(opts)
+	if e.cfg.SharingKey != nil {
+		opts.CustomRouterAuthentication = &routeAuthenticator{e.cfg}
+	}
 	if err := e.cfg.Before(opts); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}

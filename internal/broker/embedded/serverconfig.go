@@ -3,11 +3,11 @@ package embedded
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/streams"
 )
 
@@ -111,6 +111,6 @@ func writeServerConfig(c Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(c.Data, "server.conf")
+	path := datadir.ServerConfig(c.Data)
 	return path, sys.ReplaceFile(path, []byte(text))
 }

@@ -51,6 +51,9 @@ func (s *Settings) Position(stream *saved.Stream, upstream string) (last geo.Off
 	return last
 }
 
+// Replicas returns the number of the stream's copies in its cluster.
+func (s *Settings) Replicas() int { return s.cfg.Replicas }
+
 // MaxAge returns the stream's age limit, or 0.
 func (s *Settings) MaxAge() time.Duration { return s.cfg.MaxAge }
 

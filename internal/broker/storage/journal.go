@@ -120,6 +120,7 @@ func EnsureJournal(ctx context.Context, api *jsapi.Client, want server.StreamCon
 	if have.Metadata[jsapi.MetaRole] != JournalRole {
 		return nil, &jsapi.ConflictError{Stream: want.Name, Differences: []string{"it is not a journal"}}
 	}
+	want.Replicas = api.FeasibleReplicas(have.Replicas, want.Replicas)
 	if have.Replicas == want.Replicas && slices.Equal(have.Subjects, want.Subjects) {
 		return info, nil
 	}

@@ -108,7 +108,7 @@ func (s *SealStreams) migrate(ctx context.Context, id geo.CommitLog, dedicated b
 	return false, nil
 }
 
-// resizeShared gives the shared stream more copies after brokers have been added.
+// resizeShared adapts the number of the shared stream's copies after brokers have been added or removed.
 func (s *SealStreams) resizeShared(ctx context.Context) error {
 	if !s.Versions.Upgraded() || !s.API.Leads(jsapi.SharedSeals) {
 		return nil
@@ -118,7 +118,7 @@ func (s *SealStreams) resizeShared(ctx context.Context) error {
 		return err
 	}
 	want := info.Config
-	want.Replicas = max(want.Replicas, jsapi.StateReplicas(s.Brokers))
+	want.Replicas = jsapi.StateReplicas(max(s.Brokers, len(s.API.Members())))
 	return s.update(ctx, &info.Config, &want)
 }
 

@@ -177,13 +177,14 @@ func (s *SealStreams) create(ctx context.Context, want server.StreamConfig) erro
 
 // update applies the wanted number of copies, and the wanted subjects, which change with the secret.
 func (s *SealStreams) update(ctx context.Context, have, want *server.StreamConfig) error {
-	if have.Replicas == want.Replicas && slices.Equal(have.Subjects, want.Subjects) {
+	replicas := s.API.FeasibleReplicas(have.Replicas, want.Replicas)
+	if have.Replicas == replicas && slices.Equal(have.Subjects, want.Subjects) {
 		return nil
 	}
 	next := *have
 	next.Subjects = want.Subjects
 	next.SubjectTransform = want.SubjectTransform
-	next.Replicas = want.Replicas
+	next.Replicas = replicas
 	if err := s.API.UpdateStream(ctx, next); err != nil {
 		return err
 	}

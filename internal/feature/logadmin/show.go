@@ -29,6 +29,16 @@ func (svc *Service) Find(ctx context.Context, stream string) (logs.Stored, error
 
 // Digests implements api.Backend.
 func (svc *Service) Digests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
+	return svc.digests(ctx, q, logs.EntriesOnDisk, yield)
+}
+
+// CopyDigests implements api.CopyDigester.
+func (svc *Service) CopyDigests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
+	q.Quick = false
+	return svc.digests(ctx, q, logs.EntriesOfOwnCopy, yield)
+}
+
+func (svc *Service) digests(ctx context.Context, q api.DigestQuery, entries logs.EntrySource, yield func(verify.Stretch) error) error {
 	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
 		return err
@@ -37,7 +47,7 @@ func (svc *Service) Digests(ctx context.Context, q api.DigestQuery, yield func(v
 	if err != nil {
 		return err
 	}
-	d := digester{log: log, query: q, deleted: deleted, yield: yield}
+	d := digester{log: log, entries: entries, query: q, deleted: deleted, yield: yield}
 	if q.Quick && q.Step == geo.BlockSize {
 		if d.present, err = log.Present(ctx, q.Range); err != nil {
 			return err
@@ -63,6 +73,7 @@ const sealPage = 1024
 // digester answers one DigestQuery.
 type digester struct {
 	log     logs.Stored
+	entries logs.EntrySource
 	query   api.DigestQuery
 	deleted map[geo.Offset]entry.Digest
 	// present are the offsets that have an entry, and lost those that have none for no recorded reason. Both are empty
@@ -112,7 +123,7 @@ func (d *digester) read(ctx context.Context, r geo.Range, seals map[geo.Block]en
 			digest, ok := seals[block]
 			return digest, ok
 		},
-	}, logs.EntriesOnDisk(ctx, d.log, r))
+	}, d.entries(ctx, d.log, r))
 }
 
 // sealsOf reads the seals of the blocks in r: 16 bytes for each 1,024 entries.

@@ -3,6 +3,7 @@ package copies
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"geomq/admin"
@@ -15,16 +16,23 @@ type Log struct {
 	ID      geo.CommitLog
 	holders []verify.Holder
 	// copies are the states that the regions report.
-	copies []admin.Log
-	// nodes are the admin clients of the reachable regions.
-	nodes map[geo.Region]*admin.Client
+	copies  []admin.Log
+	brokers []BrokerCopy
+	// clients has the reachable nodes. nodes has one of each region, preferably the log's leader.
+	clients map[nodeID]*admin.Client
+	nodes   map[geo.Region]*admin.Client
+}
+
+type nodeID struct {
+	region geo.Region
+	name   string
 }
 
 // Find groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
 // independently. connect returns a client for the node at a URL. describe returns a region's state, for the error of an
 // unreachable holder.
 func Find(st *admin.Status, connect func(url string) (*admin.Client, error), describe func(*admin.Region) string) ([]Log, error) {
-	nodes, err := adminNodes(st, connect)
+	clients, nodes, err := adminNodes(st, connect)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +58,12 @@ func Find(st *admin.Status, connect func(url string) (*admin.Client, error), des
 	}
 	var held []Log
 	for _, c := range commitLogs {
-		h := Log{ID: c, copies: copies[c], nodes: nodes}
+		h := Log{ID: c, copies: copies[c], brokers: brokerCopies(st, copies[c]), clients: clients, nodes: maps.Clone(nodes)}
+		for _, b := range h.brokers {
+			if node := clients[nodeID{b.Region, b.Node}]; node != nil && b.Leader {
+				h.nodes[b.Region] = node
+			}
+		}
 		for _, region := range sortedRegions(regions[c], c.Origin) {
 			h.holders = append(h.holders, h.holder(st, region, describe))
 		}
@@ -59,22 +72,26 @@ func Find(st *admin.Status, connect func(url string) (*admin.Client, error), des
 	return held, nil
 }
 
-// adminNodes returns a client for one reachable node of each region.
-func adminNodes(st *admin.Status, connect func(url string) (*admin.Client, error)) (map[geo.Region]*admin.Client, error) {
-	nodes := map[geo.Region]*admin.Client{}
+// adminNodes returns a client for each reachable node, and the first of those in each region.
+func adminNodes(st *admin.Status, connect func(url string) (*admin.Client, error)) (map[nodeID]*admin.Client, map[geo.Region]*admin.Client, error) {
+	all := map[nodeID]*admin.Client{}
+	first := map[geo.Region]*admin.Client{}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
-			if !n.Answering || n.Admin == "" || nodes[r.Name] != nil {
+			if !n.Answering || n.Admin == "" {
 				continue
 			}
 			node, err := connect(n.Admin)
 			if err != nil {
-				return nil, fmt.Errorf("node %s of %s: %w", n.Name, r.Name, err)
+				return nil, nil, fmt.Errorf("node %s of %s: %w", n.Name, r.Name, err)
 			}
-			nodes[r.Name] = node
+			all[nodeID{r.Name, n.Name}] = node
+			if first[r.Name] == nil {
+				first[r.Name] = node
+			}
 		}
 	}
-	return nodes, nil
+	return all, first, nil
 }
 
 // sortedRegions sorts and deduplicates regions, with the origin first.

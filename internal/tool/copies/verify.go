@@ -3,6 +3,7 @@ package copies
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"geomq/admin"
 	"geomq/geo"
@@ -16,6 +17,8 @@ type Verification struct {
 	Sides []Side `json:"first_difference,omitempty"`
 	// Scrubbed says when the sealed blocks of each copy were last scrubbed. Only a quick verification sets it.
 	Scrubbed []ScrubbedRange `json:"scrubbed,omitempty"`
+	// Brokers lists all copies, and says which were read.
+	Brokers []BrokerCopy `json:"brokers,omitempty"`
 }
 
 // Side is one side's version of a differing entry.
@@ -27,15 +30,30 @@ type Side struct {
 	Problem string           `json:"problem,omitempty"`
 }
 
-// Verify compares the copies. With quick it compares their stored seals, and reads only the entries that are unsealed or
-// known to be damaged. It does not set Sides.
-func (l *Log) Verify(ctx context.Context, quick bool, progress func(done, total uint64)) (v Verification, err error) {
-	if !quick {
+// Depth selects what Verify reads.
+type Depth int
+
+const (
+	// Leaders reads the entries of one copy in each region.
+	Leaders Depth = iota
+	// Seals compares the stored seals of those copies, and reads only the entries that are unsealed or known to be damaged.
+	Seals
+	// AllBrokers reads the entries of every copy.
+	AllBrokers
+)
+
+// Verify compares the copies. It does not set Sides.
+func (l *Log) Verify(ctx context.Context, depth Depth, progress func(done, total uint64)) (v Verification, err error) {
+	switch depth {
+	case Leaders:
 		v.Report, err = verify.Verify(ctx, l.ID, l.holders, progress)
-		return v, err
+	case Seals:
+		v.Report, err = verify.Quick(ctx, l.ID, l.holders, l.damaged(), progress)
+		v.Scrubbed = l.scrubbed(&v.Report)
+	case AllBrokers:
+		v.Report, err = verify.Verify(ctx, l.ID, l.brokerHolders(), progress)
 	}
-	v.Report, err = verify.Quick(ctx, l.ID, l.holders, l.damaged(), progress)
-	v.Scrubbed = l.scrubbed(&v.Report)
+	v.Brokers = l.coverage(&v.Report)
 	return v, err
 }
 
@@ -64,12 +82,16 @@ func (l *Log) Sides(ctx context.Context, r *verify.Report, describe func(error) 
 
 func (l *Log) readSide(ctx context.Context, s verify.Side, offset geo.Offset, describe func(error) string) Side {
 	side := Side{Regions: s.Regions, Origin: s.Origin}
-	node := l.nodes[s.Regions[0]]
-	if node == nil {
-		side.Problem = "its node is no longer known"
+	at := slices.IndexFunc(s.Regions, func(r geo.Region) bool { return l.nodes[r] != nil })
+	switch {
+	case at < 0 && s.Digest == "":
+		side.Problem = "no entry"
+		return side
+	case at < 0:
+		side.Problem = "only a leader's entry can be shown"
 		return side
 	}
-	entry, err := node.Entry(ctx, l.ID.Stream(), offset)
+	entry, err := l.nodes[s.Regions[at]].Entry(ctx, l.ID.Stream(), offset)
 	switch {
 	case err == nil:
 		side.Entry = &entry

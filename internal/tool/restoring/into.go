@@ -22,6 +22,7 @@ import (
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/export"
 	"geomq/internal/service/checkpoint"
+	"geomq/internal/service/topology"
 )
 
 var (
@@ -83,6 +84,9 @@ func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Diff
 	}
 	for _, cfg := range nodes {
 		if err := checkpoint.RecordBackup(cfg.Data, r.Index.Began, r.ceilings(cfg)); err != nil {
+			return nil, err
+		}
+		if err := topology.Save(cfg); err != nil {
 			return nil, err
 		}
 		if err := r.commit(cfg.Data, stagingPath(cfg)); err != nil {

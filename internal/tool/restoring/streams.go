@@ -17,6 +17,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/internal/broker/snapshot"
 	"geomq/internal/feature/migrate"
+	"geomq/internal/service/logs"
 )
 
 // ledger is the stream of acknowledged entries that are in no log any more.
@@ -47,6 +48,9 @@ func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 		if s.settings, err = snapshot.SettingsOf(s.Stream.Stream); err != nil {
 			return nil, err
 		}
+		if s.Config, err = withReplicas(s.Config, s.replicas(cfg)); err != nil {
+			return nil, fmt.Errorf("the configuration of %s: %w", s, err)
+		}
 		s.maxAge = s.settings.MaxAge()
 		if s.Role != "" {
 			s.maxAge = maxAge(cfg, &from.Stream)
@@ -66,6 +70,33 @@ func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 		}
 	}
 	return ordered, nil
+}
+
+// replicas returns the number of copies with which the stream is restored. The backup may be of a region with another size or
+// other modes. The node raises the number for the streams of geomq where necessary.
+func (s *stream) replicas(cfg *configs.Config) int {
+	id, isLog := s.Log()
+	configured := slices.Concat(cfg.Logs, cfg.DelayedLogs())
+	for _, name := range []geo.LogName{id.Log, id.Log.Base()} {
+		at := slices.IndexFunc(configured, func(l configs.Log) bool { return l.Name == name })
+		if isLog && at >= 0 {
+			return min(logs.Configured{Config: cfg}.CopiesOf(configured[at]), cfg.Broker.Brokers)
+		}
+	}
+	_, _, ofBucket := id.Log.Bucket() // its mirror is created with the same number, and keeps that
+	if ofBucket || id.Control() || s.settings.Replicas() > cfg.Broker.Brokers {
+		return logs.Configured{Config: cfg}.RecordCopies()
+	}
+	return s.settings.Replicas()
+}
+
+func withReplicas(config []byte, replicas int) ([]byte, error) {
+	fields := map[string]json.RawMessage{}
+	if err := json.Unmarshal(config, &fields); err != nil || fields == nil {
+		return config, err
+	}
+	fields["num_replicas"] = fmt.Append(nil, replicas)
+	return json.Marshal(fields)
 }
 
 func (s *stream) takesFrom(other *stream) bool {

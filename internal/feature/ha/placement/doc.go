@@ -12,6 +12,9 @@
 // Leadership goes only to brokers whose nodes are ready and have free disk space. A drain lasts until it is undone or
 // the node restarts. Leadership that was not transferred is taken over a second after the broker stops.
 //
+// A Remover shrinks a cluster in two operations. The first moves the copies of a running broker, and the second removes it once it
+// has stopped. A running broker can get new streams at any time, so only the second can prove that no stream depends on it.
+//
 // # Concurrency and failure
 //
 // All types are safe for concurrent use.

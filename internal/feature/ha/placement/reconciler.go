@@ -96,6 +96,9 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
 	if held.Leader != r.Config.Node || !managed || len(held.Copies) == want {
 		return nil
 	}
+	if want > len(r.Broker.Membership().Members()) && len(held.Copies) > 1 {
+		return nil // MemberProblems reports it
+	}
 	if held.Role == broker.Origin && (held.Fenced || len(held.Copies) > want) {
 		return nil
 	}
