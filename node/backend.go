@@ -9,7 +9,6 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/gateway"
-	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed"
@@ -39,7 +38,7 @@ type backend struct {
 	admin.Retirer
 	admin.Promoter
 	admin.Drainer
-	api.BrokerRemover
+	admin.BrokerRemover
 	failover.Operations
 	admin.BacklogCounter
 	logadmin.MessageService

@@ -15,7 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/wire"
 	"geomq/internal/service/checkpoint"
 )
 
@@ -78,7 +78,7 @@ func openBroker(ctx context.Context, cfg broker.Config) (*broker.Broker, error) 
 	if cfg.Brokers <= 1 || len(cfg.Keys) == 0 || datadir.HasStreams(cfg.Data) {
 		return broker.Open(ctx, cfg)
 	}
-	peers := embedded.Config{Cluster: cfg.Cluster, Routes: cfg.Routes, Identity: cfg.Identity}
+	peers := wire.Peers{Cluster: cfg.Cluster, Routes: cfg.Routes, Identity: cfg.Identity}
 	secret := peers.FetchSecret(ctx, cfg.Keys)
 	if secret == nil {
 		// The cluster is new, or its other brokers are down. In the second case they may return with another secret.

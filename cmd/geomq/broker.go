@@ -11,7 +11,6 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -164,7 +163,7 @@ Afterwards, stop the node and run "geomq broker remove".` + operationHelp,
   geomq broker evacuate us-east-4 --yes`,
 	}
 	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) admin.Operation {
-		return api.EvacuateRequest{Region: region, Node: node}
+		return admin.EvacuateRequest{Region: region, Node: node}
 	})
 }
 
@@ -191,7 +190,7 @@ that "geomq status" reports.` + operationHelp,
 		return regionOfBroker(st, name, "")
 	}
 	return a.asBrokerOperation(cmd, locate, func(region geo.Region, node string) admin.Operation {
-		return api.RemoveBrokerRequest{Region: region, Node: node}
+		return admin.RemoveBrokerRequest{Region: region, Node: node}
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/internal/feature/alerts"
-	"geomq/internal/service/memory"
 	"geomq/internal/tool/plan"
 )
 
@@ -59,7 +58,7 @@ the file is valid, and 1 otherwise.
 			if err == nil {
 				var problems configs.Problems
 				read, problems = cfg.CheckCertificate()
-				err = slices.Concat(problems, cfg.CheckUsers(), memory.CheckOption(cfg)).Err()
+				err = slices.Concat(problems, cfg.CheckUsers(), plan.CheckMemory(cfg)).Err()
 			}
 			if alert && err == nil {
 				err = sendTestAlert(cmd.Context(), cfg)

@@ -200,7 +200,7 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 	l.must(err)
 
 	l.stopWithBrokers("us-east-5", 4)
-	l.expectRefusedStart(l.site(t, "us-east-5").config, "Removing a broker")
+	l.expectRefusedStart(l.site(t, "us-east-5").config, "removing a broker")
 	l.expect(refusedCode, own+" of account APP has no leader", "broker remove us-east-5 --yes")
 	l.stopWithBrokers("us-east-5", 5)
 	l.Restart(t, "us-east-5")
@@ -312,7 +312,14 @@ func TestSlowVerifyFindsCorruptCopyOfFollower(t *testing.T) {
 	editBlock(t, block, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("original"), []byte("modified")) })
 	l.expect(0, "; not read: ", "verify "+ack.Stream)
 	l.expect(1, "DIFFERENT", "verify --brokers "+ack.Stream)
-	l.verifyBrokers(3) // it is repaired
+
+	// The repair fills a block that has no message left. That block must accept further messages, and survive a kill.
+	l.verifyBrokers(3)
+	l.fill(js, Log, "orders.kept.1")
+	l.verifyBrokers(3)
+	l.Kill(t, "us-east-2")
+	l.Restart(t, "us-east-2")
+	l.verifyBrokers(3)
 }
 
 func TestSlowSingleBrokerGrowsToCluster(t *testing.T)  { growToCluster(t, 1) }
@@ -397,7 +404,7 @@ func (l resizeLab) replaceByCluster() (cluster []*site) {
 	}
 	for i, c := range all {
 		c.Broker.Routes = slices.Delete(slices.Clone(routes), i, i+1)
-		l.expectRefusedStart(writeConfig(l.t, c, c.Node).config, "Growing to a cluster") // on the old directory
+		l.expectRefusedStart(writeConfig(l.t, c, c.Node).config, "growing to a cluster") // on the old directory
 		c.Data = filepath.Join(l.t.TempDir(), c.Node)
 		cluster = append(cluster, writeConfig(l.t, c, c.Node))
 	}

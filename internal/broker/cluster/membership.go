@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/internal/base/roster"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
@@ -27,59 +29,39 @@ type Membership struct{ api *jsapi.Client }
 func (v *Inventory) Membership() Membership { return Membership{v.api} }
 
 // Members returns the brokers that count for the cluster's quorum.
-func (m Membership) Members() []jsapi.Member { return m.api.Members() }
+func (m Membership) Members() []roster.Member { return m.api.Members() }
 
 // Find returns the member that has a name or a Raft ID.
-func (m Membership) Find(name string) (jsapi.Member, bool) {
+func (m Membership) Find(name string) (roster.Member, bool) {
 	for _, member := range m.Members() {
 		if member.ID == name || member.ID == private.RaftID(name) {
 			return member, true
 		}
 	}
-	return jsapi.Member{}, false
+	return roster.Member{}, false
 }
 
 // Connected reports whether a member is this broker, or has a route to it.
-func (m Membership) Connected(member jsapi.Member) bool {
+func (m Membership) Connected(member roster.Member) bool {
 	s := m.api.Server()
 	return member.Name == s.Name() || hasRoute(s, member.Name)
 }
 
-// Assignment describes the placement of a stream.
-type Assignment struct {
-	Account, Stream string
-	Replicas        int
-	// Home is the broker that the stream's placement requires, if any.
-	Home string
-	// OfClient is set unless geomq manages the stream.
-	OfClient bool
-	// Moving is set while JetStream changes the stream's brokers.
-	Moving bool
-}
-
-// LeaderlessError reports a stream whose copies are unknown, because no leader has described it.
-type LeaderlessError struct{ Account, Stream string }
-
-func (e *LeaderlessError) Error() string {
-	return fmt.Sprintf("the stream %s of account %s has no leader", e.Stream, e.Account)
-}
-
-// Unwrap makes the error temporary.
-func (e *LeaderlessError) Unwrap() error { return jsapi.ErrNotYet }
-
 // Assignments returns the streams of all accounts that have a copy at a member, or are getting one. The error is a
-// *LeaderlessError unless every stream has a leader.
-func (m Membership) Assignments(ctx context.Context, member jsapi.Member) ([]Assignment, error) {
+// *roster.LeaderlessError unless every stream has a leader.
+func (m Membership) Assignments(ctx context.Context, member roster.Member) ([]roster.Assignment, error) {
 	return m.list(ctx, func(info *server.StreamInfo) bool { return includes(info.Cluster, member) })
 }
 
 type streamFilter func(*server.StreamInfo) bool
 
 // list is like Assignments for the streams that match.
-func (m Membership) list(ctx context.Context, match streamFilter) ([]Assignment, error) {
+func (m Membership) list(ctx context.Context, match streamFilter) ([]roster.Assignment, error) {
 	for deadline := time.Now().Add(electionsTimeout); ; {
 		found, err := m.tryList(ctx, match)
-		if !jsapi.Temporary(err) || time.Now().After(deadline) {
+		_, leaderless := errors.AsType[*roster.LeaderlessError](err)
+		temporary := leaderless || jsapi.Temporary(err)
+		if !temporary || time.Now().After(deadline) {
 			return found, err
 		}
 		if err := pause(ctx, evacuationInterval); err != nil {
@@ -88,7 +70,7 @@ func (m Membership) list(ctx context.Context, match streamFilter) ([]Assignment,
 	}
 }
 
-func (m Membership) tryList(ctx context.Context, match streamFilter) (all []Assignment, err error) {
+func (m Membership) tryList(ctx context.Context, match streamFilter) (all []roster.Assignment, err error) {
 	s := m.api.Server()
 	accounts, err := s.Accountz(nil)
 	if err != nil {
@@ -111,7 +93,7 @@ func (m Membership) tryList(ctx context.Context, match streamFilter) (all []Assi
 	return all, nil
 }
 
-func (m Membership) listAccount(ctx context.Context, account string, match streamFilter) (found []Assignment, err error) {
+func (m Membership) listAccount(ctx context.Context, account string, match streamFilter) (found []roster.Assignment, err error) {
 	api := m.api.In(account)
 	names, err := api.Names(ctx)
 	if err != nil {
@@ -125,7 +107,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 			return
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
-		found = append(found, Assignment{
+		found = append(found, roster.Assignment{
 			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: streams.HomeOf(cfg.Placement), OfClient: !managed,
 			Moving: info.Cluster.Desired != nil,
 		})
@@ -135,26 +117,26 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 	}
 	for _, name := range names {
 		if !led[name] {
-			return nil, &LeaderlessError{account, name}
+			return nil, &roster.LeaderlessError{Account: account, Stream: name}
 		}
 	}
 	return found, nil
 }
 
-func includes(group *server.ClusterInfo, member jsapi.Member) bool {
+func includes(group *server.ClusterInfo, member roster.Member) bool {
 	follows := slices.ContainsFunc(group.Replicas, func(p *server.PeerInfo) bool { return p.Peer == member.ID })
 	return follows || group.Leader == member.Name
 }
 
 // Evacuate moves a running member's copies of streams and consumers to other brokers, and blocks until it has none. A stream
 // that is on all brokers loses a copy. It does not move pinned streams. progress receives the copies that remain.
-func (m Membership) Evacuate(ctx context.Context, member jsapi.Member, progress func([]Assignment)) error {
+func (m Membership) Evacuate(ctx context.Context, member roster.Member, progress func([]roster.Assignment)) error {
 	const maxRequests = 15
 	ineffective := 0 // consecutive requests after which nothing moved
-	err := m.awaitVacant(ctx, member, func(remaining []Assignment) error {
+	err := m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
 		progress(remaining)
 		ineffective++
-		if slices.ContainsFunc(remaining, func(a Assignment) bool { return a.Moving }) {
+		if slices.ContainsFunc(remaining, func(a roster.Assignment) bool { return a.Moving }) {
 			ineffective = 0
 		}
 		if ineffective > maxRequests {
@@ -177,13 +159,13 @@ func (m Membership) Evacuate(ctx context.Context, member jsapi.Member, progress 
 	return err
 }
 
-func noRoomError(a Assignment) error {
+func noRoomError(a roster.Assignment) error {
 	return fmt.Errorf("no other broker accepts a copy of the stream %s of account %s: check broker.max_store and the stream's placement", a.Stream, a.Account)
 }
 
 // Remove removes a stopped member from the meta group, and blocks until it has left the groups of all streams. JetStream
 // would replace the only copy of a stream with an empty one, so the caller must first check that Assignments succeeds.
-func (m Membership) Remove(ctx context.Context, member jsapi.Member, progress func([]Assignment)) error {
+func (m Membership) Remove(ctx context.Context, member roster.Member, progress func([]roster.Assignment)) error {
 	err := jsapi.Retry(ctx, func() error {
 		err := m.api.In(datadir.SystemAccount).Call(ctx, "SERVER.REMOVE", server.JSApiMetaServerRemoveRequest{Peer: member.ID}, nil)
 		switch {
@@ -197,14 +179,14 @@ func (m Membership) Remove(ctx context.Context, member jsapi.Member, progress fu
 	if err != nil {
 		return err
 	}
-	return m.awaitVacant(ctx, member, func(remaining []Assignment) error {
+	return m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
 		progress(remaining)
 		return nil
 	})
 }
 
 // awaitVacant calls step with a member's copies until there are none.
-func (m Membership) awaitVacant(ctx context.Context, member jsapi.Member, step func([]Assignment) error) error {
+func (m Membership) awaitVacant(ctx context.Context, member roster.Member, step func([]roster.Assignment) error) error {
 	for {
 		remaining, err := m.Assignments(ctx, member)
 		if err != nil || len(remaining) == 0 {

@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -10,8 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"net"
 	"slices"
 	"syscall"
 	"time"
@@ -121,7 +118,7 @@ func (c Config) connectPeer(ctx context.Context, address string) (*nats.Conn, er
 func (c Config) routeInfo(ctx context.Context, route string) (info server.Info, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	_, lines, err := c.dialRoute(ctx, route)
+	_, lines, err := c.peers().Dial(ctx, route)
 	if err != nil {
 		return info, err
 	}
@@ -133,22 +130,6 @@ func (c Config) routeInfo(ctx context.Context, route string) (info server.Info, 
 		return info, fmt.Errorf("%w: %s does not accept routes", ErrStart, route)
 	}
 	return info, json.Unmarshal(text, &info)
-}
-
-// dialRoute connects to a route address. The connection is closed when ctx is cancelled.
-func (c Config) dialRoute(ctx context.Context, route string) (conn net.Conn, lines *bufio.Scanner, err error) {
-	if c.Identity == nil {
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", route)
-	} else {
-		conn, err = (&tls.Dialer{Config: c.Identity.Peers()}).DialContext(ctx, "tcp", route)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	context.AfterFunc(ctx, func() { conn.Close() })
-	lines = bufio.NewScanner(conn)
-	lines.Buffer(nil, math.MaxInt32) // an INFO lists the subjects that a starting broker hides
-	return conn, lines, nil
 }
 
 // duplicateResponds reports whether a server of this broker's name responds anywhere in the cluster. It first asks the

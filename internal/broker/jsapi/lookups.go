@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/internal/base/roster"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
 )
@@ -274,4 +276,32 @@ func nextWithin(ctx context.Context, answers *nats.Subscription, timeout time.Du
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return answers.NextMsgWithContext(ctx)
+}
+
+// Members returns the members of the meta group as this broker knows them, sorted by name. It is empty without a cluster.
+func (c *Client) Members() (members []roster.Member) {
+	s := c.Server()
+	status := s.Raftz(&server.RaftzOptions{AccountFilter: datadir.SystemAccount, GroupFilter: datadir.MetaGroup})
+	if status == nil {
+		return nil
+	}
+	group, ok := (*status)[datadir.SystemAccount][datadir.MetaGroup]
+	if !ok {
+		return nil
+	}
+	members = append(members, roster.Member{ID: group.ID, Name: s.Name()})
+	for id, peer := range group.Peers {
+		members = append(members, roster.Member{ID: id, Name: cmp.Or(peer.Name, id)})
+	}
+	slices.SortFunc(members, func(a, b roster.Member) int { return cmp.Compare(a.Name, b.Name) })
+	return members
+}
+
+// FeasibleReplicas returns the number of copies to request for an existing stream. After a broker was removed, the others
+// still have the former size in their configuration until they restart. JetStream would refuse the copies that they want.
+func (c *Client) FeasibleReplicas(have, want int) int {
+	if have > 1 && want > have && want > len(c.Members()) {
+		return have
+	}
+	return want
 }

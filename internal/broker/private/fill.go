@@ -133,7 +133,7 @@ func (f *filler) place(records []record) (i, n int, err error) {
 		}
 		return prev + 1, max(f.fit(records, seq, 0, free+1 == after.number), 1), nil
 	}
-	if n = f.fit(records, seq, 0, true); n > 0 && !f.isEmpty(next) && after.first.load()-records[n-1].seq <= maxJump {
+	if n = f.fit(records, seq, 0, true); n > 0 && after.first.load()-records[n-1].seq <= maxJump {
 		return next, n, nil
 	}
 	return 0, 0, ErrNoRoom

@@ -1,4 +1,4 @@
-// Package wire is a minimal NATS client for the data path.
+// Package wire is a minimal NATS client for the data path, and for the route ports of [Peers].
 //
 // It exists for two reasons. nats.go parses a header block into a map and writes it in random order, but entries must
 // keep the producer's header block byte for byte. And replication must not allocate per message. Administration, tools

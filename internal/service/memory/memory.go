@@ -56,15 +56,6 @@ func NewPlan(cfg *configs.Config, limit membudget.Limit) (Plan, error) {
 	return p, nil
 }
 
-// CheckOption reports a memory.limit with which the node would refuse to start.
-func CheckOption(cfg *configs.Config) configs.Problems {
-	p := Plan{limit: membudget.Limit{Bytes: int64(cfg.Memory.Limit), Source: membudget.FromOption}}
-	if err := p.Check(cfg); err != nil {
-		return configs.Problems{{Path: "memory.limit", Text: err.Error()}}
-	}
-	return nil
-}
-
 // Check returns an error if the limit is too low for a configuration.
 func (p Plan) Check(cfg *configs.Config) error {
 	needed := Needed(cfg)

@@ -9,7 +9,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/streams"
 )
 
 // infer returns the settings of a directory that has no record. Those for which it has no evidence are taken from cfg.
@@ -72,7 +71,7 @@ func storedModes(cfg *configs.Config) map[geo.LogName]configs.Mode {
 		switch stored := store.Configuration(); {
 		case stored.Replicas > 1:
 			modes[id.Log] = configs.ModeSync
-		case streams.HomeOf(stored.Placement) != "":
+		case stored.Placement != nil && len(stored.Placement.Tags) > 0:
 			modes[id.Log] = configs.ModeMultiMaster
 		}
 	}

@@ -114,7 +114,7 @@ func Check(cfg *configs.Config) error {
 
 // refusal returns why the node cannot change from r to cfg, or "".
 func (r record) refusal(cfg *configs.Config) string {
-	const restore = `restore the previous setting, and follow "Growing to a cluster" in docs/operating.md, which converts a region by backup and restore`
+	const restore = "undo the change, and convert the region by backup and restore: see docs/operating.md, growing to a cluster"
 	next := recordOf(cfg)
 	if r.Kind != next.Kind {
 		return fmt.Sprintf("it has the data of %s, and would lose data as %s (broker.brokers, broker.nodes); %s", kindNames[r.Kind], kindNames[next.Kind], restore)
@@ -130,11 +130,11 @@ func (r record) refusal(cfg *configs.Config) string {
 		return ""
 	}
 	if r.Node != next.Node {
-		return fmt.Sprintf(`its cluster knows it as %s, and would delete its streams under another name; restore the name, or add a broker and follow "Removing a broker" in docs/operating.md`, r.Node)
+		return fmt.Sprintf("its cluster knows it as %s, and would delete its streams under another name; restore the name, or add a broker and see docs/operating.md, removing a broker", r.Node)
 	}
 	// While a broker is being added, the others have more members than brokers too. Their number has not been lowered.
 	if members := datadir.MetaMembers(cfg.Data); next.Brokers < r.Brokers && next.Brokers < members {
-		return fmt.Sprintf(`broker.brokers was lowered to %d, but %d brokers still count for the cluster's quorum; start it with %[2]d, and follow "Removing a broker" in docs/operating.md`, next.Brokers, members)
+		return fmt.Sprintf("broker.brokers was lowered to %d, but %d brokers still count for the cluster's quorum; start it with %[2]d, and see docs/operating.md, removing a broker", next.Brokers, members)
 	}
 	for _, log := range localLogs(cfg) {
 		if mode := r.Modes[log.Name]; mode != "" && mode != configs.ModeSingle && mode != log.Mode {

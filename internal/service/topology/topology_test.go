@@ -78,7 +78,7 @@ func writeFiles(t *testing.T, c *configs.Config, members int) {
 
 func TestCheck(t *testing.T) {
 	type changes = []change
-	const restore, remove = "Growing to a cluster", "Removing a broker"
+	const restore, remove = "growing to a cluster", "removing a broker"
 	for _, c := range []struct {
 		name          string
 		before, after changes

@@ -122,7 +122,7 @@ func (p *Plan) addNode(region geo.Region, role configs.Role, m machine) {
 	c.Role = role
 	if i := slices.IndexFunc(here, func(n *node) bool { return !n.isNew }); i >= 0 && !grows(here[i].config, c.Node) {
 		p.refuse("cannot add a node to %s at %s: only a region of three or more brokers can grow while it is running. "+
-			`Follow "Growing to a cluster" in docs/operating.md`, region, m.host)
+			"See docs/operating.md, growing to a cluster", region, m.host)
 	}
 	free := p.free(region, m)
 	p.nodes = append(p.nodes, &node{config: &c, isNew: true, host: m.host, ports: free})

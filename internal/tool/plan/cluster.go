@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"geomq/configs"
+	"geomq/internal/base/membudget"
 	"geomq/internal/service/memory"
 )
 
@@ -43,6 +44,14 @@ func idle(l Load) *Idle {
 		Cores:  baseCores + partCores*parts + cursorCores*cursors,
 		Memory: baseMemory + partMemory*parts + cursorMemory*cursors,
 	}
+}
+
+// CheckMemory reports a memory.limit with which the node would refuse to start.
+func CheckMemory(c *configs.Config) configs.Problems {
+	if _, err := memory.NewPlan(c, membudget.Limit{Bytes: int64(c.Memory.Limit), Source: membudget.FromOption}); err != nil {
+		return configs.Problems{{Path: "memory.limit", Text: err.Error()}}
+	}
+	return nil
 }
 
 // SizeWarnings reports where a valid configuration is larger than any deployment that was measured.
