@@ -34,6 +34,7 @@ func startResizeLab(t *testing.T, brokers int, mode configs.Mode) resizeLab {
 		c.Link.Via = nil
 		c.Logs[0].Key.Token = 3
 		c.Logs[0].Queues = 4
+		c.Logs[0].View = true
 		if c.Broker.Clustered() {
 			c.Logs[0].Mode = mode
 		}
@@ -120,6 +121,19 @@ func (l resizeLab) verifyBrokers(want int) {
 	})
 }
 
+func (l resizeLab) expectThreeReplicas(js jetstream.JetStream, names ...string) {
+	l.t.Helper()
+	for _, name := range names {
+		testkit.Await(l.t, time.Minute, func(ctx context.Context) error {
+			stream, err := js.Stream(ctx, name)
+			if err == nil && stream.CachedInfo().Config.Replicas != 3 {
+				err = fmt.Errorf("%s has %d replicas", name, stream.CachedInfo().Config.Replicas)
+			}
+			return err
+		})
+	}
+}
+
 // consume acknowledges n messages, and returns their bodies.
 func (l resizeLab) consume(js jetstream.JetStream, stream string, n int) (bodies []string) {
 	l.t.Helper()
@@ -194,6 +208,8 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 	js := connect(t, l.site(t, "us-east-1").Region)
 	l.fill(js, Log, "orders.kept.1")
 	own := l.createStreamAt(js, "us-east-5")
+	l.expect(0, "", "bucket create conf --yes --home us-east")
+	l.bucket(t, "us-east")
 	l.expect(refusedCode, "is still running", "broker remove us-east-5 --yes")
 	l.expect(refusedCode, "requires us-east-5", "broker evacuate us-east-5 --yes")
 	_, err := js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: own})
@@ -212,7 +228,12 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 	l.forget("us-east-5")
 	check()
 	l.expectRest(js, own)
-	l.expect(anyCode, "has 4 members, but broker.brokers is 5", "status")
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		if out := l.expect(anyCode, "has 4 members, but broker.brokers is 5", "status"); strings.Contains(out, "us-east-5") {
+			return fmt.Errorf("the status names the removed broker:\n%s", out)
+		}
+		return nil
+	})
 	l.must(js.DeleteStream(t.Context(), own)) // it may have moved to the broker that is lost next
 
 	l.Kill(t, "us-east-4")
@@ -225,6 +246,7 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 	}
 	l.verifyBrokers(3)
 	l.expect(0, "", "status")
+	l.expectThreeReplicas(js, Log+"@all", "KV_conf")
 
 	l.Kill(t, "us-east-3")
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
@@ -232,6 +254,7 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 		return err
 	})
 	l.expectRest(js, Log)
+	l.fill(js, Log+"@all", "orders.kept.1") // the merged view was created with five replicas
 	l.expect(1, "not read: us-east-3", "verify --brokers "+Log)
 }
 
@@ -364,6 +387,7 @@ func growToCluster(t *testing.T, brokers int) {
 	for _, stream := range consumed {
 		l.expectRest(js, stream)
 	}
+	l.expectThreeReplicas(js, Log+"@all", "KV_conf")
 	mirror, err := js.Stream(t.Context(), "KV_conf")
 	l.must(err)
 	l.Kill(t, mirror.CachedInfo().Cluster.Leader)

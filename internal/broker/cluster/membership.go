@@ -179,10 +179,39 @@ func (m Membership) Remove(ctx context.Context, member roster.Member, progress f
 	if err != nil {
 		return err
 	}
-	return m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
+	err = m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
 		progress(remaining)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return jsapi.Retry(ctx, func() error { return m.shrinkBuckets(ctx, member) })
+}
+
+// shrinkBuckets lowers the replicas of the buckets' mirrors to what the remaining members can hold. Logs are adapted by their
+// leaders, which also change their configurations for other reasons.
+func (m Membership) shrinkBuckets(ctx context.Context, removed roster.Member) error {
+	remaining := len(slices.DeleteFunc(m.Members(), func(other roster.Member) bool { return other.ID == removed.ID }))
+	var errs []error
+	err := m.api.Streams(ctx, func(info *server.StreamInfo) {
+		cfg := info.Config
+		if cfg.Metadata[jsapi.MetaBucket] != "" && cfg.Mirror != nil && cfg.Replicas > max(remaining, 3) {
+			cfg.Replicas = 3
+			errs = append(errs, m.api.UpdateStream(ctx, cfg))
+		}
+	})
+	return errors.Join(append(errs, err)...)
+}
+
+// Replicas returns the configured number of a stream's copies, which may exceed the number of members. It is 0 if the
+// stream does not exist.
+func (m Membership) Replicas(ctx context.Context, stream string) (int, error) {
+	info, err := m.api.Current(ctx, stream)
+	if err != nil {
+		return 0, jsapi.IgnoreNoStream(err)
+	}
+	return info.Config.Replicas, nil
 }
 
 // awaitVacant calls step with a member's copies until there are none.

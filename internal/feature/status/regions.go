@@ -67,9 +67,18 @@ func (c *Collector) withAbsent(regions []api.Region) []api.Region {
 	}
 	own, all := &regions[at], max(c.Config.Broker.Brokers, len(c.Config.Broker.Nodes))
 	for _, gone := range members.Gone(c.Config.Region) {
-		if len(own.Nodes) < all {
+		if len(own.Nodes) < all && !c.wasRemoved(gone.Name) {
 			own.Nodes = append(own.Nodes, api.Node{Region: gone.Region, Name: gone.Name})
 		}
 	}
 	return regions
+}
+
+// wasRemoved reports whether a former node of this region is no longer a member of its cluster.
+func (c *Collector) wasRemoved(node string) bool {
+	if !c.Config.Broker.Clustered() || c.Stall.Reason() != "" { // a stalled broker may block
+		return false
+	}
+	_, isMember := c.Broker.Membership().Find(node)
+	return !isMember
 }

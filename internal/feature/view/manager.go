@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"geomq/broker"
@@ -122,17 +123,33 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 		}
 		working, stop := context.WithCancel(ctx)
 		b := m.builder(view, log)
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			b.Run(working)
-		}()
+		var running sync.WaitGroup
+		running.Go(func() { b.Run(working) })
+		running.Go(func() {
+			view.Task("adapt a merged view to the cluster's size").Retry(working, time.Second, func() error { return m.shrink(working, id) })
+		})
 		view.Leads.Store(true)
 		sys.Poll(ctx, time.Second, func() bool { return !may() || !slices.Equal(m.sources(log.Name), b.Logs) })
 		view.Leads.Store(false)
 		stop()
-		<-done
+		running.Wait()
 	}
+}
+
+// shrink lowers a view's replicas after brokers were removed. JetStream refuses durable consumers until then.
+func (m *Manager) shrink(ctx context.Context, id geo.CommitLog) error {
+	if !m.Role.SharesStreams() {
+		return nil
+	}
+	replicas, err := m.Broker.Membership().Replicas(ctx, id.Stream())
+	if err != nil || replicas <= m.Config.Broker.Brokers {
+		return err
+	}
+	stored, err := m.Broker.Lookup(ctx, id)
+	if err != nil {
+		return err
+	}
+	return stored.KeepCopies(ctx, m.Configured.Copies(id.Log))
 }
 
 // sources returns the CommitLogs that a log's view merges.

@@ -42,9 +42,12 @@ func (p *Plan) Advice() (all []string) {
 		if !slices.ContainsFunc(here, func(n *node) bool { return n.isNew }) {
 			continue
 		}
+		listed := p.existing(func(c *configs.Config) bool { return slices.Contains(c.Regions, region) }) != nil
 		switch c := here[0].config; {
 		case grown && c.Role == configs.RoleWitness:
 			add("Write witnesses: [%s] into the file of each other node, and restart them one by one.", joined(p.witnesses))
+		case grown && here[0].isNew && listed:
+			add("If these nodes replace earlier ones of %s, restore their data before you start them: see docs/operating.md, growing to a cluster.", region)
 		case grown && here[0].isNew:
 			add("Start the nodes of %s, then run: geomq region add %s", region, region)
 		case grown:

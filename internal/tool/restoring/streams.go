@@ -76,6 +76,9 @@ func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 // other modes. The node raises the number for the streams of geomq where necessary.
 func (s *stream) replicas(cfg *configs.Config) int {
 	id, isLog := s.Log()
+	if !isLog {
+		id, isLog = s.View()
+	}
 	configured := slices.Concat(cfg.Logs, cfg.DelayedLogs())
 	for _, name := range []geo.LogName{id.Log, id.Log.Base()} {
 		at := slices.IndexFunc(configured, func(l configs.Log) bool { return l.Name == name })
@@ -84,7 +87,8 @@ func (s *stream) replicas(cfg *configs.Config) int {
 		}
 	}
 	_, _, ofBucket := id.Log.Bucket() // its mirror is created with the same number, and keeps that
-	if ofBucket || id.Control() || s.settings.Replicas() > cfg.Broker.Brokers {
+	internal := isLog && (ofBucket || id.Control())
+	if internal || s.settings.Replicas() > cfg.Broker.Brokers {
 		return logs.Configured{Config: cfg}.RecordCopies()
 	}
 	return s.settings.Replicas()

@@ -12,6 +12,7 @@ import (
 	"geomq/internal/base/roster"
 	"geomq/internal/service"
 	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/logs"
 )
 
 // minBrokers is the size of the smallest cluster.
@@ -104,8 +105,12 @@ func (p removal) vacate(ctx context.Context, steps lifecycle.Steps, name string,
 
 // Evacuate implements api.BrokerRemover.
 func (r *Remover) Evacuate(ctx context.Context, op api.EvacuateRequest, report api.Report) (api.Outcome, error) {
+	membership := r.Broker.Membership()
+	if member, found := membership.Find(op.Node); found && !membership.Connected(member) {
+		return api.Outcome{}, fmt.Errorf("%w: %s is not running: start it, or if it is lost, run geomq broker remove %[2]s", api.ErrRefused, op.Node)
+	}
 	if op.Node != r.Config.Node {
-		return api.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; a broker that is down needs only geomq broker remove", api.ErrElsewhere, r.Config.Node, op.Node)
+		return api.Outcome{}, fmt.Errorf("%w: this is node %s, not %s", api.ErrElsewhere, r.Config.Node, op.Node)
 	}
 	p, err := r.plan(ctx, op.Node, true)
 	if err != nil {
@@ -118,7 +123,7 @@ func (r *Remover) Evacuate(ctx context.Context, op api.EvacuateRequest, report a
 	if err := r.movePinned(ctx, steps, p); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := p.vacate(ctx, steps, "move its copies to other brokers", r.Broker.Membership().Evacuate); err != nil {
+	if err := p.vacate(ctx, steps, "move its copies to other brokers", membership.Evacuate); err != nil {
 		return api.Outcome{}, err
 	}
 	if op.DryRun {
@@ -131,13 +136,13 @@ func (r *Remover) Evacuate(ctx context.Context, op api.EvacuateRequest, report a
 func (r *Remover) movePinned(ctx context.Context, steps lifecycle.Steps, p removal) error {
 	moved := 0
 	for _, c := range p.copies {
-		id, err := geo.ParseCommitLog(c.Stream)
-		if err != nil || c.Home != p.member.Name || strings.HasPrefix(c.Stream, "GEOMQ-SEALS-") { // seals move with their log
+		id, isLog := logOf(c.Stream)
+		if !isLog || c.Home != p.member.Name {
 			continue
 		}
 		to := p.running[moved%len(p.running)]
 		moved++
-		err = steps.Do(ctx, "move "+c.Stream, 0, "to "+to, func(ctx context.Context, _ func(uint64)) error {
+		err := steps.Do(ctx, "move "+c.Stream, 0, "to "+to, func(ctx context.Context, _ func(uint64)) error {
 			log, err := r.Broker.Lookup(ctx, id)
 			if err != nil {
 				return err
@@ -149,6 +154,18 @@ func (r *Remover) movePinned(ctx context.Context, steps lifecycle.Steps, p remov
 		}
 	}
 	return nil
+}
+
+// logOf returns the log or merged view that a stream holds. Seals move with their log.
+func logOf(stream string) (geo.CommitLog, bool) {
+	if strings.HasPrefix(stream, "GEOMQ-SEALS-") {
+		return geo.CommitLog{}, false
+	}
+	if name, isView := strings.CutSuffix(stream, "@"+string(logs.ViewRegion)); isView {
+		return geo.CommitLog{Log: geo.LogName(name), Queue: geo.SoleQueue, Origin: logs.ViewRegion}, true
+	}
+	id, err := geo.ParseCommitLog(stream)
+	return id, err == nil
 }
 
 // RemoveBroker implements api.BrokerRemover.
