@@ -29,7 +29,8 @@ type Config struct {
 	// Listen is HOST:PORT. Port 0 picks a free port; see Server.Addr.
 	Listen  string
 	Backend api.Backend
-	// Names lists the accepted host names besides IP addresses and "localhost". Requests for other names are rejected.
+	// Names lists the accepted host names besides IP addresses, "localhost" and the names in the certificate.
+	// Requests for other names are rejected.
 	Names []string
 	// Insecure allows operations without a client certificate on a non-loopback listener.
 	Insecure bool

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
 )
@@ -22,9 +23,9 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		w.Header().Set("Cache-Control", "no-store")
 		isOperation := strings.HasPrefix(r.URL.Path, api.OperationPath)
 		switch {
-		case !api.AllowedHost(r.Host, s.cfg.Names):
+		case !api.AllowedHost(r.Host, s.cfg.Names) && !s.certificateCovers(r.Host):
 			api.WriteError(w, http.StatusMisdirectedRequest, api.CodeHost, fmt.Sprintf(
-				"unknown host name %q; use the node's IP address, or add the name to its configuration", r.Host))
+				"unknown host name %q; use the node's IP address, its advertise.admin, or a name in its certificate", r.Host))
 		case isOperation && r.Method != http.MethodPost:
 			w.Header().Set("Allow", "POST")
 			api.WriteError(w, http.StatusMethodNotAllowed, api.CodeMethod, "operations must be sent with POST")
@@ -39,6 +40,15 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			}
 		}
 	})
+}
+
+// certificateCovers reports whether the node's current certificate is valid for the host of hostport.
+func (s *Server) certificateCovers(hostport string) bool {
+	if s.cfg.Identity == nil {
+		return false
+	}
+	pair, err := s.cfg.Identity.Server(certs.NoClientCert).GetCertificate(nil)
+	return err == nil && pair != nil && pair.Leaf.VerifyHostname(hostOf(hostport)) == nil
 }
 
 // admit authenticates the caller, requires read access, and rejects possibly forged operations. The role for each
