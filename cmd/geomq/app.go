@@ -29,6 +29,8 @@ type app struct {
 	serve   serveFunc
 	runDev  func(context.Context, devRequest) error
 	version string
+	// nodeLogin is set while a command from withNodeLogin runs.
+	nodeLogin bool
 }
 
 func newApp() *app {

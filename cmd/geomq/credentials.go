@@ -44,13 +44,21 @@ func (a *app) login() (admin.Login, error) {
 	if (user == "") != (password == "") {
 		return admin.Login{}, usagef("%s requires %s; set both or neither", userEnv, passwordEnv)
 	}
+	if user == "" && a.nodeLogin {
+		return admin.Login{Now: a.nodeSecret()}, nil
+	}
 	return admin.Login{User: user, Password: password}, nil
 }
 
-// trust returns the TLS files named in the environment.
+// trust returns the TLS files named in the environment, or else those of the local node.
 func (a *app) trust() (files certs.Files, err error) {
 	for name, file := range map[string]*string{certEnv: &files.Cert, keyEnv: &files.Key, caEnv: &files.CA} {
 		*file, _ = a.lookup(name)
+	}
+	if files == (certs.Files{}) {
+		if node := a.localNode(); node != nil {
+			files = certs.Files{Cert: node.TLS.Cert, Key: node.TLS.Key, CA: node.TLS.CA}
+		}
 	}
 	if (files.Cert == "") != (files.Key == "") {
 		err = usagef("%s requires %s; set both or neither", certEnv, keyEnv)

@@ -128,7 +128,7 @@ func (a *app) endpoints(w connectionFlags) ([]endpoint, error) {
 	if dir, err := a.devData(); err == nil {
 		endpoints, _ = readDevFile(dir) // geomq dev need not be running
 	}
-	return append(endpoints, endpoint{url: defaultAdmin}), nil
+	return append(endpoints, endpoint{url: a.localAdmin()}), nil
 }
 
 // parseEndpoints parses a comma-separated list of URLs.

@@ -90,11 +90,11 @@ and routing preferences take effect; changes that need a restart are reported.`,
 				}
 				return cfg, err
 			}
-			login, err := a.login()
+			env, err := a.gatewayEnv(cfg, filepath.Dir(f.file))
 			if err != nil {
 				return err
 			}
-			return runGateway(cmd.Context(), cfg, gatewayEnv{dir: filepath.Dir(f.file), login: login}, reload, log)
+			return runGateway(cmd.Context(), cfg, env, reload, log)
 		},
 	}
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes all other flags except --check and the logging flags")
@@ -170,6 +170,19 @@ type gatewayEnv struct {
 	dir   string               // base of relative paths
 	login admin.Login          // for nodes
 	self  func() admin.Gateway // valid once the gateway listens
+	node  *configs.Config      // the local node, if the gateway has its certificate
+}
+
+// gatewayEnv returns the inputs of the gateway with the configuration cfg. One that has the certificate of the local node
+// authenticates itself and its clients like that node's embedded gateway.
+func (a *app) gatewayEnv(cfg *configs.Gateway, dir string) (gatewayEnv, error) {
+	login, err := a.login()
+	env := gatewayEnv{dir: dir, login: login}
+	if node := a.localNode(); node != nil && node.TLS.Cert == resolvePath(dir, cfg.TLS.Cert) {
+		env.node = node
+		env.login.Now = a.nodeSecret()
+	}
+	return env, err
 }
 
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
@@ -229,7 +242,7 @@ func advertisedAddress(ctx context.Context, listen string, advertise []string) s
 }
 
 func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gateway.Config, error) {
-	tls, backend, err := gatewayTLS(cfg.TLS, env.dir)
+	tls, backend, err := gatewayTLS(cfg.TLS, env)
 	if err != nil {
 		return gateway.Config{}, err
 	}
@@ -267,14 +280,23 @@ func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, env gatewayEnv, log
 }
 
 // gatewayTLS reads the files that t names. backend is the identity towards nodes, if t has one.
-func gatewayTLS(t configs.GatewayTLS, dir string) (result gateway.TLS, backend *certs.Identity, err error) {
+func gatewayTLS(t configs.GatewayTLS, env gatewayEnv) (result gateway.TLS, backend *certs.Identity, err error) {
+	dir := env.dir
 	result = gateway.TLS{HandshakeFirst: t.HandshakeFirst}
 	if t.Cert != "" {
 		own, err := certs.Load(certs.Files{Cert: resolvePath(dir, t.Cert), Key: resolvePath(dir, t.Key), CA: resolvePath(dir, t.ClientCA)})
 		if err != nil {
 			return result, nil, fmt.Errorf("tls.cert, tls.key and tls.client_ca: %w", err)
 		}
-		result.Server = own.Server(certs.ClientPolicy(t.ClientCA != ""))
+		clients := certs.ClientPolicy(t.ClientCA != "")
+		if node := env.node; node != nil {
+			result.Secret = env.login.Now
+			result.Optional = node.TLS.Optional
+			if !node.TLS.Verify && node.UsersFile != "" && t.ClientCA != "" {
+				clients = certs.Known // users may still log in by certificate
+			}
+		}
+		result.Server = own.Server(clients)
 	}
 	if t.BackendCA != "" || t.BackendCert != "" {
 		backend, err = certs.Load(certs.Files{Cert: resolvePath(dir, t.BackendCert), Key: resolvePath(dir, t.BackendKey), CA: resolvePath(dir, t.BackendCA)})

@@ -21,7 +21,7 @@ func newRegion(a *app) *cobra.Command {
 		Example: "  geomq region ls",
 	}
 	asGroup(region)
-	region.AddCommand(newView(a, &cobra.Command{
+	list := newView(a, &cobra.Command{
 		Use:   "ls",
 		Short: "List regions and their nodes, with their addresses",
 		Long: `ls lists every configured or discovered region, with one line per node. A region
@@ -39,7 +39,8 @@ names the failover region: "down, see eu-west".`,
 				Problems []string       `json:"problems,omitempty"`
 			}{orEmpty(st.Regions), st.Problems}
 		},
-	}), newDrain(a), newRebuild(a), newAdd(a), newRemove(a), newPromote(a))
+	})
+	region.AddCommand(a.withNodeLogin(list), newDrain(a), newRebuild(a), newAdd(a), newRemove(a), newPromote(a))
 	return region
 }
 

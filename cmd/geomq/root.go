@@ -94,9 +94,9 @@ Exit codes:
 	root.AddCommand(
 		newDev(a), newPlan(a), newInit(a), newServer(a), newGateway(a), newDoctor(a), newConfig(a), newCert(a), newUser(a),
 		newImport(a), newPub(a), newSub(a),
-		newStatus(a), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newDrill(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
+		a.withNodeLogin(newStatus(a)), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newDrill(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
 		newGroup(a), newDelayed(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
-		newBench(a), newVersion(a), newMan(a),
+		newBench(a), newVersion(a), newMan(a), newKubernetes(a),
 	)
 	return root
 }
