@@ -1,5 +1,8 @@
 # Alerts for geomq. One Prometheus has to scrape the nodes of all regions (/metrics at their admin
 # addresses): a failed region cannot report its own failure. `runbook` links to the on-call procedure.
+#
+# If a target has a label `region` or `node`, Prometheus renames the metric's own label to exported_region or
+# exported_node, unless the job has honor_labels. The rules use label_replace to undo that.
 groups:
   - name: geomq
     rules:
@@ -7,7 +10,9 @@ groups:
         expr: >
           max by (origin) (min by (log, queue, origin) (geomq_link_lag_seconds{log!="GEOMQ"})
           unless on (log, queue, origin) geomq_confirm_rpo_zero == 1) > 30
-          unless on (origin) label_replace(geomq_region_state{state=~"suspect|down"} == 1, "origin", "$1", "region", "(.*)")
+          unless on (origin) label_replace(
+          label_replace(geomq_region_state{state=~"suspect|down"}, "region", "$1", "exported_region", "(.+)") == 1,
+          "origin", "$1", "region", "(.*)")
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
@@ -15,7 +20,9 @@ groups:
           summary: "No other region has the last {{ $value | humanizeDuration }} of {{ $labels.origin }}: these messages are at risk"
           runbook: docs/on-call.md#replication-lag
       - alert: GeomqRegionLost
-        expr: max by (region) (geomq_region_state{state=~"suspect|down"}) == 1
+        expr: >
+          max by (region) (
+          label_replace(geomq_region_state{state=~"suspect|down"}, "region", "$1", "exported_region", "(.+)")) == 1
         for: 30s
         keep_firing_for: 5m
         labels: {severity: page}
@@ -89,7 +96,9 @@ groups:
           summary: "{{ $labels.log }} acknowledges messages in {{ $labels.origin }} without waiting for other regions"
           runbook: docs/on-call.md#a-log-is-asynchronous
       - alert: GeomqLinkHalted
-        expr: max by (log, queue, origin, region) (geomq_link_halted) == 1
+        expr: >
+          max by (log, queue, origin, region) (
+          label_replace(geomq_link_halted, "region", "$1", "exported_region", "(.+)")) == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
@@ -105,7 +114,9 @@ groups:
           summary: "{{ $labels.instance }} has stopped replicating its master's logs and needs an operator; see geomq status"
           runbook: docs/operating.md#replacing-a-disk
       - alert: GeomqDamage
-        expr: max by (log, queue, origin, region) (geomq_log_damaged_offsets + geomq_log_lacking_offsets) > 0
+        expr: >
+          max by (log, queue, origin, region) (
+          label_replace(geomq_log_damaged_offsets + geomq_log_lacking_offsets, "region", "$1", "exported_region", "(.+)")) > 0
         for: 10m
         keep_firing_for: 5m
         labels: {severity: page}
@@ -129,7 +140,9 @@ groups:
           summary: "The group {{ $labels.group }} is stuck on {{ $labels.log }}; see geomq group show"
           runbook: docs/on-call.md#consumer-group-lag
       - alert: GeomqGroupLostMessages # every node of a region reports the same count
-        expr: sum by (group, log) (max by (group, log, queue, origin, region) (geomq_group_expired_entries)) > 0
+        expr: >
+          sum by (group, log) (max by (group, log, queue, origin, region) (
+          label_replace(geomq_group_expired_entries, "region", "$1", "exported_region", "(.+)"))) > 0
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
@@ -137,7 +150,10 @@ groups:
           summary: "Retention removed at least {{ $value }} messages of {{ $labels.log }} before the group {{ $labels.group }} acknowledged them"
           runbook: docs/on-call.md#consumer-group-lag
       - alert: GeomqDisk
-        expr: max by (region, node) (geomq_disk_state{state=~"low|full|failing"}) == 1
+        expr: >
+          max by (region, node) (
+          label_replace(label_replace(geomq_disk_state{state=~"low|full|failing"}, "region", "$1", "exported_region", "(.+)"),
+          "node", "$1", "exported_node", "(.+)")) == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
@@ -145,14 +161,20 @@ groups:
           summary: "The disk of {{ $labels.node }} in {{ $labels.region }} is nearly full or failing"
           runbook: docs/on-call.md#a-disk-is-full
       - alert: GeomqDiskStalled
-        expr: max by (region, node, directory) (geomq_disk_stalled) == 1
+        expr: >
+          max by (region, node, directory) (
+          label_replace(label_replace(geomq_disk_stalled, "region", "$1", "exported_region", "(.+)"),
+          "node", "$1", "exported_node", "(.+)")) == 1
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
           summary: "The disk of {{ $labels.node }} in {{ $labels.region }} ({{ $labels.directory }}) does not complete writes"
           runbook: docs/on-call.md#a-disk-is-stalled
       - alert: GeomqCopyBehind
-        expr: max by (origin, region) (geomq_link_lag_seconds{log!="GEOMQ"} unless on (log, queue, origin, region) geomq_link_paused == 1) > 60
+        expr: >
+          max by (origin, region) (
+          label_replace(geomq_link_lag_seconds{log!="GEOMQ"}, "region", "$1", "exported_region", "(.+)")
+          unless on (log, queue, origin, region) label_replace(geomq_link_paused, "region", "$1", "exported_region", "(.+)") == 1) > 60
         for: 5m
         keep_firing_for: 5m
         labels: {severity: ticket}
@@ -160,7 +182,10 @@ groups:
           summary: "{{ $labels.region }} is {{ $value | humanizeDuration }} behind {{ $labels.origin }}"
           runbook: docs/on-call.md#replication-lag
       - alert: GeomqLagUnknown # an unknown lag is not zero
-        expr: max by (origin, region) (geomq_link_up{log!="GEOMQ"} unless on (log, queue, origin, region) geomq_link_lag_seconds) >= 0
+        expr: >
+          max by (origin, region) (
+          label_replace(geomq_link_up{log!="GEOMQ"}, "region", "$1", "exported_region", "(.+)")
+          unless on (log, queue, origin, region) label_replace(geomq_link_lag_seconds, "region", "$1", "exported_region", "(.+)")) >= 0
         for: 5m
         keep_firing_for: 5m
         labels: {severity: ticket}
@@ -192,7 +217,9 @@ groups:
           runbook: docs/on-call.md#dead-letters
           runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#dead-letters{{ end }}"
       - alert: GeomqBackupOverdue
-        expr: time() - max by (region) (geomq_backup_timestamp_seconds) > 26 * 3600
+        expr: >
+          time() - max by (region) (
+          label_replace(geomq_backup_timestamp_seconds, "region", "$1", "exported_region", "(.+)")) > 26 * 3600
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -200,7 +227,9 @@ groups:
           runbook: docs/on-call.md#a-backup-is-overdue
           runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#a-backup-is-overdue{{ end }}"
       - alert: GeomqCertificateExpires
-        expr: geomq_certificate_expiration_timestamp_seconds - time() < 30 * 86400
+        expr: >
+          label_replace(label_replace(geomq_certificate_expiration_timestamp_seconds, "region", "$1", "exported_region", "(.+)"),
+          "node", "$1", "exported_node", "(.+)") - time() < 30 * 86400
         for: 1h
         labels: {severity: ticket}
         annotations:

@@ -253,3 +253,34 @@ tests:
             exp_annotations:
               summary: "Background work at a keeps failing; see geomq status"
               runbook: "docs/on-call.md#a-task-keeps-failing"
+  - name: targets have the labels region and node
+    interval: 30s
+    input_series:
+      - {series: 'geomq_region_state{state="down",exported_region="us-east",region="us-east-2",node="worker"}', values: 1x40}
+      - {series: 'geomq_link_lag_seconds{log="ORDERS",queue="0",origin="us-east",exported_region="eu-west",region="us-east-2",node="worker"}', values: 90x40}
+      - {series: 'geomq_link_lag_seconds{log="ORDERS",queue="0",origin="us-east",exported_region="ap-south",region="us-east-2",node="worker"}', values: 90x40}
+      - {series: 'geomq_link_paused{log="ORDERS",queue="0",origin="us-east",exported_region="ap-south",region="us-east-2",node="worker"}', values: 1x40}
+      - {series: 'geomq_link_up{log="ORDERS",queue="0",origin="us-east",exported_region="tokyo",region="us-east-2",node="worker"}', values: 0x40}
+      - {series: 'geomq_disk_state{state="full",exported_region="eu-west",exported_node="eu-west-1",region="us-east-2",node="worker"}', values: 1x40}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: GeomqRegionAtRisk}
+      - eval_time: 15m
+        alertname: GeomqRegionLost
+        exp_alerts:
+          - exp_labels: {severity: page, region: us-east}
+            exp_annotations: {summary: "us-east is unreachable from the other regions", runbook: "docs/on-call.md#a-region-is-down"}
+      - eval_time: 15m
+        alertname: GeomqCopyBehind
+        exp_alerts:
+          - exp_labels: {severity: ticket, origin: us-east, region: eu-west}
+            exp_annotations: {summary: "eu-west is 1m 30s behind us-east", runbook: "docs/on-call.md#replication-lag"}
+      - eval_time: 15m
+        alertname: GeomqLagUnknown
+        exp_alerts:
+          - exp_labels: {severity: ticket, origin: us-east, region: tokyo}
+            exp_annotations: {summary: "The replication lag from us-east to tokyo is unknown", runbook: "docs/on-call.md#replication-lag"}
+      - eval_time: 15m
+        alertname: GeomqDisk
+        exp_alerts:
+          - exp_labels: {severity: page, region: eu-west, node: eu-west-1}
+            exp_annotations: {summary: "The disk of eu-west-1 in eu-west is nearly full or failing", runbook: "docs/on-call.md#a-disk-is-full"}
