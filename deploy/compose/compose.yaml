@@ -36,13 +36,15 @@ x-gateway: &gateway
   healthcheck:
     test: [CMD, /usr/bin/geomq, gateway, status, --admin, "http://localhost:8310"]
     start_period: 1m
+  stop_grace_period: 30s
 
 services:
   # Writes certificates, keys and configurations at the first start. The other services mount its volume with nocopy:
   # otherwise Docker would first fill it from the image's /etc/geomq, which belongs to root.
   init:
     image: ${GEOMQ_IMAGE:-geomq:0.4.0}
-    command: [init, --if-missing, --dir, /data, --region, "us-east=us-east-1,us-east-2,us-east-3", --region, eu-west=eu-west-1, --region, ap-south=ap-south-1]
+    command: [init, --if-missing, --dir, /data, --region, "us-east=us-east-1,us-east-2,us-east-3", --region, eu-west=eu-west-1, --region, ap-south=ap-south-1,
+      --gateway, us-east=us-east, --gateway, eu-west=eu-west, --gateway, ap-south=ap-south, --gateway-tls, passthrough]
     volumes: ["deployment:/data"]
 
   us-east-1:
