@@ -52,6 +52,46 @@ func TestSlowChartOptionsReachManifests(t *testing.T) {
 	}
 }
 
+func TestSlowChartPlatformSettingsReachManifests(t *testing.T) {
+	values := parsed(t, releases["platform settings"])
+	certified(t, values)
+	all := manifests(t, values)
+	pod := []string{`"team":"shop"`, `"serviceAccountName":"brokers"`, `{"key":"root.pem","path":"ca.crt"}`, `"us-east"}},"maxSkew":1`}
+	for name, wants := range map[string][]string{
+		"StatefulSet us-east":         pod,
+		"Deployment us-east-gateway":  pod,
+		"ConfigMap us-east":           {"nats: us-east-1.example.com:443", "https://[2001:db8::7]:8300", `\nhome_after: 1m`},
+		"Service us-east-1":           {`"port":443,"targetPort":4222`, `"example.com/subnet":"b"`, "example.com/nlb", "Local"},
+		"PodDisruptionBudget us-east": {`"maxUnavailable":0`},
+		"ServiceMonitor 2026":         {`"honorLabels":true`, `{"key":"root.pem","name":"roots"}`},
+	} {
+		for _, want := range wants {
+			if !strings.Contains(all[name], want) {
+				t.Errorf("%s does not contain %s: %s", name, want, all[name])
+			}
+		}
+	}
+	for name, unwanted := range map[string]string{"Service us-east-1": "UDP", "StatefulSet us-east": "runAsUser"} {
+		if strings.Contains(all[name], unwanted) {
+			t.Errorf("%s contains %s", name, unwanted)
+		}
+	}
+}
+
+func TestSlowChartRunsNoNewCommandsInOldImages(t *testing.T) {
+	values := parsed(t, "{regions: [a, b], run: {a: {brokers: 1}, b: {brokers: 1}}, users: {secret: users}}")
+	certified(t, values)
+	for tag, want := range map[string]bool{"0.4.0": false, "0.4.0-dev.20261222104400": true, "0.5.0": true} {
+		values["image"] = map[string]any{"tag": tag}
+		all := manifests(t, values)
+		for _, name := range []string{"StatefulSet a", "Job a-check", "Job 2026-hold"} {
+			if got := strings.Contains(all[name], `"kubernetes"`); got != want {
+				t.Errorf("%s with the tag %s runs geomq kubernetes: %v", name, tag, got)
+			}
+		}
+	}
+}
+
 func TestSlowChartRestartsOnlyForChangesThatCannotBeReloaded(t *testing.T) {
 	pods := func(change string) string {
 		values := parsed(t, `

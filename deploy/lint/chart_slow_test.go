@@ -123,6 +123,26 @@ run: {us-east: {brokers: 3}, "y": {brokers: 1}}
 users: {secret: people}
 networkPolicy: {enabled: true}
 backup: {enabled: true, address: /backups, claim: archive, keep: 0, secret: login}`,
+	"platform settings": `
+regions: [us-east, eu-west]
+run:
+  us-east:
+    brokers: 1
+    addresses: [{host: us-east-1.example.com, ports: {nats: 443}, annotations: {example.com/subnet: b}}]
+join: ["[2001:db8::7]:7946"]
+loadBalancer: {enabled: true, udp: false, class: example.com/nlb, externalTrafficPolicy: Local, annotations: {example.com/subnet: a}}
+certificate: {secret: cert, caSecret: roots, caKey: root.pem}
+config: {gateway: {home_after: 1m}}
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule}]
+disruptionBudget: {maxUnavailable: 0}
+podLabels: {team: shop}
+serviceAccountName: brokers
+userID: platform
+monitoring: {enabled: true}`,
+	"a restore": `
+regions: [us-east]
+run: {us-east: {brokers: 3, restore: [--rejoin]}}
+backup: {address: "s3://backups/geomq", secret: login}`,
 	"a witness": `
 regions: [shanghai, hangzhou]
 witnesses: [office]
@@ -187,12 +207,16 @@ func TestSlowChartRendersValidManifests(t *testing.T) {
 				}
 				for file, config := range o["data"].(map[string]any) {
 					nodes++
-					if region := parsed(t, config.(string))["region"]; region != o.metadata()["name"] {
+					if region := parsed(t, config.(string))["region"]; region != o.metadata()["labels"].(map[string]any)["geomq/region"] {
 						t.Errorf("%s is for the region %#v", file, region)
 					}
 					path := filepath.Join(dir, file)
 					write(t, path, strings.ReplaceAll(config.(string), "/etc/geomq-rocketmq", dir))
-					if out, err := geomq(t, "config", "check", path); err != nil {
+					check := []string{"config", "check", path}
+					if strings.HasSuffix(file, "-gateway.yaml") {
+						check = []string{"gateway", "--check", "-c", path}
+					}
+					if out, err := geomq(t, check...); err != nil {
 						t.Errorf("%s\n%s", out, config)
 					}
 				}
@@ -283,6 +307,9 @@ func TestSlowChartRejectsInvalidValues(t *testing.T) {
 		secrets + one + "loadBalancer: {sourceRanges: [everyone]}":                       "sourceRanges",
 		secrets + public + "loadBalancer: {separateUDP: true}":                           "needs IP addresses",
 		secrets + public + "networkPolicy: {enabled: true}":                              "networkPolicy.nodes is empty",
+		secrets + public + "loadBalancer: {type: NodePort}":                              "needs ports.nats",
+		secrets + "regions: [a], run: {a: {brokers: 1, addresses: ['a:4222']}}":          "has a port",
+		secrets + "regions: [a], run: {a: {brokers: 1, restore: [--rejoin]}}":            "needs backup.address",
 		secrets + "witnesses: [office], run: {office: {brokers: 3}}":                     "a witness is one node",
 	} {
 		values := parsed(t, "{"+text+"}")

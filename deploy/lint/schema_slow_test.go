@@ -45,7 +45,9 @@ func validate(o object) error {
 	}
 	group, at := "core", filepath.Join(dir, "api", api+".json")
 	if name, number, grouped := strings.Cut(api, "/"); grouped {
-		group, api, at = strings.TrimSuffix(name, ".k8s.io"), number, filepath.Join(dir, "apis", name, number+".json")
+		group, _, _ = strings.Cut(name, ".")
+		api = number
+		at = filepath.Join(dir, "apis", name, number+".json")
 	}
 	schema, err := compiled(at, fmt.Sprintf("io.k8s.api.%s.%s.%s", group, api, kind))
 	if err != nil {

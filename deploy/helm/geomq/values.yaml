@@ -3,6 +3,7 @@
 #   helm install geomq . -f common.yaml -f us-east.yaml
 #
 # Put `regions`, `witnesses`, `logs` and the gossip key in common.yaml: they must be the same everywhere.
+# docs/kubernetes.md has the procedures for upgrades, restores and changes of size.
 
 # deploy/release builds the image. Push it to your registry, and name it here.
 image:
@@ -23,15 +24,24 @@ run: {}
 #    # The DNS name or IP address at which other regions reach each broker, in order. Omit it if all
 #    # regions are in this cluster. A name may appear in DNS up to five minutes after the pod starts.
 #    # After that, the node exits and is restarted.
-#    addresses: [us-east-1.example.com, us-east-2.example.com, us-east-3.example.com]
+#    addresses:
+#      - us-east-1.example.com
+#      - {host: us-east-2.example.com, annotations: {example.com/subnet: b}}  # for this broker's Service
+#      - {host: 198.51.100.7, ports: {nats: 30422, gossip: 30946, admin: 30830, rocketmq: 30876}}
+#    stopped: none           # last stops the broker with the highest number, and all stops the region
+#    restore: []             # flags for a job that runs geomq restore instead of the brokers: [--rejoin]
 
 # Creates a Service of type LoadBalancer for each address. A name is passed to external-dns, and an IP address to
 # the load balancer. If disabled, route the addresses yourself to the pods' ports 4222, 7946 (TCP and
 # UDP) and 8300, and 9876 with rocketmq.enabled.
 loadBalancer:
   enabled: false
+  type: LoadBalancer        # or NodePort, which uses the `ports` of each address as node ports
+  class: ""
+  externalTrafficPolicy: ""
   annotations: {}
   sourceRanges: []          # the networks that may connect, including this cluster's: [198.51.100.0/24]
+  udp: true                 # false for load balancers that have only TCP
   # Puts the UDP port into a second Service, for load balancers that cannot mix protocols. Both Services
   # request the same IP address, so `addresses` must be IP addresses.
   separateUDP: false
@@ -55,6 +65,8 @@ certificate:
   crt: ""                   # --set-file certificate.crt=us-east.crt
   key: ""                   # --set-file certificate.key=us-east.key
   ca: ""                    # --set-file certificate.ca=ca.crt
+  caSecret: ""              # a separate Secret with the CA
+  caKey: ca.crt             # the CA's key in caSecret
 
 # The key that encrypts gossip: head -c 32 /dev/urandom | base64 > gossip.key
 gossip:
@@ -80,6 +92,11 @@ config: {}                  # {status: {tolerance: 10s}}
 # Applications connect to us-east-clients.NAMESPACE.svc:4222. The gateway fails them over to another region
 # while theirs is down.
 gateway: true
+gateways:
+  replicas: 2               # pods per region. 0 uses the gateways inside the brokers' pods, which fail with those pods
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  join: []                  # admin URLs in other regions; by default, port 8300 of the hosts in `join`
 
 # RocketMQ applications use us-east-clients.NAMESPACE.svc:9876 as a name server, and then connect to port 9876 of
 # each broker's address, also in other regions. Add this log to `logs`, and for bodies of up to 4 MiB set
@@ -99,16 +116,30 @@ storage:
 # A memory limit is also the node's budget: near it, the node slows producers and deliveries.
 resources:
   requests: {cpu: "1", memory: 2Gi}
+  # limits: {memory: 2Gi}
 
 # required: no two brokers of a region on one machine. preferred: allow it if necessary, for tests.
 # Either way they are spread over zones.
 apart: required
 
-# For the brokers' pods. Backup jobs also use nodeSelector and tolerations.
+# How many brokers of a region may be evicted at once. Only 0 protects a single broker, and it blocks kubectl drain.
+disruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# For all pods.
 nodeSelector: {}
 tolerations: []
+podLabels: {}
+userID: 65532               # also the group. "platform" sets neither, for a platform that assigns them
+serviceAccountName: ""      # an existing account. The jobs that restart several regions in turn have their own
+
+# For brokers and gateways. A constraint without a labelSelector spreads the brokers, or the gateways, of each region.
+topologySpreadConstraints: [] # [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}]
 priorityClassName: ""
-podAnnotations: {}
+podAnnotations: {}          # also for the job that checks the configuration
+
+# For all pods that read the nodes' configuration: brokers, gateways, and the jobs of upgrades and restores.
 extraEnv: []                # [{name: WEBHOOK, valueFrom: {secretKeyRef: {name: alerts, key: url}}}], for ${WEBHOOK} in config
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,9 +1,8 @@
 {{/* The configuration of one broker. Arguments: root, region, number and here (the region's values). */}}
 {{- define "geomq.config" }}
 {{- $values := .root.Values }}
-{{- $host := include "geomq.host" . }}
-{{- with .here.addresses }}{{ $host = index . (sub $.number 1 | int) }}{{ end }}
-{{- if contains ":" $host }}{{ $host = printf "[%s]" $host }}{{ end }}
+{{- $address := include "geomq.address" . | fromYaml }}
+{{- $host := $address.bracketed }}
 {{- $witness := has .region $values.witnesses }}
 {{- $rocketmq := and $values.rocketmq.enabled (not $witness) }}
 {{- $join := $values.join }}
@@ -22,7 +21,7 @@ data: /data
 {{- if include "geomq.tls" .root }}
 tls: {cert: tls.crt, key: tls.key, ca: ca.crt}
 {{- end }}
-{{- if or ($values.users).secret ($values.users).file }}
+{{- if include "geomq.hasUsers" .root }}
 users_file: users.yaml
 {{- end }}
 listen:
@@ -39,12 +38,12 @@ listen:
   rocketmq: 0.0.0.0:9876
   {{- end }}
 advertise:
-  nats: {{ printf "%s:4222" $host | quote }}
+  nats: {{ printf "%s:%v" $host $address.ports.nats | quote }}
   {{- /* Gossip announces an IP address, and after a restart DNS may still have that of the previous pod. */}}
-  gossip: {{ printf "%s:7946" (ternary "[${POD_IP}]" $host (empty .here.addresses)) | quote }}
-  admin: {{ printf "%s:8300" $host | quote }}
+  gossip: {{ printf "%s:%v" (ternary "[${POD_IP}]" $host (empty .here.addresses)) $address.ports.gossip | quote }}
+  admin: {{ printf "%s:%v" $host $address.ports.admin | quote }}
   {{- if $rocketmq }}
-  rocketmq: {{ printf "%s:9876" $host | quote }}
+  rocketmq: {{ printf "%s:%v" $host $address.ports.rocketmq | quote }}
 rocketmq:
   networks: {{ toJson $values.rocketmq.networks }}
   {{- with $values.rocketmq.accessKeys }}
@@ -100,4 +99,78 @@ Logs are left out: a checksum cannot distinguish a new log, which is reloaded, f
 {{- $all = append $all (list $sync $noScrub (omit $c "gossip" "gateway" "rocketmq" "disk" "scrub" "status" "alerts" "logs")) }}
 {{- end }}
 {{- toJson $all | sha256sum }}
+{{- end }}
+
+{{/* The configuration of a region's gateway pods. Arguments: root, region and here. */}}
+{{- define "geomq.gatewayFile" }}
+{{- $values := .root.Values }}
+{{- $node := include "geomq.file" (dict "root" .root "region" .region "number" 1 "here" .here) | fromYaml }}
+{{- $join := list }}
+{{- range keys $values.run | sortAlpha | concat (list .region) | uniq }}
+{{- $join = concat $join (include "geomq.adminURLs" (dict "root" $.root "region" .) | splitList ",") }}
+{{- end }}
+{{- /* A gateway that starts while its region is down needs a node elsewhere. */}}
+{{- $seeds := list }}
+{{- range $values.join }}
+{{- $seeds = append $seeds (printf "%s://%s:8300" (include "geomq.scheme" $.root) (regexReplaceAll `:\d+$` . "")) }}
+{{- end -}}
+region: {{ .region | quote }}
+listen: 0.0.0.0:4223
+admin: 0.0.0.0:8310
+insecure: true # probes and Prometheus reach the admin port without a login
+join: {{ ($values.gateways).join | default $seeds | concat $join | uniq | toJson }}
+{{- with $node.tls }}
+tls:
+  cert: {{ .cert | quote }}
+  key: {{ .key | quote }}
+  {{- if or (dig "verify" true .) $node.users_file }}
+  client_ca: {{ .ca | quote }}
+  {{- end }}
+  backend_cert: {{ .cert | quote }}
+  backend_key: {{ .key | quote }}
+  backend_ca: {{ .ca | quote }}
+{{- end }}
+{{- with omit ($node.gateway | default dict) "elsewhere" }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* The data of a region's ConfigMap. Arguments: root, region and here. */}}
+{{- define "geomq.files" }}
+{{- range $number := untilStep 1 (int .here.brokers | add1 | int) 1 }}
+{{ $.region }}-{{ $number }}.yaml: |
+  {{- include "geomq.file" (dict "root" $.root "region" $.region "number" $number "here" $.here) | nindent 2 }}
+{{- end }}
+{{- if include "geomq.gateways" . }}
+{{ .region }}-gateway.yaml: |
+  {{- include "geomq.gatewayFile" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* The Secrets with inline values. Arguments: root, name and optionally annotations. */}}
+{{- define "geomq.secrets" }}
+{{- $values := .root.Values }}
+{{- if or $values.certificate.crt $values.gossip.key }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{ omit . "root" | toJson }}
+stringData:
+  {{- if $values.certificate.crt }}
+  tls.crt: {{ $values.certificate.crt | quote }}
+  tls.key: {{ $values.certificate.key | quote }}
+  ca.crt: {{ $values.certificate.ca | quote }}
+  {{- end }}
+  {{- with $values.gossip.key }}
+  gossip.key: {{ . | quote }}
+  {{- end }}
+{{- end }}
+{{- with ($values.users).file }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{ set (omit $ "root") "name" (print $.name "-users") | toJson }}
+stringData:
+  users.yaml: {{ . | quote }}
+{{- end }}
 {{- end }}

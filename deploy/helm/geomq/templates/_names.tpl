@@ -18,3 +18,66 @@ geomq/region: {{ .region | quote }}
 
 {{/* A broker's DNS name within the cluster. */}}
 {{- define "geomq.host" }}{{ .region }}-{{ .number }}.{{ .region }}.{{ .root.Release.Namespace }}.svc{{ end }}
+
+{{- define "geomq.gatewayLabels" -}}
+app.kubernetes.io/name: geomq-gateway
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+geomq/region: {{ .region | quote }}
+{{- end }}
+
+{{- define "geomq.hasUsers" }}{{ if or (.Values.users).secret (.Values.users).file }}true{{ end }}{{ end }}
+
+{{/* Whether the image is a release that has neither geomq kubernetes nor GEOMQ_NODE_CONFIG. */}}
+{{- define "geomq.oldImage" }}{{ if regexMatch `^v?0\.[0-4]\.\d+$` .Values.image.tag }}true{{ end }}{{ end }}
+
+{{/*
+The number of a region's gateway pods, or nothing if it has none. Arguments: root and region.
+Like every value that 0.4.0 lacked, it has its default here too: --reuse-values ignores the new values.yaml.
+*/}}
+{{- define "geomq.gateways" }}
+{{- $values := .root.Values }}
+{{- $failsOver := and $values.gateway (dig "gateway" "elsewhere" true $values.config) (not (has .region $values.witnesses)) }}
+{{- $cannotLogIn := and (include "geomq.oldImage" .root) (include "geomq.hasUsers" .root) }}
+{{- if and $failsOver (not $cannotLogIn) }}
+{{- with dig "replicas" 2 ($values.gateways | default dict) | int }}{{ . }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The number of a region's brokers that run. Its argument is the region's values. */}}
+{{- define "geomq.replicas" }}
+{{- $stopped := .stopped | default "none" }}
+{{- if or .restore (eq $stopped "all") }}0{{ else if eq $stopped "last" }}{{ sub .brokers 1 }}{{ else }}{{ .brokers }}{{ end }}
+{{- end }}
+
+{{/* A broker's advertised host, its ports and its Service's annotations, as YAML. Arguments: root, region, number and here. */}}
+{{- define "geomq.address" }}
+{{- $address := include "geomq.host" . }}
+{{- with .here.addresses }}{{ $address = index . (sub $.number 1 | int) }}{{ end }}
+{{- if kindIs "string" $address }}{{ $address = dict "host" $address }}{{ end }}
+host: {{ $address.host | quote }}
+bracketed: {{ ternary (printf "[%s]" $address.host) $address.host (contains ":" $address.host) | quote }}
+ports: {{ merge (dict) ($address.ports | default dict) (dict "nats" 4222 "gossip" 7946 "admin" 8300 "rocketmq" 9876) | toJson }}
+annotations: {{ $address.annotations | default dict | toJson }}
+{{- end }}
+
+{{/* The advertised admin URLs of a region's brokers, separated by commas. Arguments: root and region. */}}
+{{- define "geomq.adminURLs" }}
+{{- $here := get .root.Values.run .region }}
+{{- $urls := list }}
+{{- range $i := until (int $here.brokers) }}
+{{- $address := include "geomq.address" (dict "root" $.root "region" $.region "number" (add1 $i) "here" $here) | fromYaml }}
+{{- $urls = append $urls (printf "%s://%s:%v" (include "geomq.scheme" $.root) $address.bracketed $address.ports.admin) }}
+{{- end }}
+{{- join "," $urls }}
+{{- end }}
+
+{{/* A quantity in bytes. The API server changes the notation of quantities, such as 1024Mi to 1Gi. */}}
+{{- define "geomq.bytes" }}
+{{- $bytes := regexFind "^[0-9.]+" . | float64 }}
+{{- $unit := regexFind "[a-zA-Z]" . }}
+{{- if eq $unit "m" }}{{ $bytes = divf $bytes 1000 }}{{ end }}
+{{- range get (dict "k" 1 "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6) $unit | int | until }}
+{{- $bytes = mulf $bytes (hasSuffix "i" $ | ternary 1024 1000) }}
+{{- end }}
+{{- int64 $bytes }}
+{{- end }}

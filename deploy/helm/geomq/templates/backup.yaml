@@ -5,6 +5,8 @@
 {{- range $number := untilStep 1 (int $here.brokers | add1 | int) 1 }}
 {{- $nodes = append $nodes (printf "%s://%s:8300" (include "geomq.scheme" $) (include "geomq.host" (dict "root" $ "region" $region "number" $number))) }}
 {{- end }}
+{{- /* A node accepts its name in the cluster only if it advertises that name, or has it in its certificate. */}}
+{{- $nodes = include "geomq.adminURLs" (dict "root" $ "region" $region) | splitList "," | concat $nodes | uniq }}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -20,14 +22,11 @@ spec:
       backoffLimit: 2
       template:
         metadata:
-          # The brokers' Services and disruption budget must not select this pod.
-          labels: {app.kubernetes.io/name: geomq-backup, app.kubernetes.io/instance: {{ $.Release.Name | quote }}}
+          labels: {{ include "geomq.jobLabels" (dict "root" $ "name" "backup") }}
         spec:
           restartPolicy: Never
           {{- include "geomq.pod" $ | nindent 10 }}
-          {{- with $backup.serviceAccountName }}
-          serviceAccountName: {{ . | quote }}
-          {{- end }}
+          {{- include "geomq.account" ($backup.serviceAccountName | default $.Values.serviceAccountName) | nindent 10 }}
           containers:
             - name: backup
               {{- include "geomq.container" $ | nindent 14 }}
@@ -51,10 +50,10 @@ spec:
             - {name: tmp, emptyDir: {}}
             {{- if include "geomq.tls" $ }}
             - name: certificate
-              secret:
-                secretName: {{ default (include "geomq.secret" $) $.Values.certificate.secret | quote }}
+              projected:
                 defaultMode: 0440
-                items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+                sources:
+                  {{- include "geomq.certificateSources" (dict "root" $ "own" (include "geomq.secret" $)) | nindent 18 }}
             {{- end }}
             {{- with $backup.claim }}
             - {name: backups, persistentVolumeClaim: {claimName: {{ . | quote }}}}

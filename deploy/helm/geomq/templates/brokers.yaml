@@ -1,5 +1,8 @@
 {{- range $region, $here := .Values.run }}
-{{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+{{- $at := dict "root" $ "region" $region "here" $here }}
+{{- $labels := include "geomq.labels" $at }}
+{{- $gateways := include "geomq.gateways" $at }}
+{{- $drains := and $gateways (eq (int $here.brokers) 1) (gt (len $.Values.regions) 1) (not (include "geomq.oldImage" $)) }}
 {{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
 ---
 apiVersion: apps/v1
@@ -10,7 +13,7 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   serviceName: {{ $region | quote }}
-  replicas: {{ $here.brokers }}
+  replicas: {{ include "geomq.replicas" $here }}
   ordinals: {start: 1}
   # Brokers need each other to be ready. Upgrades still restart one at a time.
   podManagementPolicy: Parallel
@@ -21,20 +24,19 @@ spec:
   template:
     metadata:
       labels:
-        {{- $labels | nindent 8 }}
+        {{- merge (fromYaml $labels) ($.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         # A change that cannot be reloaded restarts the brokers one at a time.
-        geomq/configuration: {{ include "geomq.restartChecksum" (dict "root" $ "region" $region "here" $here) | quote }}
+        geomq/configuration: {{ include "geomq.restartChecksum" $at | quote }}
         {{- with $.Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       # A graceful shutdown waits up to 55 s for clients and leaderships to move, and then flushes all data.
-      terminationGracePeriodSeconds: 120
+      terminationGracePeriodSeconds: {{ if $drains }}180{{ else }}120{{ end }}
       {{- include "geomq.pod" $ | nindent 6 }}
-      {{- with $.Values.priorityClassName }}
-      priorityClassName: {{ . | quote }}
-      {{- end }}
+      {{- include "geomq.account" $.Values.serviceAccountName | nindent 6 }}
+      {{- include "geomq.scheduling" (dict "root" $ "labels" $labels) | indent 6 }}
       affinity:
         podAntiAffinity:
           {{- if eq $.Values.apart "required" }}
@@ -58,20 +60,22 @@ spec:
           {{- include "geomq.container" $ | nindent 10 }}
           args: [server, -c, /etc/geomq/$(NODE).yaml]
           env:
-            - name: NODE
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # For kubectl exec {{ $region }}-1 -- geomq status
             - {name: GEOMQ_ADMIN, value: "{{ include "geomq.scheme" $ }}://localhost:8300"}
             {{- include "geomq.certificateEnv" $ | indent 12 }}
             - {name: GEOMQ_WATCH_CONFIG, value: "true"}
-            {{- range $.Values.extraEnv }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "geomq.configEnv" $ | nindent 12 }}
+            - {name: GEOMQ_NODE_CONFIG, value: /etc/geomq/{{ $region }}-1.yaml}
+          {{- if $drains }}
+          # A region's only broker hands its work to another region. If the drain fails, the pod stops anyway.
+          lifecycle:
+            preStop:
+              exec: {command: [/usr/bin/geomq, kubernetes, drain, {{ $region | quote }}, --yes, --reason=its pod is stopping]}
+          {{- end }}
           ports:
             - {name: nats, containerPort: 4222}
-            - {name: gateway, containerPort: 4223}
+            # The clients' Service sends NATS connections to the pods that have a port called gateway.
+            - {name: {{ if $gateways }}node-gateway{{ else }}gateway{{ end }}, containerPort: 4223}
             - {name: cluster, containerPort: 6222}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
@@ -99,48 +103,19 @@ spec:
             {{- toYaml $.Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: configuration, mountPath: /etc/geomq, readOnly: true}
-            {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
-            - {name: rocketmq, mountPath: /etc/geomq-rocketmq, readOnly: true}
-            {{- end }}
-            {{- range $.Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "geomq.configMounts" $at | nindent 12 }}
       volumes:
-        - name: configuration
-          projected:
-            defaultMode: 0440
-            sources:
-              - configMap: {name: {{ $region | quote }}}
-              {{- $own := include "geomq.secret" $ }}
-              {{- range uniq (compact (list (ternary (default $own $.Values.certificate.secret) "" (eq (include "geomq.tls" $) "true")) (default $own $.Values.gossip.secret))) }}
-              - secret: {name: {{ . | quote }}}
-              {{- end }}
-              {{- if or ($.Values.users).secret ($.Values.users).file }}
-              - secret:
-                  name: {{ default (print $own "-users") $.Values.users.secret | quote }}
-                  items: [{key: users.yaml, path: users.yaml}]
-              {{- end }}
-        {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
-        # The whole Secret is mounted, so that adding an access key does not change the pod.
-        - name: rocketmq
-          secret: {secretName: {{ $.Values.rocketmq.secret | quote }}, defaultMode: 0440}
-        {{- end }}
-        {{- range $.Values.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
+        {{- include "geomq.configVolumes" $at | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $.Values.storage.class }}
-        storageClassName: {{ . | quote }}
-        {{- end }}
-        resources: {requests: {storage: {{ $.Values.storage.size | quote }}}}
-{{- if gt (int $here.brokers) 1 }}
+        {{- include "geomq.claim" $ | nindent 8 }}
+{{- $budget := $.Values.disruptionBudget | default dict }}
+{{- $unavailable := dig "maxUnavailable" 1 $budget | int }}
+{{- if and (dig "enabled" true $budget) (or (gt (int $here.brokers) 1) (eq $unavailable 0)) }}
 ---
-# Voluntary disruptions evict one broker at a time, to keep a quorum.
+# Voluntary disruptions must leave a quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -148,7 +123,7 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ $unavailable }}
   selector:
     matchLabels:
       {{- $labels | nindent 6 }}

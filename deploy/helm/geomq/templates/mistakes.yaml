@@ -15,9 +15,28 @@
 {{- if and (not $here.addresses) (or $.Values.loadBalancer.enabled $.Values.join) }}
 {{- fail (printf "run.%s has no addresses, by which other regions reach its brokers" $region) }}
 {{- end }}
-{{- range $here.addresses }}
-{{- if and $.Values.loadBalancer.separateUDP (regexMatch "^[^:]*[a-z.]$" .) }}
-{{- fail (printf "loadBalancer.separateUDP needs IP addresses, so that both Services of a broker get the same one; %s is a name" .) }}
+{{- if and (eq (toString $here.stopped) "last") (le (int $here.brokers) 3) }}
+{{- fail (printf "run.%s.stopped: a cluster needs at least three brokers" $region) }}
+{{- end }}
+{{- if and $here.restore (not ($.Values.backup).address) }}
+{{- fail (printf "run.%s.restore needs backup.address" $region) }}
+{{- end }}
+{{- range $i, $_ := $here.addresses }}
+{{- $address := include "geomq.address" (dict "root" $ "region" $region "number" (add1 $i) "here" $here) | fromYaml }}
+{{- if regexMatch `^([^:]*|\[.*\]):\d+$` $address.host }}
+{{- fail (printf "run.%s.addresses: %s has a port, but a broker has several: write {host: HOST, ports: {nats: PORT, gossip: PORT, admin: PORT}}" $region $address.host) }}
+{{- end }}
+{{- if and $.Values.loadBalancer.separateUDP (regexMatch "^[^:]*[a-z.]$" $address.host) }}
+{{- fail (printf "loadBalancer.separateUDP needs IP addresses, so that both Services of a broker get the same one; %s is a name" $address.host) }}
+{{- end }}
+{{- if eq (toString $.Values.loadBalancer.type) "NodePort" }}
+{{- $given := index $here.addresses $i }}
+{{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
+{{- range list "nats" "gossip" "admin" (ternary "rocketmq" "" $rocketmq) | compact }}
+{{- if or (kindIs "string" $given) (not (dig "ports" . 0 $given)) }}
+{{- fail (printf "run.%s.addresses: with NodePort, %s needs ports.%s" $region $address.host .) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if and $here.addresses ($.Values.networkPolicy).enabled (not $.Values.networkPolicy.nodes) }}
@@ -30,7 +49,7 @@
 {{- if not (or .Values.gossip.secret .Values.gossip.key) }}
 {{- fail "there is no gossip key: set gossip.secret or gossip.key" }}
 {{- end }}
-{{- if and .Values.certificate.crt (not (and .Values.certificate.key .Values.certificate.ca)) }}
+{{- if and .Values.certificate.crt (not (and .Values.certificate.key (or .Values.certificate.ca .Values.certificate.caSecret))) }}
 {{- fail "certificate.crt needs certificate.key and certificate.ca beside it" }}
 {{- end }}
 {{- range .Values.logs }}
@@ -47,7 +66,7 @@
 {{- fail "rocketmq.secret is empty: name the Secret that has the secret key of each of rocketmq.accessKeys" }}
 {{- end }}
 {{- end }}
-{{- $users := or (.Values.users).secret (.Values.users).file }}
+{{- $users := include "geomq.hasUsers" . }}
 {{- if (.Values.backup).enabled }}
 {{- with .Values.backup }}
 {{- if not (or (hasPrefix "s3://" .address) (and .claim (regexMatch "^/backups(/|$)" .address))) }}

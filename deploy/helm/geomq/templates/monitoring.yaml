@@ -12,14 +12,17 @@ spec:
       app.kubernetes.io/instance: {{ $.Release.Name | quote }}
       geomq/metrics: "true"
   endpoints:
+    # The labels region and node of a metric need not be those of its target.
+    - {port: gateway-admin, honorLabels: true}
     - port: admin
+      honorLabels: true
       path: /metrics
       scheme: {{ include "geomq.scheme" $ }}
       {{- if include "geomq.tls" $ }}
       tlsConfig:
         serverName: {{ include "geomq.host" (dict "root" $ "region" (keys $.Values.run | sortAlpha | first) "number" 1) }}
         ca:
-          secret: {name: {{ default (include "geomq.secret" $) $.Values.certificate.secret | quote }}, key: ca.crt}
+          secret: {{ include "geomq.ca" (dict "root" $ "own" (include "geomq.secret" $)) }}
       {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1

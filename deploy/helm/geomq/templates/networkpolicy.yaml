@@ -5,7 +5,8 @@ metadata:
   name: {{ .Release.Name | quote }}
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: geomq, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
+    matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [geomq, geomq-gateway]}]
+    matchLabels: {app.kubernetes.io/instance: {{ .Release.Name | quote }}}
   policyTypes: [Ingress]
   ingress:
     - from:
@@ -22,6 +23,6 @@ spec:
     {{- end }}
     {{- with .Values.networkPolicy.admin }}
     - from: {{ toJson . }}
-      ports: [{port: 8300}]
+      ports: [{port: 8300}, {port: 8310}]
     {{- end }}
 {{- end }}

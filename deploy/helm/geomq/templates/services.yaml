@@ -1,5 +1,6 @@
 {{- range $region, $here := .Values.run }}
-{{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+{{- $at := dict "root" $ "region" $region }}
+{{- $labels := include "geomq.labels" $at }}
 {{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
 ---
 # Gives each broker a DNS name, even while it is starting.
@@ -34,16 +35,31 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   selector:
+    {{- $hadBrokers := lookup "apps/v1" "StatefulSet" $.Release.Namespace $region }}
+    {{- $hadGateways := lookup "apps/v1" "Deployment" $.Release.Namespace (print $region "-gateway") }}
+    {{- if not (include "geomq.gateways" $at) }}
     {{- $labels | nindent 4 }}
+    {{- else if or $rocketmq (and $hadBrokers (not $hadGateways)) }}
+    # Selects brokers and gateways, and each named port goes to the pods that have it. Brokers serve RocketMQ, and those
+    # that are older than the gateway pods also serve NATS until they restart.
+    {{- omit (fromYaml $labels) "app.kubernetes.io/name" | toYaml | nindent 4 }}
+    {{- else }}
+    {{- include "geomq.gatewayLabels" $at | nindent 4 }}
+    {{- end }}
   ports:
     - {name: nats, port: 4222, targetPort: {{ ternary "gateway" "nats" $.Values.gateway }}}
     {{- if $rocketmq }}
-    - {name: rocketmq, port: 9876}
+    - {name: rocketmq, port: 9876, targetPort: rocketmq}
     {{- end }}
 {{- end }}
 {{- if $.Values.loadBalancer.enabled }}
-{{- range $i, $address := $here.addresses }}
-{{- range $suffix := $.Values.loadBalancer.separateUDP | default false | ternary (list "" "-udp") (list "") }}
+{{- $balancer := $.Values.loadBalancer }}
+{{- $nodePort := eq ($balancer.type | default "LoadBalancer") "NodePort" }}
+{{- $udp := dig "udp" true $balancer }}
+{{- range $i, $_ := $here.addresses }}
+{{- $address := include "geomq.address" (dict "root" $ "region" $region "number" (add1 $i) "here" $here) | fromYaml }}
+{{- $isName := regexMatch "^[^:]*[a-z.]$" $address.host }}
+{{- range $suffix := and $udp $balancer.separateUDP | default false | ternary (list "" "-udp") (list "") }}
 ---
 # Exposes one broker to other regions.
 apiVersion: v1
@@ -53,30 +69,51 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
   annotations:
-    {{- $name := regexMatch "^[^:]*[a-z.]$" $address | ternary (dict "external-dns.alpha.kubernetes.io/hostname" $address) (dict) }}
-    {{- merge (dict) $.Values.loadBalancer.annotations $name | toYaml | nindent 4 }}
+    {{- $dns := and $isName (not $nodePort) | ternary (dict "external-dns.alpha.kubernetes.io/hostname" $address.host) (dict) }}
+    {{- merge (dict) $address.annotations $balancer.annotations $dns | toYaml | nindent 4 }}
 spec:
+  {{- if $nodePort }}
+  type: NodePort
+  {{- else }}
   type: LoadBalancer
-  {{- if not $name }}
-  loadBalancerIP: {{ $address | quote }}
+  {{- if not $isName }}
+  loadBalancerIP: {{ $address.host | quote }}
   {{- end }}
-  {{- with $.Values.loadBalancer.sourceRanges }}
+  {{- with $balancer.class }}
+  loadBalancerClass: {{ . | quote }}
+  {{- end }}
+  {{- with $balancer.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- end }}
+  {{- with $balancer.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
   {{- end }}
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: {{ $region }}-{{ add1 $i }}
   ports:
+    {{- $names := list }}
     {{- if not $suffix }}
-    - {name: nats, port: 4222}
-    - {name: gossip, port: 7946}
-    - {name: admin, port: 8300}
-    {{- if $rocketmq }}
-    - {name: rocketmq, port: 9876}
+    {{- $names = list "nats" "gossip" "admin" (ternary "rocketmq" "" $rocketmq) | compact }}
     {{- end }}
+    {{- if or $suffix (and $udp (not $balancer.separateUDP)) }}
+    {{- $names = append $names "gossip-udp" }}
     {{- end }}
-    {{- if or $suffix (not $.Values.loadBalancer.separateUDP) }}
-    - {name: gossip-udp, port: 7946, protocol: UDP}
+    {{- range $names }}
+    {{- $port := get $address.ports (trimSuffix "-udp" .) }}
+    - name: {{ . }}
+      port: {{ $port }}
+      {{- $target := get (dict "nats" 4222 "gossip" 7946 "gossip-udp" 7946 "admin" 8300 "rocketmq" 9876) . }}
+      {{- if ne (int $port) $target }}
+      targetPort: {{ $target }}
+      {{- end }}
+      {{- if hasSuffix "-udp" . }}
+      protocol: UDP
+      {{- end }}
+      {{- if $nodePort }}
+      nodePort: {{ $port }}
+      {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}
