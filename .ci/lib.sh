@@ -59,5 +59,19 @@ prepare_java() {
   timeout 900 test/rocketmq/java/install "$@" </dev/null
 }
 
+# prepare_containers provides a container engine, Kubernetes' control plane, and the linters of test/containers.
+prepare_containers() {
+  need podman:podman buildah:buildah runc:runc /usr/lib/podman/netavark:netavark /usr/lib/podman/aardvark-dns:aardvark-dns \
+    iptables:iptables nft:nftables conntrack:conntrack ip:iproute2 unshare:util-linux openssl:openssl python3:python3
+  if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+  local tools=${XDG_CACHE_HOME:-$HOME/.cache}/geomq/container-tools
+  PATH=$tools/bin:$PATH
+  if ! hash etcd kube-apiserver kube-controller-manager kubectl helm docker-compose ruff mypy shellcheck 2>/dev/null; then
+    timeout 900 micromamba create -q -y -p "$tools" -c conda-forge etcd kubernetes-server=1.34 kubernetes-client=1.34 \
+      kubernetes-helm=4.2 docker-compose=5 ruff=0.16 mypy=2.3 shellcheck=0.11 </dev/null
+    hash -r
+  fi
+}
+
 echo "$(go version), commit ${commit:0:12}, GEOMQ_SEED=$GEOMQ_SEED"
 go mod download || go mod download || go mod download

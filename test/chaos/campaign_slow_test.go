@@ -41,7 +41,7 @@ func TestSlowCampaign(t *testing.T) {
 		t.Skipf("%s is not set", campaignVariable)
 	}
 	if commit := os.Getenv(commitVariable); commit != "" {
-		useBinary(t, released(t, commit))
+		useBinary(t, testkit.Released(t, commit))
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv(seedsVariable), "1-5"), "%d-%d", &first, &last); err != nil {

@@ -21,7 +21,7 @@ func TestSlowUnpreparedDowngradeOfCluster(t *testing.T) { rollingDowngrade(t, 3,
 
 func rollingDowngrade(t *testing.T, brokers int, prepared bool) {
 	before := releases[len(releases)-1]
-	old := released(t, before.commit)
+	old := testkit.Released(t, before.commit)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)

@@ -61,7 +61,7 @@ func TestSlowPlannedOperations(t *testing.T) {
 func (op plannedOperation) measure(t *testing.T, clients []plannedClient) (rows []string) {
 	options := generatedOptions{edit: withTwoQueues, groups: plannedGroups(), gatewayTLS: *plannedGatewayTLS}
 	if op.from != "" {
-		options.binary = released(t, op.from)
+		options.binary = testkit.Released(t, op.from)
 	}
 	g := startGenerated(t, options)
 	byClient := map[string][]*trackedApp{}

@@ -3,14 +3,12 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -44,7 +42,7 @@ func TestSlowUpgradeFromInterimReleases(t *testing.T) {
 
 func upgrades(t *testing.T, brokers int, from ...release) {
 	for _, release := range from {
-		t.Run(release.commit, func(t *testing.T) { upgrade(t, released(t, release.commit), release.newerOptions, brokers) })
+		t.Run(release.commit, func(t *testing.T) { upgrade(t, testkit.Released(t, release.commit), release.newerOptions, brokers) })
 	}
 }
 
@@ -161,41 +159,6 @@ func checkCommands(t *testing.T, program, node string) {
 			return nil
 		})
 	}
-}
-
-// released returns the binary of a release. It is built once and kept in the user's cache directory.
-func released(t testing.TB, commit string) string {
-	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(cache, "geomq", "geomq-"+commit)
-	if err := os.MkdirAll(filepath.Dir(program), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	// Tests in other processes need the same binary at the same time.
-	lock, err := os.Create(program + ".lock")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(program); err == nil {
-		return program
-	}
-	source, err := exec.Command("git", "-C", "../..", "archive", commit).Output()
-	if err != nil {
-		t.Skipf("needs commit %s in the git history: %v", commit, err)
-	}
-	build := exec.Command("sh", "-c", `tar -x && go build -o "$0.tmp" ./cmd/geomq && mv "$0.tmp" "$0"`, program)
-	build.Dir, build.Stdin = t.TempDir(), bytes.NewReader(source)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
-	}
-	return program
 }
 
 // without writes a copy of a configuration without the given options, and returns its path.

@@ -174,6 +174,8 @@ func fullSuites(all testSet) []*suite {
 			all.where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isFuzz() })),
 		isolated(suite{name: "integration", workers: 2, build: []string{"-tags=slow,integration"}}, all.tagged("integration,slow")),
 		isolated(suite{name: "packaging", workers: 2, build: []string{"-tags=slow,packaging"}}, all.tagged("packaging,slow")),
+		isolated(suite{name: "containers", workers: 1, build: []string{"-tags=slow,containers"}, timeout: 35 * time.Minute},
+			all.tagged("containers,slow")),
 		isolated(suite{name: "helm", workers: 2, build: []string{"-modfile=deploy/lint/lint.mod", "-tags=slow,lint"}}, all.tagged("lint,slow")),
 		isolated(suite{name: "benchmarks", workers: 1, build: []string{"-tags=slow"}},
 			all.where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isBenchmark() })),
