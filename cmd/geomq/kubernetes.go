@@ -22,19 +22,29 @@ const (
 
 // newKubernetes returns the commands that the Helm chart runs in an image without a shell.
 func newKubernetes(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "kubernetes", Short: "Run the hooks of the Helm chart", Example: "  geomq kubernetes hold us-east eu-west", Hidden: true}
+	cmd := &cobra.Command{
+		Use:     "kubernetes",
+		Short:   "Run the hooks of the Helm chart",
+		Long:    "These commands are for the Helm chart's pods, and may change with the chart.",
+		Example: "  geomq kubernetes hold us-east eu-west",
+		Hidden:  true,
+	}
 	asGroup(cmd)
 	hold := &cobra.Command{
 		Use:     "hold [REGION...]",
 		Short:   "Keep an upgrade from restarting the pods of regions",
+		Long:    "hold sets a partition on the StatefulSet of each region whose pods are ready.",
 		Example: cmd.Example,
+		Args:    cobra.ArbitraryArgs,
 		Hidden:  true,
 		RunE:    func(cmd *cobra.Command, regions []string) error { return holdRegions(cmd.Context(), regions) },
 	}
 	restart := &cobra.Command{
 		Use:     "restart [REGION...]",
 		Short:   "Update the pods of held regions, one region at a time",
+		Long:    "restart removes each partition, and waits for the pods and the failback.",
 		Example: "  geomq kubernetes restart us-east eu-west",
+		Args:    cobra.ArbitraryArgs,
 		Hidden:  true,
 		RunE:    func(cmd *cobra.Command, regions []string) error { return a.restartRegions(cmd.Context(), regions) },
 	}
