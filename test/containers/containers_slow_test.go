@@ -29,6 +29,8 @@ func TestSlowChartUpgradesAndSurvivesLostRegion(t *testing.T) {
 
 func TestSlowChartRestoresBackupIntoCluster(t *testing.T) { run(t, "restore") }
 
+func TestSlowChartRemovesBroker(t *testing.T) { run(t, "shrink") }
+
 // run runs a scenario with additional environment variables. The sandbox bounds its time.
 func run(t *testing.T, scenario string, env ...string) {
 	t.Helper()

@@ -34,6 +34,11 @@ END
 start_worker() {
   kubectl create -f - <<<'{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "local"}}'
   podman network create --disable-dns --subnet 10.77.0.0/24 pods
+  # Without a fixed MAC address, a bridge takes one from its ports. Each change would cut off all pods for seconds.
+  local bridge
+  bridge=$(podman network inspect pods --format '{{.NetworkInterface}}')
+  ip link add "$bridge" address 02:00:00:00:00:01 up type bridge
+  ip address add 10.77.0.1/24 dev "$bridge"
   ip route add 10.77.1.0/24 dev lo src $machine # Services
   ip route add 10.77.2.0/24 dev lo src $machine # load balancers
   echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables # of this network namespace
