@@ -20,9 +20,10 @@ start_traffic tls://localhost:4222 10s
 step "kill us-east"
 docker-compose kill us-east-{1,2,3}
 await publishes_in 'eu-west|ap-south'
+await prints 'down, see' docker-compose exec -T eu-west-1 geomq region ls
 
 step "fail back"
-docker-compose up -d --wait 2>compose.log
+docker-compose start us-east-{1,2,3}
 await publishes_in us-east
 check_traffic
 await docker-compose exec -T us-east-1 geomq verify
