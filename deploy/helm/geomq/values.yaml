@@ -50,7 +50,7 @@ loadBalancer:
 networkPolicy:
   enabled: false
   clients: []               # NATS, gateway and RocketMQ ports: [{namespaceSelector: {matchLabels: {team: shop}}}]
-  nodes: []                 # NATS, gossip and admin ports, for all nodes that connect through `addresses`: [{ipBlock: {cidr: 198.51.100.0/24}}]
+  nodes: []                 # NATS, gossip and admin ports, for all nodes and gateway pods that connect through `addresses`: [{ipBlock: {cidr: 198.51.100.0/24}}]
   admin: []                 # the admin port, for operators, standalone gateways and Prometheus
 
 # Gossip seeds in other regions. One reachable seed is enough.
@@ -94,9 +94,9 @@ config: {}                  # {status: {tolerance: 10s}}
 gateway: true
 gateways:
   replicas: 2               # pods per region. 0 uses the gateways inside the brokers' pods, which fail with those pods
-  resources:
+  resources:                # the default limits are those of the brokers
     requests: {cpu: 100m, memory: 128Mi}
-  join: []                  # admin URLs in other regions; by default, port 8300 of the hosts in `join`
+  join: []                  # admin URLs in other regions; by default, port 8300 of the hosts in `join`. Set it if those use other ports
 
 # RocketMQ applications use us-east-clients.NAMESPACE.svc:9876 as a name server, and then connect to port 9876 of
 # each broker's address, also in other regions. Add this log to `logs`, and for bodies of up to 4 MiB set
@@ -126,6 +126,10 @@ apart: required
 disruptionBudget:
   enabled: true
   maxUnavailable: 1
+
+# Whether an upgrade runs jobs that check the configuration and restart several regions in turn. Turn this off if an
+# injected sidecar keeps jobs from finishing.
+upgradeJobs: true
 
 # For all pods.
 nodeSelector: {}

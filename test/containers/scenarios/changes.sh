@@ -26,6 +26,15 @@ resize 5 --set run.us-east.stopped=last
 refused removing-a-broker resize 3
 resize 4
 
+step "a partition that no job would remove"
+partition() { kubectl patch statefulset us-east -p '{"spec": {"updateStrategy": {"rollingUpdate": {"partition": '"$1"'}}}}'; }
+partition 4
+refused if-an-upgrade-fails resize 4
+partition 0
+
+step "without upgrade jobs"
+upgrade --set run.us-east.brokers=4,upgradeJobs=false --timeout 1m >/dev/null
+
 step "larger volumes"
 resize 4 --set storage.size=102400Mi
 refused larger-volumes resize 4 --set storage.size=200Gi

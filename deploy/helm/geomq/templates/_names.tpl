@@ -28,7 +28,14 @@ geomq/region: {{ .region | quote }}
 {{- define "geomq.hasUsers" }}{{ if or (.Values.users).secret (.Values.users).file }}true{{ end }}{{ end }}
 
 {{/* Whether the image is a release that has neither geomq kubernetes nor GEOMQ_NODE_CONFIG. */}}
-{{- define "geomq.oldImage" }}{{ if regexMatch `^v?0\.[0-4]\.\d+$` .Values.image.tag }}true{{ end }}{{ end }}
+{{- define "geomq.oldImage" }}{{ if regexMatch `^v?0\.[0-4]\.\d+(@|$)` (.Values.image.tag | default .Chart.AppVersion) }}true{{ end }}{{ end }}
+
+{{- define "geomq.runsHooks" }}{{ if ne (toString .Values.upgradeJobs) "false" }}true{{ end }}{{ end }}
+
+{{/* Whether jobs restart the release's regions in turn. */}}
+{{- define "geomq.restartsInTurn" }}
+{{- if and (include "geomq.runsHooks" .) (gt (len .Values.run) 1) (not (include "geomq.oldImage" .)) }}true{{ end }}
+{{- end }}
 
 {{/*
 The number of a region's gateway pods, or nothing if it has none. Arguments: root and region.

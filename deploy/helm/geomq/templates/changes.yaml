@@ -20,6 +20,10 @@
 {{- end }}
 {{- end }}
 
+{{- if and (dig "spec" "updateStrategy" "rollingUpdate" "partition" 0 $set) (not (include "geomq.restartsInTurn" $)) }}
+{{- fail (printf "the StatefulSet %s has a partition, so its pods would not be updated. See docs/kubernetes.md#if-an-upgrade-fails" $region) }}
+{{- end }}
+
 {{- range ($set.spec).volumeClaimTemplates }}
 {{- $size := .spec.resources.requests.storage }}
 {{- if ne (include "geomq.bytes" $size) (include "geomq.bytes" $.Values.storage.size) }}

@@ -1,4 +1,5 @@
 {{- /* Before an upgrade changes anything, the new image checks copies of the new configurations. */}}
+{{- if include "geomq.runsHooks" . }}
 {{- $copy := include "geomq.hook" (dict "events" "pre-upgrade" "weight" 0) }}
 {{- include "geomq.secrets" (dict "root" . "name" (print (include "geomq.secret" .) "-check") "annotations" (fromJson $copy)) }}
 {{- range $region, $here := .Values.run }}
@@ -53,4 +54,5 @@ spec:
         {{- end }}
       volumes:
         {{- include "geomq.configVolumes" $at | nindent 8 }}
+{{- end }}
 {{- end }}

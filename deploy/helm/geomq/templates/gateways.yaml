@@ -61,7 +61,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 10
-          resources: {{ ($.Values.gateways).resources | default (dict "requests" (dict "cpu" "100m" "memory" "128Mi")) | toJson }}
+          {{- $resources := ($.Values.gateways).resources | default (dict "requests" (dict "cpu" "100m" "memory" "128Mi")) }}
+          {{- /* A namespace with a quota on limits rejects pods that have none. */}}
+          resources: {{ merge (deepCopy $resources) (pick ($.Values.resources | default dict) "limits") | toJson }}
           volumeMounts:
             {{- include "geomq.configMounts" $at | nindent 12 }}
       volumes:

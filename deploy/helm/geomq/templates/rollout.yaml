@@ -7,7 +7,7 @@
 {{- $nodes = append $nodes (include "geomq.adminURLs" (dict "root" $ "region" $region)) }}
 {{- end }}
 {{- end }}
-{{- if and (gt (len .Values.run) 1) $regions (not (include "geomq.oldImage" .)) }}
+{{- if and (include "geomq.restartsInTurn" .) $regions }}
 {{- $account := print .Release.Name "-geomq-rollout" }}
 {{- $hook := include "geomq.hook" (dict "events" "pre-upgrade,pre-rollback,post-upgrade,post-rollback" "weight" 2) }}
 {{- $at := dict "root" $ "region" (first $regions) }}

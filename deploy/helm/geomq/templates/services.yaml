@@ -35,11 +35,10 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   selector:
-    {{- $hadBrokers := lookup "apps/v1" "StatefulSet" $.Release.Namespace $region }}
-    {{- $hadGateways := lookup "apps/v1" "Deployment" $.Release.Namespace (print $region "-gateway") }}
+    {{- $readyGateways := lookup "apps/v1" "Deployment" $.Release.Namespace (print $region "-gateway") | dig "status" "readyReplicas" 0 }}
     {{- if not (include "geomq.gateways" $at) }}
     {{- $labels | nindent 4 }}
-    {{- else if or $rocketmq (and $hadBrokers (not $hadGateways)) }}
+    {{- else if or $rocketmq (not $readyGateways) }}
     # Selects brokers and gateways, and each named port goes to the pods that have it. Brokers serve RocketMQ, and those
     # that are older than the gateway pods also serve NATS until they restart.
     {{- omit (fromYaml $labels) "app.kubernetes.io/name" | toYaml | nindent 4 }}
@@ -47,7 +46,7 @@ spec:
     {{- include "geomq.gatewayLabels" $at | nindent 4 }}
     {{- end }}
   ports:
-    - {name: nats, port: 4222, targetPort: {{ ternary "gateway" "nats" $.Values.gateway }}}
+    - {name: nats, port: 4222, targetPort: {{ if include "geomq.gateways" $at }}gateway{{ else if $.Values.gateway }}4223{{ else }}nats{{ end }}}
     {{- if $rocketmq }}
     - {name: rocketmq, port: 9876, targetPort: rocketmq}
     {{- end }}
