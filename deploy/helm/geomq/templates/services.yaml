@@ -35,10 +35,11 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   selector:
+    {{- $hadBrokers := lookup "apps/v1" "StatefulSet" $.Release.Namespace $region }}
     {{- $readyGateways := lookup "apps/v1" "Deployment" $.Release.Namespace (print $region "-gateway") | dig "status" "readyReplicas" 0 }}
     {{- if not (include "geomq.gateways" $at) }}
     {{- $labels | nindent 4 }}
-    {{- else if or $rocketmq (not $readyGateways) }}
+    {{- else if or $rocketmq (and $hadBrokers (not $readyGateways)) }}
     # Selects brokers and gateways, and each named port goes to the pods that have it. Brokers serve RocketMQ, and those
     # that are older than the gateway pods also serve NATS until they restart.
     {{- omit (fromYaml $labels) "app.kubernetes.io/name" | toYaml | nindent 4 }}
