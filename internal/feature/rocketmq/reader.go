@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 
 	"geomq/internal/feature/rocketmq/remoting"
 )
+
+// statusTimeout is how long a reader waits for the broker to end a pull request that has expired.
+const statusTimeout = 500 * time.Millisecond
 
 // reader reads a stream for a client that keeps its own position, such as a broadcast consumer.
 type reader struct {
@@ -44,8 +48,18 @@ func (r *reader) read(ctx context.Context, s *session, limit int, receive func(*
 	}
 	deadline, _ := ctx.Deadline()
 	request := pullRequest{Batch: limit, MaxBytes: maxPullBytes, NoWait: true, Expires: max(time.Until(deadline), 10*time.Millisecond)}
+	// At the deadline, the broker ends the request with a status that follows its last message.
+	pulling, interrupt := context.WithTimeout(context.WithoutCancel(ctx), request.Expires+statusTimeout)
+	defer interrupt()
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			interrupt()
+		}
+	})
+	defer stop()
+
 	lost := false
-	err := s.pull(ctx, r.stream, r.consumer, request, func(d *delivery, _ bool) {
+	err := s.pull(pulling, r.stream, r.consumer, request, func(d *delivery, _ bool) {
 		lost = lost || d.sequence != r.sequence+1
 		if lost {
 			return
@@ -54,7 +68,9 @@ func (r *reader) read(ctx context.Context, s *session, limit int, receive func(*
 		r.next = int64(d.offset) + 1
 		receive(&d.stored)
 	})
-	if lost { // the next read starts again at r.next
+	// If the pull was interrupted, the broker may have sent a message to its closed inbox. The consumer does not
+	// redeliver, so the next read creates another at r.next.
+	if lost || pulling.Err() != nil {
 		r.close(s)
 	}
 	return err
