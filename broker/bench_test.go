@@ -30,7 +30,7 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1).as(w)
 			entries := benchEntries(b.N)
-			a, err := l.Appender(deadline(b), AppendConfig{Plain: w == single})
+			a, err := l.Appender(deadline(b), AppendConfig{})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -171,11 +171,7 @@ func TestCluster(t *testing.T) {
 	t.Run("a fetch returns no more than requested", func(t *testing.T) { checkFetchLimit(t, brokers) })
 	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { checkRaftSubjects(t, brokers) })
 	for name, w := range writers {
-		if w != chained { // replicated streams never use this transport
-			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) {
-				appendDuringStepDowns(t, brokers, name, w)
-			})
-		}
+		t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { appendDuringStepDowns(t, brokers, name, w) })
 	}
 	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
@@ -337,7 +333,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 		if w == direct {
 			l = atLeader(t, brokers, l)
 		}
-		a, err := l.Appender(deadline(t), AppendConfig{Last: end, Plain: w == single})
+		a, err := l.Appender(deadline(t), AppendConfig{Last: end})
 		if err != nil {
 			t.Fatal(err)
 		}

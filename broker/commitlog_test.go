@@ -25,7 +25,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 				t.Fatalf("new replica holds %+v", e)
 			}
 			want := makeEntries(1_000_001, 1_000_500)
-			appendAll(t, l, AppendConfig{Last: 1_000_000, Plain: w == single}, want)
+			appendAll(t, l, AppendConfig{Last: 1_000_000}, want)
 			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
 			// The first offset applies only at creation.
 			again := openReplica(t, b, 2_000_000)

@@ -54,8 +54,8 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.holeLog = storage.NewHoles(storage.HolesConfig{Stream: stream, ID: id, API: b.api, Reading: l.reading})
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
-		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,
-		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, Plain: b.cfg.Plain,
+		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
+		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, PlainFormat: b.cfg.Plain,
 	}
 }
 

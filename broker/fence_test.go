@@ -77,9 +77,9 @@ func TestSecondWriterIsFenced(t *testing.T) {
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
-			appendAll(t, l, AppendConfig{Plain: w == single}, makeEntries(1, 100))
+			appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 			connection := lastDialled(l)
-			late, err := l.Appender(deadline(t), AppendConfig{Last: 40, Plain: w == single})
+			late, err := l.Appender(deadline(t), AppendConfig{Last: 40})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -93,7 +93,7 @@ func TestSecondWriterIsFenced(t *testing.T) {
 			if err := late.Append(deadline(t), makeEntries(1501, 1501), false); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrSequence) {
 				t.Fatalf("a fenced appender continued: %v", err)
 			}
-			if w == direct || w == chained { // these check the end before their first entry
+			if w == direct { // it checks the end before its first entry
 				return
 			}
 			// Single entries in flight after the first rejection may still follow the end, where they are correct.
@@ -101,9 +101,6 @@ func TestSecondWriterIsFenced(t *testing.T) {
 				t.Fatal(err)
 			}
 			last := probedEnd(t, l)
-			if w == batched && last != 100 {
-				t.Fatalf("the log ends at %d", last)
-			}
 			sameEntries(t, readTo(t, l, 1, last), makeEntries(1, last))
 		})
 	}
@@ -155,7 +152,7 @@ func TestLostConnectionsCauseNoGapsOrDuplicates(t *testing.T) {
 				if reported > end {
 					t.Fatalf("offset %d was reported as applied, but the log ends at %d", reported, end)
 				}
-				reported = max(reported, appendUntilCut(t, l, all[end:], int(last)/60, w, random))
+				reported = max(reported, appendUntilCut(t, l, all[end:], int(last)/60, random))
 				rounds++
 			}
 			if rounds < 5 {
@@ -169,7 +166,7 @@ func TestLostConnectionsCauseNoGapsOrDuplicates(t *testing.T) {
 
 // appendUntilCut appends chunks of random size, and closes the connection at a random time during the first eight. It
 // returns the newest offset reported as applied.
-func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int, w writer, random *rand.Rand) geo.Offset {
+func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int, random *rand.Rand) geo.Offset {
 	t.Helper()
 	var reported atomic.Uint64
 	connection := lastDialled(l)
@@ -179,7 +176,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 		}
 	}
 	a, err := l.Appender(deadline(t), AppendConfig{
-		Last: entries[0].Offset - 1, Plain: w == single, OnApplied: func(o geo.Offset) { reported.Store(uint64(o)) },
+		Last: entries[0].Offset - 1, OnApplied: func(o geo.Offset) { reported.Store(uint64(o)) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -202,7 +199,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 	return geo.Offset(reported.Load())
 }
 
-func TestOpenBatchEndsAfterLinger(t *testing.T) {
+func TestEntriesAreAppliedWithoutSettle(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	applied := make(chan geo.Offset, 10)
 	a, err := l.Appender(deadline(t), AppendConfig{OnApplied: func(o geo.Offset) { applied <- o }})

@@ -30,8 +30,7 @@ func writeForeign(t *testing.T, l *CommitLog, ingest string, entries []entry.Ent
 	}
 }
 
-// A foreign entry would silently replace one of the chain's.
-func TestForeignWriteCannotEnterChain(t *testing.T) {
+func TestForeignWriteIsRejectedAfterTakeOver(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
 	if err != nil {
@@ -51,8 +50,8 @@ func TestForeignWriteCannotEnterChain(t *testing.T) {
 	sameEntries(t, readTo(t, l, 1, 200), makeEntries(1, 200))
 }
 
-// A superseded Appender's entries arrive late, at offsets where they would fit into its successor's chain.
-func TestLateEntriesOfEarlierChainAreRejected(t *testing.T) {
+// A superseded Appender's entries arrive late, at offsets where they would follow its successor's.
+func TestLateEntriesOfEarlierAppenderAreRejected(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, second := twoAppenders(t, l)
 	before := strings.TrimSuffix(capturedBy(t, l), ">")
@@ -73,7 +72,7 @@ func TestLateEntriesOfEarlierChainAreRejected(t *testing.T) {
 }
 
 // The end is checked at the takeover.
-func TestChainRejectsWrongLastOffset(t *testing.T) {
+func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 	for _, last := range []geo.Offset{40, 101} {
@@ -121,10 +120,9 @@ func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 	}
 }
 
-// The rejection itself has no ack, but nothing is stored after it, and a retry reports it.
-func TestNextAppenderReportsRejectionInChain(t *testing.T) {
+func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
-	l := openReplica(t, b, 1).as(chained)
+	l := openReplica(t, b, 1).as(published)
 	info, err := b.info(deadline(t), l.id)
 	if err != nil {
 		t.Fatal(err)
@@ -143,13 +141,12 @@ func TestNextAppenderReportsRejectionInChain(t *testing.T) {
 		defer a.Close()
 		return errors.Join(a.Append(deadline(t), entries[last:], false), a.Settle(deadline(t)))
 	}
-	var fenced *FencedError
-	if err := try(0); !errors.As(err, &fenced) || fenced.Last != 149 {
-		t.Fatalf("got %v", err)
+	for _, last := range []geo.Offset{0, 149} {
+		if err := try(last); !errors.Is(err, ErrRefused) || errors.Is(err, ErrFenced) {
+			t.Fatalf("after %d: got %v", last, err)
+		}
 	}
-	if err := try(149); !errors.Is(err, ErrRefused) || errors.Is(err, ErrFenced) {
-		t.Fatalf("got %v", err)
-	}
+	sameExtent(t, l, 1, 149, 149)
 	sameEntries(t, readTo(t, l, 1, 149), entries[:149])
 }
 

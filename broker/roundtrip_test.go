@@ -22,18 +22,16 @@ import (
 type writer int
 
 const (
-	direct writer = iota
-	chained
-	batched
-	single // AppendConfig.Plain does the rest
+	direct    writer = iota
+	published        // as at a broker that does not lead the stream
 )
 
-var writers = map[string]writer{"the server's own functions": direct, "chains": chained, "batches": batched, "single entries": single}
+var writers = map[string]writer{"the server's own functions": direct, "publishes": published}
 
 // as makes the log use the method w.
 func (l *CommitLog) as(w writer) *CommitLog {
-	l.appending.Standalone = l.appending.Standalone && (w == direct || w == chained)
-	if w != direct {
+	if w == published {
+		l.appending.Standalone = false
 		l.appending.Server = func() *server.Server { return nil }
 	}
 	return l
@@ -46,7 +44,7 @@ func TestReplicaRoundTrip(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
 			want := makeEntries(1, 3000)
 			var applied []geo.Offset
-			appendAll(t, l, AppendConfig{Plain: w == single, OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
+			appendAll(t, l, AppendConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
 			sameEntries(t, readTo(t, l, 1, 3000), want)
 			for i := 1; i < len(applied); i++ {
 				if applied[i] <= applied[i-1] {
@@ -109,7 +107,7 @@ func TestReplicaPreservesUnusualMessages(t *testing.T) {
 			b := openBroker(t, testConfig(t, "eu-west"))
 			l := openReplica(t, b, 1).as(w)
 			want := strangeEntries(int(b.MaxPayload()) - Reserve)
-			appendAll(t, l, AppendConfig{Plain: w == single}, want)
+			appendAll(t, l, AppendConfig{}, want)
 			sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
 		})
 	}

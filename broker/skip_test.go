@@ -55,7 +55,7 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1).as(w)
-			a, err := l.Appender(deadline(t), AppendConfig{Plain: w == single})
+			a, err := l.Appender(deadline(t), AppendConfig{})
 			if err != nil {
 				t.Fatal(err)
 			}

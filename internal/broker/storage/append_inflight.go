@@ -2,19 +2,36 @@ package storage
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
 )
 
+const (
+	// A batch ends when it reaches 1/batchShare of the window.
+	batchShare = 4
+	// batchEntries limits a batch, whose ack is the only sign of progress.
+	batchEntries = 100
+)
+
+// batch is the unit that one ack covers: consecutive proposals, or one published entry.
+type batch struct {
+	number      uint64
+	first, last geo.Offset
+	bytes       int
+	ended       bool // no more entries will be added
+}
+
+func (b *batch) count() uint64 { return uint64(b.last-b.first) + 1 }
+
 // inFlight tracks the entries that an Appender has sent but not seen applied, and its fatal error.
 type inFlight struct {
-	id        geo.CommitLog
-	transport transport // set before the first entry is sent
+	id geo.CommitLog
 
 	mu       sync.Mutex // guards the fields below and all batches
 	changed  sync.Cond  // applied, bytes or err changed
@@ -22,8 +39,6 @@ type inFlight struct {
 	bytes    int        // total size of batches
 	applied  geo.Offset
 	skipping bool        // fillers are being applied, which are not reported
-	blocked  bool        // a sender waits for the window, with nothing partly sent
-	reported [2]uint64   // batch and sequence of the server's last report
 	progress time.Time   // time of the last progress
 	watchdog *time.Timer // runs while entries are in flight
 	watching bool
@@ -96,6 +111,28 @@ func (f *inFlight) startWatchdog() {
 	}
 }
 
+// watch fails the Appender after ackTimeout without progress. The timer stops while nothing is in flight.
+func (f *inFlight) watch() {
+	f.mu.Lock()
+	waiting := len(f.batches) > 0
+	silence := time.Since(f.progress)
+	f.watching = waiting && f.err == nil
+	if f.watching {
+		f.watchdog.Reset(ackTimeout / 5)
+	}
+	f.mu.Unlock()
+	if waiting && silence > ackTimeout {
+		f.fail(fmt.Errorf("%w: no ack for %v", jsapi.ErrSilent, ackTimeout))
+	}
+}
+
+// response is the server's reply to the last entry of a batch.
+type response struct {
+	Seq       uint64           `json:"seq"`
+	Duplicate bool             `json:"duplicate"`
+	Error     *server.ApiError `json:"error"`
+}
+
 // check validates a response against the oldest batch in flight. It returns the newest applied offset, or 0 if that is
 // unchanged. An ack with an unexpected sequence is fatal, because the offsets no longer match the origin's.
 func (f *inFlight) check(number uint64, resp response) (geo.Offset, error) {
@@ -105,70 +142,20 @@ func (f *inFlight) check(number uint64, resp response) (geo.Offset, error) {
 		return 0, nil
 	}
 	b := f.batches[0]
-	if resp.Type == "ack" {
-		f.report(number, resp.Seq)
-		return 0, nil
-	}
-	if number < b.number {
-		return 0, nil // a late response for a completed batch
-	}
-	stream := f.id.Stream()
 	switch {
-	case resp.Error != nil && resp.Type == "err":
-		return 0, jsapi.Refusal(stream, b.first+geo.Offset(resp.Seq)-1, resp.Error)
+	case number < b.number: // a late response for a completed batch
+		return 0, nil
 	case resp.Error != nil:
-		return 0, jsapi.Refusal(stream, b.first, resp.Error)
-	case resp.Type != "":
-		return 0, fmt.Errorf("%w: the server is missing entries of the batch that starts at %d", jsapi.ErrRefused, b.first)
-	case number != b.number || !b.ended || resp.Count != f.transport.acked(b) || resp.Seq != uint64(b.last) || resp.Duplicate:
-		return 0, fmt.Errorf("%w: offsets %d to %d (batch %d) were acknowledged as %d entries to sequence %d (batch %d)",
-			jsapi.ErrRefused, b.first, b.last, b.number, resp.Count, resp.Seq, number)
+		return 0, jsapi.Refusal(f.id.Stream(), b.first, resp.Error)
+	case number != b.number || !b.ended || resp.Seq != uint64(b.last) || resp.Duplicate:
+		return 0, fmt.Errorf("%w: offsets %d to %d (batch %d) were acknowledged with sequence %d (batch %d)",
+			jsapi.ErrRefused, b.first, b.last, b.number, resp.Seq, number)
 	}
-	return f.pop(b), nil
-}
-
-// pop records that the oldest batch is applied. The caller must hold f.mu.
-func (f *inFlight) pop(b *batch) geo.Offset {
 	f.progress = time.Now()
 	f.batches[0] = nil
 	f.batches = f.batches[1:]
 	f.bytes -= b.bytes
 	f.applied = b.last
 	f.changed.Broadcast()
-	return b.last
-}
-
-// checkProbe handles the response to a probe sent after batch number. The reported last offset must cover all entries
-// sent before the probe.
-func (f *inFlight) checkProbe(number uint64, resp response) (applied geo.Offset, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil {
-		return 0, nil
-	}
-	refused := fmt.Errorf("%w: a probe was answered with sequence %d", jsapi.ErrRefused, resp.Seq)
-	if resp.Error != nil {
-		refused = jsapi.Refusal(f.id.Stream(), f.applied+1, resp.Error)
-	}
-	var fenced *jsapi.FencedError
-	if !errors.As(refused, &fenced) {
-		return 0, refused
-	}
-	for len(f.batches) > 0 && f.batches[0].number <= number {
-		b := f.batches[0]
-		if fenced.Last < b.last {
-			fenced.Offset = fenced.Last + 1
-			return 0, fenced
-		}
-		applied = f.pop(b)
-	}
-	return applied, nil
-}
-
-// report records a progress report. A repeated report does not count as progress, because a leader that stores nothing
-// still answers pings. The caller must hold f.mu.
-func (f *inFlight) report(number, sequence uint64) {
-	if now := [2]uint64{number, sequence}; now != f.reported {
-		f.reported, f.progress = now, time.Now()
-	}
+	return b.last, nil
 }

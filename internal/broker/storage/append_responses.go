@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 
@@ -12,30 +13,23 @@ import (
 // onResponse handles the server's responses to batches, in order, on the connection's read goroutine.
 func (a *Appender) onResponse(m *wire.Msg) {
 	if code, description := m.Status(); code == http.StatusServiceUnavailable {
-		a.fail(a.noResponders(code, description))
+		a.fail(fmt.Errorf("%w: the stream has no leader: %d %s", jsapi.ErrRefused, code, description))
 		return
 	}
-	number, probed, ok := batchNumber(m.Subject[len(a.inbox)+1:])
+	number, ok := jsapi.Decimal(m.Subject[len(a.inbox)+1:])
 	if !ok {
 		return
 	}
-	resp, err := parseResponse(m.Body)
-	switch {
-	case err != nil || resp.Type == "ack": // a progress report applies nothing
-	case probed:
-		err = a.flush(^geo.Offset(0))
-	default:
-		err = a.flush(geo.Offset(resp.Seq))
+	var resp response
+	if err := json.Unmarshal(m.Body, &resp); err != nil {
+		a.fail(fmt.Errorf("%w: unexpected response %q", jsapi.ErrRefused, jsapi.Shortened(m.Body)))
+		return
 	}
-	if err != nil {
+	if err := a.flush(geo.Offset(resp.Seq)); err != nil {
 		a.fail(err)
 		return
 	}
-	check := a.check
-	if probed {
-		check = a.checkProbe
-	}
-	applied, err := check(number, resp)
+	applied, err := a.check(number, resp)
 	if err != nil {
 		a.fail(err)
 		return
@@ -54,13 +48,4 @@ func (a *Appender) announce(applied geo.Offset) {
 		a.notified = applied
 		a.onApplied(applied)
 	}
-}
-
-// noResponders returns the error for a publish that had no responders. A chained Appender loses its subject when
-// another one is opened.
-func (a *Appender) noResponders(code int, description string) error {
-	if a.transport == chained {
-		return fmt.Errorf("%w: another Appender took over the subject, or the stream was deleted: %d %s", jsapi.ErrFenced, code, description)
-	}
-	return fmt.Errorf("%w: the stream has no leader: %d %s", jsapi.ErrRefused, code, description)
 }

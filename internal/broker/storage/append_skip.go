@@ -18,8 +18,9 @@ const maxFillers = 2_000_000
 // maxFilled limits the offsets that are skipped with fillers. Filling the gap after a restore would take hours.
 const maxFilled = 25 * maxFillers
 
-// Skip turns the offsets after the last entry, up to through, into holes. It waits for entries in flight, writes
-// fillers and purges them, and then calls OnApplied. It does nothing if through is not after the last entry.
+// Skip turns the offsets after the last entry, up to through, into holes. It waits for entries in flight, writes a skip
+// record, and then calls OnApplied. If another broker leads the stream, it publishes fillers and purges them instead. It
+// does nothing if through is not after the last entry.
 //
 // After a crash during Skip, the log ends somewhere before through, with fillers that the next Appender removes; call
 // Skip again. A completed skip survives a killed server, although fillers may reappear until the log is opened. As with
@@ -78,7 +79,7 @@ func (a *Appender) sendFillers(ctx context.Context, through geo.Offset) error {
 		header := append(a.header[:0], "NATS/1.0\r\nNats-Expected-Last-Sequence: "...)
 		header = append(strconv.AppendUint(header, uint64(a.next)-1, 10), "\r\n\r\n"...)
 		a.header = header[:0]
-		if err := a.store(a.next, wire.Pub{Subject: subject, Header: header}, a.next == through); err != nil {
+		if err := a.publish(wire.Pub{Subject: subject, Header: header}); err != nil {
 			return err
 		}
 	}
@@ -95,7 +96,7 @@ func (a *Appender) skipDirect(ctx context.Context, through geo.Offset) (done boo
 	o := a.log.Owner
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if a.transport == chained && o.owner != a {
+	if a.log.Standalone && o.owner != a {
 		return false, fmt.Errorf("%w: another Appender was opened", jsapi.ErrFenced)
 	}
 	if done, err = a.log.skipRange(ctx, geo.Range{First: a.next, Last: through}); !done {

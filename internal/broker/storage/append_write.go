@@ -85,7 +85,7 @@ func (a *Appender) chooseFormat() {
 	store.FastState(&state)
 	var found server.StoreMsg
 	last, err := store.LoadMsg(state.LastSeq, &found)
-	switch readersSupport := a.log.Plain; {
+	switch readersSupport := a.log.PlainFormat; {
 	case readersSupport == nil:
 		a.plain = true
 	case err == nil && entry.IsPlain(private.AsMessage(last).Header):

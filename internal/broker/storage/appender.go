@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"sync"
 	"time"
@@ -20,8 +19,6 @@ import (
 const (
 	// ackTimeout is how long an Appender waits for any progress.
 	ackTimeout = 5 * time.Second
-	// lingerDelay is how long a batch stays open for further entries. The server discards a batch after 10 s.
-	lingerDelay = 20 * time.Millisecond
 	// beginTimeout limits the setup before the first entry is sent. A server opens concurrent Appenders one at a time.
 	beginTimeout = 60 * time.Second
 )
@@ -36,17 +33,16 @@ type AppendTarget struct {
 	Server func() *server.Server
 	// Owner is shared by all Appenders of the log.
 	Owner *Owner
-	// Standalone is set for a single-copy replica on a standalone server. FastIngest is set if the stream accepts
-	// fast-ingest batches.
-	Standalone, FastIngest bool
+	// Standalone is set for a replica on a standalone server.
+	Standalone bool
 	// MaxMessage is the maximum message size in bytes.
 	MaxMessage int
 	// Flusher returns the group-commit flusher, or nil if the Appender need not flush.
 	Flusher func() *private.Flusher
 	// RemoveFillers purges the log's fillers, leaving holes.
 	RemoveFillers func(context.Context) error
-	// Plain reports whether all readers of the log support the plain entry format. A nil function means that they do.
-	Plain func(empty bool) bool
+	// PlainFormat reports whether all readers of the log support the plain entry format. A nil function means that they do.
+	PlainFormat func(empty bool) bool
 }
 
 // AppenderConfig describes an Appender.
@@ -58,7 +54,7 @@ type AppenderConfig struct {
 	// OnApplied is called with the newest applied offset, in order, from the ack reader's goroutine or from Append. It
 	// must not block or call the Appender.
 	OnApplied func(geo.Offset)
-	// Plain requests an ack for every entry, as for replicated streams that do not accept fast-ingest batches.
+	// Plain has no effect.
 	Plain bool
 }
 
@@ -67,24 +63,22 @@ type AppenderConfig struct {
 type Appender struct {
 	log       *AppendTarget
 	inbox     string
-	token     string // makes batch ids unique in the stream
 	window    int
 	onApplied func(geo.Offset)
 
-	sending sync.Mutex // serializes Append and Settle; guards the fields below
-	conn    *wire.Conn // nil before the first entry; written with mu also held
-	ingest  string     // subject prefix
-	next    geo.Offset
-	through geo.Offset       // last offset for which the stored format was announced
-	open    *batch           // the batch being filled; nil if the next entry starts one
-	opened  uint64           // number of batches started
-	writer  *private.Writer  // set by begin; nil if entries are sent over the connection
-	plain   bool             // entries are stored in the plain format
-	sync    *private.Flusher // set once by begin; nil if the server flushes
-	subject []byte           // scratch
-	header  []byte
-	reply   []byte
-	linger  *time.Timer // ends an open batch
+	sending    sync.Mutex // serializes Append and Skip; guards the fields below
+	conn       *wire.Conn // nil before the first entry; written with mu also held
+	ingest     string     // subject prefix
+	next       geo.Offset
+	through    geo.Offset       // last offset for which the stored format was announced
+	open       *batch           // the batch being filled; nil if the next entry starts one
+	opened     uint64           // number of batches started
+	writer     *private.Writer  // set by begin; nil if entries are sent over the connection
+	replicated bool             // writer proposes entries to a Raft group
+	plain      bool             // entries are stored in the plain format
+	sync       *private.Flusher // set once by begin; nil if the server flushes
+	subject    []byte           // scratch
+	header     []byte
 
 	inFlight
 
@@ -133,9 +127,9 @@ func (a *Appender) begin(ctx context.Context) error {
 	}
 	if err = a.findIngest(ctx); err == nil {
 		a.sync = a.log.Flusher()
-		_, err = conn.Subscribe(a.inbox+".>", a.onResponse)
+		_, err = conn.Subscribe(a.inbox+".*", a.onResponse)
 	}
-	if err == nil && a.transport == proposed { // proposals bypass the connection, so an ack could precede the subscription
+	if err == nil && a.replicated { // proposals bypass the connection, so an ack could precede the subscription
 		err = conn.Ping(ctx)
 	}
 	if err == nil {
@@ -162,21 +156,20 @@ func (a *Appender) use(conn *wire.Conn) error {
 	return nil
 }
 
-// findIngest resolves the ingest subject. For the chained transport it also verifies the log's last offset.
+// findIngest resolves the ingest subject. For a standalone replica it also verifies the log's last offset.
 func (a *Appender) findIngest(ctx context.Context) (err error) {
 	a.log.Owner.take(a)
-	if a.writer = a.log.writer(); a.writer != nil && a.writer.Replicated() {
-		a.transport = proposed
-	}
-	if a.transport != chained {
+	a.writer = a.log.writer()
+	a.replicated = a.writer != nil && a.writer.Replicated()
+	if !a.log.Standalone {
 		a.ingest, err = a.log.Prefix(ctx)
-	} else {
-		var end geo.Offset
-		if a.ingest, end, err = a.log.TakeOver(ctx); err == nil && end != a.applied {
-			err = &jsapi.FencedError{Stream: a.log.ID.Stream(), Offset: a.next, Last: end}
-		}
+		return err
 	}
-	a.subject = []byte(a.ingest)
+	var end geo.Offset
+	a.ingest, end, err = a.log.TakeOver(ctx)
+	if err == nil && end != a.applied {
+		return &jsapi.FencedError{Stream: a.log.ID.Stream(), Offset: a.next, Last: end}
+	}
 	return err
 }
 
@@ -210,16 +203,14 @@ func newAppender(l *AppendTarget, cfg AppenderConfig) *Appender {
 		cfg.OnApplied = func(geo.Offset) {}
 	}
 	a := &Appender{
-		log: l, inbox: jsapi.NewInbox(), token: rand.Text(),
+		log: l, inbox: jsapi.NewInbox(),
 		onApplied: cfg.OnApplied,
 		window:    max(cfg.Window, batchShare*(l.MaxMessage)),
 		next:      cfg.Last + 1, notified: cfg.Last,
-		inFlight: inFlight{id: l.ID, transport: l.transport(cfg.Plain), applied: cfg.Last, done: make(chan struct{})},
+		inFlight: inFlight{id: l.ID, applied: cfg.Last, done: make(chan struct{})},
 	}
 	a.changed.L = &a.mu
-	// Both timers are created here and only reset later, so they are never nil.
-	a.linger = time.AfterFunc(time.Hour, a.endLingering)
-	a.linger.Stop()
+	// The timer is created here and only reset later, so it is never nil.
 	a.watchdog = time.AfterFunc(time.Hour, a.watch)
 	a.watchdog.Stop()
 	return a
@@ -227,8 +218,7 @@ func newAppender(l *AppendTarget, cfg AppenderConfig) *Appender {
 
 // Append sends entries, which the caller may reuse after it returns. It blocks while the window is full or, for direct
 // writes, until the entries are applied. Nothing is sent if the offsets do not continue the previous ones consecutively
-// (*SequenceError) or, for a fenced origin, were not announced (streams.ErrRole). Set more if another Append follows
-// immediately; otherwise acks are requested now.
+// (*SequenceError) or, for a fenced origin, were not announced (streams.ErrRole). more has no effect.
 //
 // Any other error, including that of ctx, is fatal to the Appender. Some entries may have been written, so
 // resynchronise from Extent.
@@ -245,36 +235,30 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool)
 	}
 	stop := context.AfterFunc(ctx, func() { a.fail(context.Cause(ctx)) })
 	defer stop()
-	a.linger.Stop()
-	if len(entries) > 0 {
-		if err := a.begin(ctx); err != nil {
-			return a.fail(err)
-		}
-		a.chooseFormat()
+	if len(entries) == 0 {
+		return nil
 	}
-	for i := range entries {
-		if a.writer != nil && a.transport != proposed {
-			if err := a.write(entries[i:]); err != nil {
-				return a.fail(err)
-			}
-			break
-		}
-		if err := a.send(&entries[i], (!more || a.transport == proposed) && i == len(entries)-1); err != nil {
-			return a.fail(err)
-		}
+	if err := a.begin(ctx); err != nil {
+		return a.fail(err)
 	}
-	if a.open != nil {
-		a.linger.Reset(lingerDelay)
+	a.chooseFormat()
+	var err error
+	switch {
+	case a.writer == nil:
+		err = a.publishAll(entries)
+	case a.replicated:
+		err = a.propose(entries)
+	default:
+		err = a.write(entries)
+	}
+	if err != nil {
+		return a.fail(err)
 	}
 	return nil
 }
 
-// Settle ends the open batch and waits until all entries are applied. Any error other than that of ctx is fatal to the
-// Appender.
+// Settle waits until all entries are applied. Any error other than that of ctx is fatal to the Appender.
 func (a *Appender) Settle(ctx context.Context) error {
-	if err := a.endBatch(); err != nil {
-		return err
-	}
 	stop := context.AfterFunc(ctx, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -289,7 +273,6 @@ func (a *Appender) Settle(ctx context.Context) error {
 func (a *Appender) Close() error {
 	a.closing.Do(func() {
 		a.fail(jsapi.ErrClosed)
-		a.linger.Stop()
 		a.disconnect()   // unblocks a sender
 		a.sending.Lock() // waits for begin
 		defer a.sending.Unlock()

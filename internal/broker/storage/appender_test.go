@@ -92,7 +92,7 @@ func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 		Dial: func(ctx context.Context, name string) (*wire.Conn, error) {
 			return wire.Dial(ctx, wire.Config{Name: name, Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() }})
 		},
-		Server: func() *server.Server { return nil }, Owner: new(Owner), Standalone: true, FastIngest: true, MaxMessage: int(maxPayload) + 1<<10,
+		Server: func() *server.Server { return nil }, Owner: new(Owner), Standalone: true, MaxMessage: int(maxPayload) + 1<<10,
 		Flusher: func() *private.Flusher { return nil }, RemoveFillers: func(context.Context) error { return nil },
 	}
 }
@@ -129,11 +129,10 @@ func awaitEnd(t *testing.T, l *AppendTarget, want geo.Offset) {
 	}
 }
 
-func TestSecondWriterWithinBatchIsDetected(t *testing.T) {
+func TestSecondWriterBetweenAppendsIsDetected(t *testing.T) {
 	l := targetOf(t, 1<<20)
 	l.Standalone = false
 	first := openAppender(t, l, AppenderConfig{})
-	first.linger = time.AfterFunc(time.Hour, func() {}) // the batch stays open
 	if err := first.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +141,7 @@ func TestSecondWriterWithinBatchIsDetected(t *testing.T) {
 	if err := errors.Join(second.Append(t.Context(), entriesToAppend(11, 12), false), second.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 20), false), first.Settle(t.Context()))
+	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 12), false), first.Settle(t.Context()))
 	var fenced *jsapi.FencedError
 	if !errors.As(err, &fenced) || fenced.Last != 12 || fenced.Offset != 11 {
 		t.Fatalf("got %v", err)
@@ -189,10 +188,9 @@ func TestAppenderTimesOutWithoutAcks(t *testing.T) {
 // A stalled link is better than diverging offsets.
 func TestUnexpectedAckFailsAppender(t *testing.T) {
 	for name, resp := range map[string]response{
-		"other sequence":  {Seq: 12, Count: 10},
-		"fewer entries":   {Seq: 11, Count: 9},
-		"a duplicate":     {Seq: 11, Count: 10, Duplicate: true},
-		"missing entries": {Type: "gap"},
+		"more entries":  {Seq: 12},
+		"fewer entries": {Seq: 10},
+		"a duplicate":   {Seq: 11, Duplicate: true},
 	} {
 		a := &inFlight{id: orders, batches: []*batch{{number: 1, first: 2, last: 11, ended: true}}}
 		a.changed.L = &a.mu
@@ -202,48 +200,13 @@ func TestUnexpectedAckFailsAppender(t *testing.T) {
 	}
 }
 
-// The first entry of a chain has its own ack. If that is lost, the Appender probes the end and continues.
-func TestProbeRecoversLostAck(t *testing.T) {
-	t.Parallel()
-	l := targetOf(t, 1<<20)
-	a := openAppender(t, l, AppenderConfig{})
-	a.sending.Lock()
-	if err := a.begin(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := a.enter(1, 100, false); err != nil {
-		t.Fatal(err)
-	}
-	a.next++
-	subject, header, body := entriesToAppend(1, 1)[0].Expecting(nil)
-	if err := a.conn.PublishParts(wire.Pub{Subject: append([]byte(a.ingest), subject...), Header: header, Body: body}); err != nil { // no ack is asked for
-		t.Fatal(err)
-	}
-	a.sending.Unlock()
-	awaitEnd(t, l, 1)
-	if a.Applied() != 0 {
-		t.Fatal("an ack came")
-	}
-	if err := errors.Join(a.Settle(t.Context()), a.Append(t.Context(), entriesToAppend(2, 300), false), a.Settle(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	awaitEnd(t, l, 300)
-}
-
-// One entry is dropped from an open chain.
-func TestProbeDetectsLostEntry(t *testing.T) {
-	a := openAppender(t, targetOf(t, 1<<20), AppenderConfig{})
-	if err := a.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {
-		t.Fatal(err)
-	}
-	a.sending.Lock()
-	a.next++ // as if offset 11 had been sent and lost
-	a.sending.Unlock()
-	if err := a.Append(t.Context(), entriesToAppend(12, 20), true); err != nil {
-		t.Fatal(err)
-	}
+func TestRefusalReportsLastOffset(t *testing.T) {
+	err := jsapi.Refusal("S", 12, &server.ApiError{Code: 400, ErrCode: jsapi.CodeWrongLast, Description: "wrong last sequence: 5"})
 	var fenced *jsapi.FencedError
-	if err := a.Settle(t.Context()); !errors.As(err, &fenced) || fenced.Last != 10 || fenced.Offset != 11 {
+	if !errors.As(err, &fenced) || fenced.Last != 5 || fenced.Offset != 12 || !errors.Is(err, jsapi.ErrFenced) {
+		t.Fatalf("got %v", err)
+	}
+	if err := jsapi.Refusal("S", 12, &server.ApiError{ErrCode: 10077}); !errors.Is(err, jsapi.ErrRefused) {
 		t.Fatalf("got %v", err)
 	}
 }

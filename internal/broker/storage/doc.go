@@ -20,9 +20,8 @@
 //
 // On a standalone broker, an Appender calls the server's function for mirrored messages. In a cluster, it proposes
 // entries to the Raft group at the stream's leader. Both paths keep the origin's timestamp, so retention and start
-// times behave the same on replicas and origins. A stored timestamp is never earlier than the previous one. The
-// fallbacks use the public API: publishes with an ack for every hundredth entry on a standalone broker, and JetStream's
-// fast-ingest batches in a cluster.
+// times behave the same on replicas and origins. A stored timestamp is never earlier than the previous one. If another
+// broker leads the stream, the Appender publishes each entry and awaits an ack for each.
 //
 // There are other ways to exclude foreign writers, but none works as well. Only JetStream's own mirroring can write to
 // a stream without subjects. With an account per replica, a client could not read all origins over one connection.
@@ -41,9 +40,9 @@
 // [Holes] creates and finds offsets without an entry. A filler is a placeholder message that consumes an offset and is
 // then purged. A crash may leave some behind, so call RemoveFillers when opening a log.
 //
-// JetStream has no API to skip sequences. A standalone broker writes the server's own skip record, one for any number
-// of offsets. A cluster needs fillers, which take some seconds. Marker entries that stay in the log would be visible to
-// consumers. Atomic batches of fillers need a stream setting that clients could use too, and a purge up to a sequence
+// JetStream has no API to skip sequences. The stream's leader writes the server's own skip record, one for any number
+// of offsets. Any other broker needs fillers, which take some seconds. Marker entries that stay in the log would be
+// visible to consumers. Atomic batches of fillers need a stream setting that clients could use too, and a purge up to a sequence
 // would remove the entries before the hole. The reason for a hole is recorded separately, because JetStream's deletion
 // events can be lost.
 //

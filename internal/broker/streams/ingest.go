@@ -13,10 +13,9 @@ import (
 	"geomq/internal/broker/access"
 )
 
-// A replica is written at a subject that only geomq knows. A chained Appender also moves the stream to a new, unique
-// subject, and starts once everything sent to the previous one is stored or lost. Neither an earlier Appender's entries
-// in flight nor another holder of the secret can then write into the middle of a chain. A later Appender takes the
-// subject over in the same way, which the earlier one notices at its next ack.
+// A replica is written at a subject that only geomq knows. On a standalone broker, an Appender also moves the stream to
+// a new, unique subject, and starts once everything sent to the previous one is stored or lost. Neither an earlier
+// Appender's entries in flight nor another holder of the secret can then write between its entries.
 
 // nonceBytes is the random part of an Appender's token. The rest is derived from it and the secret, so that the subject
 // can still be verified.
