@@ -19,7 +19,8 @@
 //     flush mode. The client sends 30,000 messages synchronously, 30,000 asynchronously and 140,000 in batches, and a
 //     new group reads them all. For rocketmq-sync, -dir must be on a real disk.
 //   - rocketmq-replicated does the same with three copies and asynchronous flush.
-//   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback.
+//   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback. Kafka stores compressed
+//     batches, so geomq also runs with compress: true.
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
 //     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements.
 //   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
@@ -31,9 +32,9 @@
 //     Plain NATS creates a stream for each part, one after the other. Each log gets a group with a member. It measures the
 //     idle brokers, kills one, and then restarts all three. With -history, each part first stores that many events.
 //   - steady publishes 4,000 events at 1,000 per second without message IDs. It measures the TCP payload towards the
-//     replica (the goal is 220 bytes per event), and the latency from PublishAsync to a consumer there.
+//     replica, and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
-//     million messages. With -alone, a send took 51.3 µs and then 58.6 µs, or 1.14 times as much. The goal is 1.2.
+//     million messages.
 //
 // The flag -geomq replaces only the server. client.ProduceAsync is always that of the checkout.
 //
@@ -55,7 +56,8 @@
 //     stored messages.
 //   - Memory is the peak of the servers' resident anonymous memory, sampled every 100 ms. It excludes the page cache,
 //     including the files that RocketMQ maps. A JVM's memory mostly reflects its heap; with 128 MiB, RocketMQ loses up
-//     to 11 % of its rates. Disk space is the allocated size of all data directories at the end.
+//     to 11 % of its rates. Disk space is the allocated size of all data directories at the end, with hard
+//     links counted once.
 //   - Kafka's producer compresses for its broker, and that time is not in the servers' total. Kafka's replica is not
 //     verified against its origin and has offsets of its own, whereas geomq's figures include its digests and seals.
 //
@@ -78,33 +80,8 @@
 //   - All JVMs use the parallel collector. Kafka's brokers, its producers and MirrorMaker's consumer let the kernel
 //     size their socket buffers.
 //
-// # Where geomq's time goes
+// # Profiles and noise
 //
-// These are the largest shares of the nodes' CPU time with one broker, from -profiles:
-//
-//   - Synchronous sends: the listener's reading and converting 32 %, group commit 16 %, the server's parser and routing
-//     13 %, the listener's producer 12 %.
-//   - Batches: the listener 22 %, the server's parser and routing 19 %, group commit 15 %, the listener's producer 11
-//     %, acknowledgements 9 %, sealing 7 %.
-//   - Publishing until replicated: the replica 23 %, and at the origin the parser and routing 21 %, reading and
-//     compressing 20 %, acknowledgements 13 %, group commit 9 %.
-//   - Catching up: compressing 27 %, writing 18 %, reading 11 %, digests 11 %, decompressing 9 %. Over the WAN, 54
-//     bytes per event allow at most 231,000 per second.
-//
-// # Optimizations that were tried
-//
-// Each change was a prototype that alternated with the unchanged code. The figures are its ratios to that code, from
-// medians of three rounds. Identical binaries differed by up to 13 %, so smaller gains are not proven.
-//
-//	                          sends               push      replicated  catching up  Consume  Fetch
-//	                          sync  async  batch  consumer  WAN   loop  WAN   loop
-//	GOGC=400                  0.91  0.91   0.96   1.08      1.20  1.05  1.04  1.19   1.02     1.05
-//	pipe from the listener    0.91  0.89   0.77   0.94
-//	six mappings fewer        0.90  1.00   0.91             1.15  1.11               0.96     0.96
-//	no search for expiry                          1.07                               1.10     0.85
-//	link.compression: none                                  0.26  0.88  0.13  1.48
-//	fast-ingest batches                                     1.10  1.20
-//
-// GOGC=400 takes two to three times the memory. An event takes 97 bytes on the wire with s2, and 458 without
-// compression. JetStream's fast-ingest batches return no offsets.
+// The flag -profiles writes a CPU profile for each measurement. On a shared machine, the medians of three rounds of
+// identical binaries can differ by 13 %, so a smaller difference proves nothing.
 package main

@@ -57,7 +57,7 @@ var replicationGoals = []struct {
 
 func compareReplication(ctx context.Context, s *session) error {
 	var all []regionPair
-	for _, b := range s.binaries() {
+	for _, b := range append(s.binaries(), binary{"geomq, `compress: true`", compressed, s.geomq}) {
 		pair, err := startGeomqPair(ctx, s, b)
 		if err != nil {
 			return err
@@ -203,6 +203,7 @@ type geomqPair struct {
 func startGeomqPair(ctx context.Context, s *session, b binary) (_ *geomqPair, err error) {
 	g := &geomqPair{bodies: s.bodies}
 	g.deployment, err = s.deploy(ctx, b, lab.Topology{Regions: []geo.Region{originRegion, replicaRegion}}, func(c *configs.Config) (err error) {
+		c.Logs[0].Compress = b.role == compressed
 		if c.Region == replicaRegion { // it is configured second
 			c.Link.Via = map[geo.Region]string{originRegion: g.wan.address()}
 			return nil

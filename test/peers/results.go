@@ -11,9 +11,10 @@ import (
 type role int
 
 const (
-	subject  role = iota // the geomq binary under test
-	peer                 // another product
-	baseline             // an earlier geomq binary
+	subject    role = iota // the geomq binary under test
+	peer                   // another product
+	baseline               // an earlier geomq binary
+	compressed             // the subject with compression at rest, which is in no ratio
 )
 
 // A row is a measure. Rows appear in the order of their first results.
