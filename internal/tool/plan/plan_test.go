@@ -181,7 +181,7 @@ func TestIdleCostIsWithin30PercentOfMeasurements(t *testing.T) {
 	for _, m := range []struct {
 		logs, queues, groups int
 		cores, mib           float64
-	}{{1, 4, 1, 0.10, 69}, {8, 4, 8, 0.26, 189}, {25, 4, 25, 0.44, 454}, {100, 1, 100, 0.49, 489}, {1, 4, 1000, 0.52, 428}} {
+	}{{1, 4, 1, 0.10, 69}, {8, 4, 8, 0.26, 189}, {25, 4, 25, 0.50, 455}, {100, 1, 100, 0.55, 487}, {1, 4, 1000, 0.52, 428}} {
 		l := sampleLoad()
 		l.Logs = m.logs
 		l.Queues = m.queues
