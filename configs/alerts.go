@@ -48,7 +48,7 @@ func (a *Alerts) Written() AlertFormat {
 func (a *Alerts) fields() section {
 	return section{
 		{"webhook", textOf(&a.Webhook), "none", "URL that is notified when a problem needs an operator, and when it is resolved; set it on the nodes of all regions."},
-		{"format", textOf(&a.Format), "inferred from the webhook's host, otherwise json", "json, dingtalk, wecom, feishu (also Lark) or slack."},
+		{"format", enumOf(&a.Format), "inferred from the webhook's host, otherwise json", "json, dingtalk, wecom, feishu (also Lark) or slack."},
 		{"secret", textOf(&a.Secret), "none", "The secret that signs messages to DingTalk or Feishu, if the bot has one."},
 	}
 }

@@ -37,6 +37,7 @@ type aliases struct{ at *[]Alias }
 func aliasesOf(at *[]Alias) value { return aliases{at} }
 
 func (a aliases) decode(d *decoder, path string, n *yaml.Node) {
+	n = asList(n)
 	if n.Kind != yaml.SequenceNode {
 		d.fail(path, "is %s, not a list; write e.g. [orders, {name: created, topics: [orders.created]}]", kindOf(n))
 		return

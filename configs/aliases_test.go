@@ -26,7 +26,7 @@ func TestAliasIsANameOrAMapping(t *testing.T) {
 
 func TestInvalidAliasesAreRejected(t *testing.T) {
 	for list, want := range map[string]string{
-		"orders":                             "not a list",
+		"orders sales":                       "not a list",
 		"[{topics: [orders.a]}]":             "aliases[0].name (line 5): is required",
 		"[{name: a, topic: [orders.a]}]":     "did you mean topics",
 		"[a@b]":                              "not a valid alias",

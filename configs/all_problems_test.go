@@ -21,7 +21,7 @@ link:
   compresion: zstd
 logs:
 - name: ORDERS
-  topics: [orders.>, 17]
+  topics: [orders.>, true]
   flush: sometimes
 - name: orders
   topics: [orders.created]

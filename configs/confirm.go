@@ -44,7 +44,7 @@ func (c *Confirm) fields() section {
 	return section{
 		{"regions", optionalIntegerOf(&c.Regions), "none", "How many other regions must have stored a message before it is acknowledged. With 1 or more, losing a region loses no acknowledged message."},
 		{"timeout", positiveSpanOf(&c.Timeout), "2s", "How long an acknowledgement waits for them, 100ms to 1m. The producer is then told that the outcome is unknown."},
-		{"fallback", textOf(&c.Fallback), string(FallbackRefuse), "While too few regions confirm: refuse publishes, or async to acknowledge them without a confirmation and report that."},
+		{"fallback", enumOf(&c.Fallback), string(FallbackRefuse), "While too few regions confirm: refuse publishes, or async to acknowledge them without a confirmation and report that."},
 	}
 }
 

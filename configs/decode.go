@@ -42,7 +42,7 @@ func (d *decoder) read(path string, line int, n *yaml.Node, v value) {
 	case n.ShortTag() == "!!null":
 		d.fail(path, "has no value; give it one or leave the field out")
 	default:
-		if n = d.expanded(path, n, v); n != nil {
+		if n = d.expanded(path, n); n != nil {
 			v.decode(d, path, n)
 		}
 	}

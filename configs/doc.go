@@ -3,8 +3,10 @@
 //
 // # Guarantees
 //
-//   - Decoding is strict. Unknown or duplicate fields, wrong types, unknown units, aliases and second documents are
-//     errors.
+//   - Decoding is strict. Unknown or duplicate fields, ambiguous values, unknown units, aliases and second documents
+//     are errors.
+//   - A value with only one meaning is accepted and normalized: a keyword in any letter case, a quoted number or boolean,
+//     a number as a name, or one item as a list. The Config does not depend on the spelling.
 //   - Parse and Load report all errors at once as Problems, each with its field path (logs[1].topics[0]) and line. An
 //     undecodable value is reported once, not also as missing.
 //   - Constant defaults are in Defaults and derived ones in FillDefaults. Reference prints them from the same table

@@ -16,12 +16,15 @@ const (
 )
 
 // ParseDuration parses "90s", "30 s", "1h30m", "7d", "2w", "1d12h" or "5 minutes". Units are ns, us, ms, s, m
-// (minutes), h, d (24 hours) and w, or their English names in any case. It rejects a missing unit and M, which could
-// mean months. The error wraps ErrDuration.
+// (minutes), h, d (24 hours) and w, or their English names in any case. Only 0 needs no unit. M is rejected,
+// because it could mean months. The error wraps ErrDuration.
 func ParseDuration(text string) (Duration, error) {
 	rest, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
 	if rest == "" {
 		return 0, fmt.Errorf("%w: %s; write e.g. 30s, 5m, 12h, 7d or 2w", ErrDuration, quote(text))
+	}
+	if rest == "0" {
+		return 0, nil
 	}
 	// The sum is kept negative, because the least int64 has no positive counterpart.
 	var sum time.Duration

@@ -22,7 +22,7 @@ var references = regexp.MustCompile(`\$?\$\{[^}]*\}?`)
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // expanded returns n with its references expanded. On failure it reports a problem and returns nil.
-func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
+func (d *decoder) expanded(path string, n *yaml.Node) *yaml.Node {
 	if !d.expands || n.Kind != yaml.ScalarNode || !strings.Contains(n.Value, "${") {
 		return n
 	}
@@ -43,10 +43,7 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 		return nil
 	}
 	full := scalar("!!str", text)
-	switch v.(type) {
-	case flag, optionalFlag, optionalInteger, integer[int], integer[int64]:
-		full.Tag = "" // infer the type as for an unquoted value
-	}
+	full.Line = n.Line
 	return full
 }
 

@@ -21,7 +21,7 @@ func (c *Config) fields() section {
 		{"region", textOf(&c.Region), "required", "The node's region: a DNS label such as us-east."},
 		{"node", textOf(&c.Node), "REGION-1", "The node's name, unique in its region."},
 		{"regions", textsOf(&c.Regions), "[REGION]", "All regions of the deployment, the same list on every node; 64 at most."},
-		{"role", textOf(&c.Role), "", "region: a node that holds logs; witness: a node that only votes."},
+		{"role", enumOf(&c.Role), "", "region: a node that holds logs; witness: a node that only votes."},
 		{"witnesses", textsOf(&c.Witnesses), "none", "Sites whose nodes only vote, the same list on every node."},
 		{"data", textOf(&c.Data), "required", "The node's data directory."},
 		{"insecure", flagOf(&c.Insecure), "", "Allow unauthenticated listeners on non-loopback addresses."},
@@ -78,7 +78,7 @@ func (w *NodeGateway) fields() section {
 	return section{
 		{"elsewhere", flagOf(&w.Elsewhere), "", "Whether listen.gateway fails clients over to other regions while this one is unavailable."},
 		{"prefer", textsOf(&w.Prefer), "the failover order", "The order in which other regions are tried. Regions that lack logs of this region come last."},
-		{"failback", textOf(&w.Failback), "", "auto: move clients back when this region is healthy again; manual: leave them."},
+		{"failback", enumOf(&w.Failback), "", "auto: move clients back when this region is healthy again; manual: leave them."},
 		{"home_after", spanOf(&w.HomeAfter), "", "How long the region must be healthy before failback, 1s to 1h."},
 	}
 }
@@ -108,7 +108,7 @@ func (b *Broker) fields() section {
 		{"routes", textsOf(&b.Routes), "none", "Cluster addresses of other brokers in this region."},
 		{"brokers", integerOf(&b.Brokers), "", "How many brokers the region has: one, or 3 to 64."},
 		{"nodes", textsOf(&b.Nodes), "none", "For mode async: the region's nodes, the preferred master first; the same list on each."},
-		{"witness", textOf(&b.Witness), "none", "For mode async: a node of another region that votes when the nodes elect their master."},
+		{"witness", witnessName{textOf(&b.Witness)}, "none", "For mode async: a node of another region that votes when the nodes elect their master."},
 		{"no_advertise", optionalFlagOf(&b.NoAdvertise), "false", "Whether a cluster hides its brokers' addresses from clients; required behind a gateway that passes TLS through."},
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
@@ -138,10 +138,10 @@ func (s *Scrub) fields() section {
 
 func (f *Failover) fields() section {
 	return section{
-		{"takeover", textOf(&f.Takeover), "", "auto: fail over when a majority declares a region down; manual: an operator decides."},
-		{"on_silence", textOf(&f.OnSilence), "", "For two regions without a witness: wait for an operator, or takeover even though both may be running."},
+		{"takeover", enumOf(&f.Takeover), "", "auto: fail over when a majority declares a region down; manual: an operator decides."},
+		{"on_silence", enumOf(&f.OnSilence), "", "For two regions without a witness: wait for an operator, or takeover even though both may be running."},
 		{"down_after", spanOf(&f.DownAfter), "", "How long a region must be unreachable to be declared down, 2s to 1h."},
-		{"failback", textOf(&f.Failback), "", "auto: fail back when the region is healthy again; manual: an operator decides."},
+		{"failback", enumOf(&f.Failback), "", "auto: fail back when the region is healthy again; manual: an operator decides."},
 		{"home_after", spanOf(&f.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1d."},
 	}
 }
@@ -170,9 +170,9 @@ func (l *Log) fields() section {
 		{"topics", textsOf(&l.Topics), "required", "Subjects that the log stores, such as orders.>; no two logs may overlap."},
 		{"aliases", aliasesOf(&l.Aliases), "none", "Additional stream names of the log, for applications that choose their own. Each is a name, or {name: NAME, topics: [...]} for some of the log's topics."},
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
-		{"mode", textOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
+		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
 		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
-		{"flush", textOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
+		{"flush", enumOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
@@ -191,7 +191,7 @@ func (m *MaxUnreplicated) fields() section {
 	return section{
 		{"entries", integerOf(&m.Entries), unlimited, "How many messages may be replicated to fewer regions than the next field requires."},
 		{"regions", integerOf(&m.Regions), "1", "How many other regions should have each message."},
-		{"action", textOf(&m.Action), string(ActionWarn), "warn: report it in the status; slow: also apply backpressure at gateways, starting at half the limit; refuse: also refuse producers until links have caught up."},
+		{"action", enumOf(&m.Action), string(ActionWarn), "warn: report it in the status; slow: also apply backpressure at gateways, starting at half the limit; refuse: also refuse producers until links have caught up."},
 	}
 }
 

@@ -96,7 +96,7 @@ func (g *Gateway) fields() section {
 		{"insecure", flagOf(&g.Insecure), "", "Allow plaintext clients on non-loopback listeners."},
 		{"region", textOf(&g.Region), "none", "The gateway's own region, whose backends come first."},
 		{"prefer", textsOf(&g.Prefer), "the failover order, or without join by round-trip time", "The order in which other regions are tried. Regions that lack logs of this region come last."},
-		{"failback", textOf(&g.Failback), "", "auto: move clients back to a preferred region that is healthy again; manual: leave them."},
+		{"failback", enumOf(&g.Failback), "", "auto: move clients back to a preferred region that is healthy again; manual: leave them."},
 		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1h."},
 		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},
 		{"probe", spanOf(&g.Probe), "", "Time between two probes, 50ms to half of dead_after."},

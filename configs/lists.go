@@ -1,10 +1,28 @@
 package configs
 
 import (
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
+
+// singleItem matches one name, topic or address. It excludes "$", so that an expanded value is not expanded again as an item.
+var singleItem = regexp.MustCompile(`^\w[\w.:/*>+=-]*$`)
+
+// asList returns a list of one item if n can only be that item, as in "topics: orders.>". Otherwise it returns n:
+// "witnesses: 1", "witnesses: no" and "witnesses: none" do not name a witness.
+func asList(n *yaml.Node) *yaml.Node {
+	if n.ShortTag() != "!!str" || !singleItem.MatchString(n.Value) {
+		return n
+	}
+	word := keyword(n)
+	_, isBoolean := booleans[word]
+	if isBoolean || wholeNumber.MatchString(word) || word == "none" || word == "all" {
+		return n
+	}
+	return &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
+}
 
 // texts is a list of strings.
 type texts[T ~string] struct{ at *[]T }
@@ -12,6 +30,7 @@ type texts[T ~string] struct{ at *[]T }
 func textsOf[T ~string](at *[]T) value { return texts[T]{at} }
 
 func (ts texts[T]) decode(d *decoder, path string, n *yaml.Node) {
+	n = asList(n)
 	if n.Kind != yaml.SequenceNode {
 		d.fail(path, "is %s, not a list; write e.g. [a, b]", kindOf(n))
 		return

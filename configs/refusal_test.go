@@ -51,16 +51,15 @@ var refusals = []struct {
 	{"empty text", good + "node: ''\n", "node", 3, "is empty", true},
 
 	// Kinds of values.
-	{"number for text", "region: us-east\ndata: 17\n", "data", 2, "is a number, not text", true},
-	{"date for text", good + "node: 2020-01-01\n", "node", 3, "is a date, not text", true},
+	{"flag for text", "region: us-east\ndata: true\n", "data", 2, "is true or false, not text", true},
 	{"list for text", good + "node: [a]\n", "node", 3, "is a list, not text", true},
-	{"text for flag", good + "insecure: yes\n", "insecure", 3, "write true or false", true},
-	{"number for flag", good + "insecure: 1\n", "insecure", 3, "write true or false", true},
+	{"text for flag", good + "insecure: maybe\n", "insecure", 3, "write true or false", true},
+	{"number for flag", good + "insecure: 2\n", "insecure", 3, "write true or false", true},
 	{"text for number", good + "broker: {brokers: three}\n", "broker.brokers", 3, "is text, not a whole number", true},
 	{"octal", good + "broker: {brokers: 01}\n", "broker.brokers", 3, "not a whole number in plain digits", true},
 	{"fraction", good + "broker: {brokers: 1.5}\n", "broker.brokers", 3, "not a whole number", true},
 	{"number beyond 64 bits", good + "broker: {brokers: 99999999999999999999}\n", "broker.brokers", 3, "not a whole number", true},
-	{"text for list", good + "regions: us-east\n", "regions", 3, "is text, not a list", true},
+	{"text for list", good + "regions: us-east, eu-west\n", "regions", 3, "is text, not a list", true},
 	{"text for section", good + "listen: 4222\n", "listen", 3, "is a number, not a mapping", true},
 	{"mapping for logs", good + "logs: {name: A}\n", "logs", 3, "is a mapping, not a list of logs", true},
 	{"text for a log", good + "logs:\n- ORDERS\n", "logs[0]", 4, "is text, not a mapping", true},
@@ -69,7 +68,7 @@ var refusals = []struct {
 	{"two keys", oneLog + "  key: {token: 2, header: Customer}\n", "logs[0].key", 6, "keep one of them", true},
 	{"invalid key header", oneLog + "  key: {header: 'Customer:'}\n", "logs[0].key.header", 6, "no spaces or colons", true},
 	{"topic with a mapping function", good + "logs:\n- {name: A, queues: 2, topics: [a.$1.>]}\n", "logs[0].topics[0]", 4, "choose another token", true},
-	{"number in a list", oneLog + "- name: B\n  topics:\n  - b.c\n  - 5\n", "logs[1].topics[1]", 9, "is a number, not text", true},
+	{"flag in a list", oneLog + "- name: B\n  topics:\n  - b.c\n  - true\n", "logs[1].topics[1]", 9, "is true or false, not text", true},
 	{"own tag", good + "node: !secret x\n", "node", 3, `of type "!secret"`, true},
 
 	// Units.
@@ -194,7 +193,7 @@ var refusals = []struct {
 	{"override without a value", twoRegions + "link:\n  via:\n    eu-west:\n", "link.via.eu-west", 6, "has no value", true},
 	{"override to a list", twoRegions + "link:\n  via:\n    eu-west: [h:1]\n", "link.via.eu-west", 6, "is a list, not text", true},
 	{"override twice", twoRegions + "link:\n  via:\n    eu-west: h:1\n    eu-west: h:2\n", "link.via.eu-west", 7, "a duplicate, first defined in line 6", true},
-	{"override of a number", twoRegions + "link:\n  via:\n    2024: h:1\n", "link.via.2024", 6, "the region is a number", true},
+	{"override of a flag", twoRegions + "link:\n  via:\n    true: h:1\n", "link.via.true", 6, "the region is true or false", true},
 	{"overrides as text", twoRegions + "link:\n  via: h:1\n", "link.via", 5, "is text, not a mapping", true},
 	{"too many overrides", twoRegions + "link:\n  via: {" + numbered("r%d: 'h:1', ", 65) + "}\n", "link.via", 5, "lists 65 regions", true},
 

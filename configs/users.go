@@ -33,7 +33,7 @@ type team struct {
 
 func (f *usersFile) fields() section {
 	return section{
-		{"unlisted", textOf(&f.unlisted), string(unlistedAllow), "allow: unlisted clients have the same access as without a users file; refuse: only listed users may connect."},
+		{"unlisted", enumOf(&f.unlisted), string(unlistedAllow), "allow: unlisted clients have the same access as without a users file; refuse: only listed users may connect."},
 		{"users", items[users.User]{&f.users, "users", "- name: NAME", userFields}, "none", "The users that may log in."},
 		{"teams", items[team]{&f.teams, "teams", "- name: NAME", teamFields}, "none", "Groups of users with the same permissions."},
 	}
@@ -46,8 +46,8 @@ func userFields(u *users.User) section {
 		{"nkey", textOf(&u.NKey), "none", "The public key of an nkey, which begins with U."},
 		{"certificate", textOf(&u.Certificate), "none", "The whole subject of a certificate, such as CN=billing."},
 		{"team", textOf(&u.Team), "none", "The user's team, which sets the user's rights at brokers."},
-		{"rights", textOf(&u.Rights), string(users.RightsAll), "Rights at brokers of a user without a team. all: unrestricted; read: may only read logs; none: may not connect."},
-		{"admin", textOf(&u.Admin), "none", "view: may read everything in the admin API; operate: may also run non-destructive operations; admin: may run all operations."},
+		{"rights", enumOf(&u.Rights), string(users.RightsAll), "Rights at brokers of a user without a team. all: unrestricted; read: may only read logs; none: may not connect."},
+		{"admin", enumOf(&u.Admin), "none", "view: may read everything in the admin API; operate: may also run non-destructive operations; admin: may run all operations."},
 	}
 }
 

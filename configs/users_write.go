@@ -129,7 +129,7 @@ func merged(old, next *yaml.Node) *yaml.Node {
 		next.FootComment = old.FootComment
 		return next
 	case old.Kind == yaml.ScalarNode:
-		if old.Value != next.Value {
+		if old.Value != next.Value || old.Tag != next.Tag {
 			old.Value = next.Value
 			old.Tag = next.Tag
 			old.Style = next.Style

@@ -1,7 +1,9 @@
 package configs
 
 import (
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -15,7 +17,8 @@ type value interface {
 	encode() *yaml.Node
 }
 
-// text is a non-empty string.
+// text is a non-empty string. A number or a date is taken as it is written. A boolean is refused, because
+// "users_file: false" is unlikely to name a file.
 type text[T ~string] struct{ at *T }
 
 func textOf[T ~string](at *T) value { return text[T]{at} }
@@ -24,7 +27,7 @@ func (t text[T]) decode(d *decoder, path string, n *yaml.Node) {
 	switch {
 	case n.Kind != yaml.ScalarNode:
 		d.fail(path, "is %s, not text", kindOf(n))
-	case n.ShortTag() != "!!str":
+	case !isLiteral(n):
 		d.fail(path, "is %s, not text; put it in quotes to use it as a string", kindOf(n))
 	case n.Value == "":
 		d.fail(path, "is empty; give it a value or leave the field out")
@@ -40,11 +43,37 @@ func (t text[T]) encode() *yaml.Node {
 	return textNode(string(*t.at))
 }
 
+// enum is a keyword in any letter case. It is stored in lower case, and Validate checks that it is known.
+type enum[T ~string] struct{ text[T] }
+
+func enumOf[T ~string](at *T) value { return enum[T]{text[T]{at}} }
+
+func (e enum[T]) decode(d *decoder, path string, n *yaml.Node) {
+	if isLiteral(n) || n.ShortTag() == "!!bool" {
+		n = scalar("!!str", keyword(n))
+	}
+	e.text.decode(d, path, n)
+}
+
+// keyword returns n's value in lower case, without surrounding space.
+func keyword(n *yaml.Node) string { return strings.ToLower(strings.TrimSpace(n.Value)) }
+
+// witnessName is broker.witness, where a number could be meant as a count.
+type witnessName struct{ value }
+
+func (w witnessName) decode(d *decoder, path string, n *yaml.Node) {
+	if n.ShortTag() == "!!int" {
+		d.fail(path, "is a number; name a node of another region, in quotes if its name is a number")
+		return
+	}
+	w.value.decode(d, path, n)
+}
+
 // linkCompression is link.compression, whose default differs from an explicit zstd.
 type linkCompression struct{ link *Link }
 
 func (c linkCompression) decode(d *decoder, path string, n *yaml.Node) {
-	textOf(&c.link.Compression).decode(d, path, n)
+	enumOf(&c.link.Compression).decode(d, path, n)
 	c.link.AlwaysZstd = c.link.Compression == CompressionZstd
 }
 
@@ -52,18 +81,26 @@ func (c linkCompression) encode() *yaml.Node {
 	if c.link.Compression == CompressionZstd && !c.link.AlwaysZstd {
 		return nil
 	}
-	return textOf(&c.link.Compression).encode()
+	return enumOf(&c.link.Compression).encode()
 }
 
-// flag is true or false.
+var booleans = map[string]bool{
+	"true": true, "yes": true, "on": true, "1": true,
+	"false": false, "no": false, "off": false, "0": false,
+}
+
+// flag is one of booleans, in any letter case, with or without quotes.
 type flag struct{ at *bool }
 
 func flagOf(at *bool) value { return flag{at} }
 
 func (f flag) decode(d *decoder, path string, n *yaml.Node) {
-	if n.ShortTag() != "!!bool" || n.Decode(f.at) != nil {
-		d.fail(path, "is %s; write true or false, without quotes", kindOf(n))
+	enabled, known := booleans[keyword(n)]
+	if !known || (!isLiteral(n) && n.ShortTag() != "!!bool") {
+		d.fail(path, "is %s; write true or false", kindOf(n))
+		return
 	}
+	*f.at = enabled
 }
 
 func (f flag) encode() *yaml.Node { return scalar("!!bool", strconv.FormatBool(*f.at)) }
@@ -107,21 +144,27 @@ func (s optionalSize) encode() *yaml.Node {
 	return s.value.encode()
 }
 
-// integer is a decimal integer. It rejects the forms that YAML parsers disagree on (010, 0x10, 1_000).
+// wholeNumber matches 4, +4, 4.0 and 4_000. It does not match 010, which may be octal, or 4.000 and 4,000, which depend
+// on the locale.
+var wholeNumber = regexp.MustCompile(`^[-+]?(0|[1-9]\d*(_\d{3})*)(\.0)?$`)
+
+// integer is a wholeNumber, with or without quotes.
 type integer[T int | int64] struct{ at *T }
 
 func integerOf[T int | int64](at *T) value { return integer[T]{at} }
 
 func (i integer[T]) decode(d *decoder, path string, n *yaml.Node) {
-	number, err := strconv.ParseInt(n.Value, 10, 64)
-	numeric := n.Kind == yaml.ScalarNode && (n.ShortTag() == "!!int" || n.ShortTag() == "!!float")
+	written := strings.TrimSpace(n.Value)
+	digits := strings.ReplaceAll(strings.TrimSuffix(written, ".0"), "_", "")
+	number, err := strconv.ParseInt(digits, 10, 64)
+	fits := err == nil && int64(T(number)) == number
 	switch {
-	case !numeric:
-		d.fail(path, "is %s, not a whole number; write digits alone, without quotes", kindOf(n))
-	case err != nil || n.Value != strconv.FormatInt(number, 10) || int64(T(number)) != number:
-		d.fail(path, "%s is not a whole number in plain digits", quote(n.Value))
-	default:
+	case isLiteral(n) && wholeNumber.MatchString(written) && fits:
 		*i.at = T(number)
+	case n.ShortTag() == "!!int", n.ShortTag() == "!!float":
+		d.fail(path, "%s is not a whole number in plain digits", quote(n.Value))
+	default: // text may come from a reference to a secret, so it is not repeated
+		d.fail(path, "is %s, not a whole number in plain digits", kindOf(n))
 	}
 }
 
@@ -133,7 +176,7 @@ type size struct{ at *Bytes }
 func sizeOf(at *Bytes) value { return size{at} }
 
 func (s size) decode(d *decoder, path string, n *yaml.Node) {
-	if !isNumberOrText(n) {
+	if !isLiteral(n) {
 		d.fail(path, "is %s, not a size; write e.g. 16MiB", kindOf(n))
 		return
 	}
@@ -153,7 +196,7 @@ func (s size) encode() *yaml.Node {
 	return textNode(text)
 }
 
-// span is a duration, always with a unit.
+// span is a duration, with a unit unless it is 0.
 type span struct {
 	at *time.Duration
 	// positive rejects zero, which would be mistaken for an absent field.
@@ -164,7 +207,7 @@ func spanOf(at *time.Duration) value         { return span{at: at} }
 func positiveSpanOf(at *time.Duration) value { return span{at: at, positive: true} }
 
 func (s span) decode(d *decoder, path string, n *yaml.Node) {
-	if !isNumberOrText(n) {
+	if !isLiteral(n) {
 		d.fail(path, "is %s, not a duration; write e.g. 30s or 7d", kindOf(n))
 		return
 	}
@@ -186,9 +229,10 @@ func (s span) encode() *yaml.Node {
 	return textNode(Duration(*s.at).String())
 }
 
-func isNumberOrText(n *yaml.Node) bool {
+// isLiteral reports whether n is text, a number or a date.
+func isLiteral(n *yaml.Node) bool {
 	switch n.ShortTag() {
-	case "!!str", "!!int", "!!float":
+	case "!!str", "!!int", "!!float", "!!timestamp":
 		return n.Kind == yaml.ScalarNode
 	}
 	return false

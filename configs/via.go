@@ -34,7 +34,7 @@ func decodeByRegion[T any](d *decoder, path string, n *yaml.Node, into *map[geo.
 		at := join(path, keyOf(key))
 		line, twice := first[key.Value]
 		switch {
-		case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":
+		case !isLiteral(key):
 			d.report(at, key.Line, "the region is %s, not text; put it in quotes to use it as a string", kindOfKey(key))
 			continue
 		case twice:
