@@ -64,7 +64,7 @@ type Config struct {
 	// Input is UTF-8 or UTF-16, optionally compressed with gzip, zstd or bzip2. With Dedupe it is read twice, so an
 	// input that cannot seek is copied to a temporary file.
 	Input io.Reader
-	// Format defaults to JSON. Separator is the CSV column separator, a comma by default.
+	// Format defaults to JSON. Separator is the CSV column separator, which is detected if it is 0.
 	Format    Format
 	Separator rune
 	// Topic is the topic to publish to. Key is a field name, or a dotted path such as "user.id". If it is set, the
@@ -117,7 +117,7 @@ func (c *Config) validate() error {
 	if c.Format = cmp.Or(c.Format, JSON); c.Format != JSON && c.Format != CSV {
 		return fmt.Errorf("%w: the format %q is neither json nor csv", ErrConfig, c.Format)
 	}
-	if c.Separator = cmp.Or(c.Separator, ','); strings.ContainsRune("\"\r\n\ufffd", c.Separator) {
+	if strings.ContainsRune("\"\r\n\ufffd", c.Separator) {
 		return fmt.Errorf("%w: %q can't separate columns", ErrConfig, c.Separator)
 	}
 	setDefault(&c.FromLine, 1)

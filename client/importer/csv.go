@@ -13,10 +13,10 @@ import (
 // csvReader splits CSV into rows and fields. Unlike encoding/csv, it keeps CRLF within quotes, bounds the memory for
 // a row, and accepts a quote in an unquoted field without also accepting text after a closing quote.
 type csvReader struct {
-	in        *bufio.Reader
-	limit     int
-	separator rune
-	line      int // the last one that was read
+	dialect
+	in    *bufio.Reader
+	limit int
+	line  int // the last one that was read
 
 	row   csvRow
 	state csvState
@@ -35,12 +35,13 @@ const (
 
 // csvRow is valid until the next read. If length exceeds the limit, text and fields are incomplete.
 type csvRow struct {
-	line   int // starting line number
-	length int
-	text   []byte // without the line end
-	fields []string
-	bareCR bool  // a carriage return outside quotes is not part of the line end
-	err    error // why the fields are ambiguous
+	line       int // starting line number
+	length     int
+	text       []byte // without the line end
+	fields     []string
+	bareCR     bool // a carriage return outside quotes is not part of the line end
+	endsWithLF bool
+	err        error // why the fields are ambiguous
 }
 
 // blank reports whether the row is empty or has only separators, as spreadsheets write empty rows.
@@ -55,22 +56,24 @@ func (r *csvReader) read() (*csvRow, error) {
 	r.state, r.field = fieldStart, r.field[:0]
 	for returns := 0; ; { // carriage returns that may belong to the line end
 		c, size, err := r.in.ReadRune()
+		lineEnd := r.endsLine(c)
 		switch {
 		case err == io.EOF && r.state == quoted:
 			return &r.row, broken("a quote that opens at line %d is not closed", r.row.line)
-		case err == io.EOF && r.row.length > 0, c == '\n' && r.state != quoted:
+		case err == io.EOF && r.row.length > 0, lineEnd && r.state != quoted:
+			r.row.endsWithLF = c == '\n'
 			r.endField()
 			return &r.row, nil
 		case err != nil:
 			return &r.row, err
-		case c == '\n' && r.row.length > r.limit:
+		case lineEnd && r.row.length > r.limit:
 			return &r.row, broken("a quote that opens at line %d is not closed within %d bytes", r.row.line, r.limit)
 		case c == '\r' && r.state != quoted:
 			returns++
 			continue
 		case c == '\ufeff' && r.row.length == 0: // each of several concatenated files can have a byte-order mark
 			continue
-		case c == '\n':
+		case lineEnd:
 			r.line++
 		}
 		for ; returns > 0; returns-- {
@@ -84,6 +87,15 @@ func (r *csvReader) read() (*csvRow, error) {
 		}
 		r.add(c, raw[:size])
 	}
+}
+
+// endsLine reports whether c, which has just been read, is the last character of a line.
+func (r *csvReader) endsLine(c rune) bool {
+	if c == '\r' && r.cr {
+		next, _ := r.in.Peek(1)
+		return string(next) != "\n"
+	}
+	return c == '\n'
 }
 
 // add advances the state by one character, whose encoding is raw.

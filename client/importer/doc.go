@@ -8,9 +8,17 @@
 // JSON objects may be one per line, indented, or in arrays, also mixed in one file. An object that is nested in a
 // malformed value is reported and not published.
 //
-// In CSV, a quote in an unquoted field is kept as text, and a line break within quotes is kept as it is, LF or CRLF.
+// In CSV, a quote in an unquoted field is kept as text, and a line break within quotes is kept as it is.
 // Spaces before an opening quote or after a closing quote are dropped. A row with text after a closing quote, a row with
 // the wrong number of fields, and a repeated header are reported and not published.
+//
+// Lines of CSV end with LF or CRLF, or with CR if the header does. A line such as "sep=;" above the header declares the
+// separator, and Config.Separator overrides it only if the header is otherwise invalid. Without either, the separator is
+// a comma if any row in the first MiB then matches the header. Otherwise it is the one of semicolon, tab and "|" with
+// which at least half of the first 100 rows match.
+//
+// A header with one column is taken for a title if one of the next 100 rows has more, and nothing is published. A slow
+// stream therefore waits for 100 rows if it has one column, CR line endings, or a detected separator other than a comma.
 //
 // # Guarantees
 //

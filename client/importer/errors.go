@@ -16,8 +16,9 @@ var (
 	// ErrInput means that the input could not be read.
 	ErrInput = errors.New("the input can't be read")
 	// ErrFormat means that the input has an unsupported format. The error names the format and how to convert it.
-	ErrFormat  = errors.New("unsupported input format")
-	errNotUTF8 = errors.New("it is neither UTF-8 nor UTF-16; convert it, e.g. iconv -f WINDOWS-1252 -t UTF-8")
+	ErrFormat           = errors.New("unsupported input format")
+	errNotUTF8          = errors.New("it is neither UTF-8 nor UTF-16; convert it, e.g. iconv -f WINDOWS-1252 -t UTF-8")
+	errMixedLineEndings = errors.New("it mixes CR and LF line endings, so its rows are ambiguous; save it with one kind")
 	// ErrLog means that the target log is missing, unsuitable or forbidden. It is not a problem with the input.
 	ErrLog = errors.New("cannot import into the log")
 	// ErrConfig means that the Config is invalid.

@@ -29,9 +29,6 @@ func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error)
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Separator == 0 {
-		cfg.Separator = ','
-	}
 	s, err := split(plain, 200, &cfg)
 	if err != nil {
 		return nil, err
@@ -176,7 +173,6 @@ func TestRowsBecomeObjects(t *testing.T) {
 		"an open quote":         {"a,b\n\"1,2\n3,4\n", 0, []string{`!line 2: broken off: a quote that opens at line 2 is not closed`}},
 		"another encoding":      {"a\nz\xe9\n", 0, []string{`!line 2: not UTF-8: "z\xe9"`}},
 		"separators at the end": {"a,b,\n1,2,\n3,,\n4,5,6\n", 0, []string{`{"a":"1","b":"2"}`, `{"a":"3","b":""}`, `!line 4: not a row of the table: 3 fields, the header has 2`}},
-		"a title":               {"Orders\na,b\n1,2\n", 0, []string{`!line 2: broken off: 2 fields, but the header has one; remove the lines above the header`}},
 		"text after a quote":    {"a,b\n\"5\" pipe\",1\n2,3", 0, []string{`!line 2: not a row of the table: field 1 has text after its closing quote; write a quote within quotes as ""`, `{"a":"2","b":"3"}`}},
 		"spaces around quotes":  {"a, \"b\"\n 1, \"x, y\" \n", 0, []string{`{"a":" 1","b":"x, y"}`}},
 		"line ends in quotes":   {"\"a\r\nb\",c\r\n\"1\n2\",\"3\r4\"\r\n", 0, []string{`{"a\r\nb":"1\n2","c":"3\r4"}`}},
@@ -196,9 +192,9 @@ func TestRowsBecomeObjects(t *testing.T) {
 			t.Errorf("%s:\ngot  %q, %v\nwant %q", name, got, err, c.want)
 		}
 	}
-	for content, part := range map[string]string{"a;b\n1;2": "--separator", "\"a\";\"b\"\n": "--separator", "a,a\n": "name of column 1", "a,,b\n": "has no name", ",Orders,,\n": "has no name",
-		"[1,2,3]": "is JSON", "[1, 2,\n3]": "is JSON", "[\"a\",\"b\"]\n": "is JSON", "[[1,2],[3,4]]": "is JSON", "\"a\",\"b\"\r\"1\",\"2\"\r": "CR line endings",
-		"a,b\r1,2\r": "CR line endings", "pr\xe9nom\n": "iconv", "[\n{\"a\":1},\n]": "leave out", "{\"a\":1}\n": "leave out"} {
+	for content, part := range map[string]string{"\"a;b\"\n": "--separator", "a,a\n": "name of column 1", "a,,b\n": "has no name", ",Orders,,\n": "has no name",
+		"[1,2,3]": "is JSON", "[1, 2,\n3]": "is JSON", "[\"a\",\"b\"]\n": "is JSON", "[[1,2],[3,4]]": "is JSON",
+		"pr\xe9nom\n": "iconv", "[\n{\"a\":1},\n]": "leave out", "{\"a\":1}\n": "leave out"} {
 		if _, err := pieces(t, strings.NewReader(content), Config{Format: CSV}); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), part) {
 			t.Errorf("%q: %v, want it to contain %q", content, err, part)
 		}

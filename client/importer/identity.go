@@ -3,6 +3,7 @@ package importer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -62,7 +63,7 @@ func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, alias 
 	if len(lines.text) > 0 && err == nil {
 		err = lines.encodingError()
 	}
-	return identityOf(sum), identityOf(other), lines.ends + lines.bound + 1, err
+	return identityOf(sum), identityOf(other), lines.ends + lines.returns + lines.bound + 1, err
 }
 
 func identityOf(sum hash.Hash) identity {
@@ -75,12 +76,13 @@ type onlyReader struct{ io.Reader }
 
 // lineCounter feeds a digest, counts lines and rejects invalid UTF-8.
 type lineCounter struct {
-	ctx   context.Context
-	sum   io.Writer
-	ends  int // number of line endings
-	bound int // commas and closing braces, which bound the extra line numbers of objects that share a line
-	text  []byte
-	tick  func()
+	ctx     context.Context
+	sum     io.Writer
+	ends    int // line feeds
+	returns int // carriage returns, which end the lines of some CSV files
+	bound   int // commas and closing braces, which bound the extra line numbers of objects that share a line
+	text    []byte
+	tick    func()
 }
 
 func (c *lineCounter) Write(p []byte) (int, error) {
@@ -90,6 +92,7 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 	c.text = append(c.text, p...)
 	valid := validUTF8(c.text)
 	c.ends += bytes.Count(c.text[:valid], []byte{'\n'})
+	c.returns += bytes.Count(c.text[:valid], []byte{'\r'})
 	c.bound += bytes.Count(c.text[:valid], []byte{','}) + bytes.Count(c.text[:valid], []byte{'}'})
 	if utf8.FullRune(c.text[valid:]) {
 		return 0, c.encodingError()
@@ -100,7 +103,7 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 }
 
 func (c *lineCounter) encodingError() error {
-	return fmt.Errorf("%w: line %d: %w", ErrFormat, c.ends+1, errNotUTF8)
+	return fmt.Errorf("%w: line %d: %w", ErrFormat, cmp.Or(c.ends, c.returns)+1, errNotUTF8)
 }
 
 // validUTF8 returns the length of the longest valid prefix of text.

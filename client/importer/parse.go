@@ -82,7 +82,9 @@ func (p *parser) send(ctx context.Context, batch []record) bool {
 
 // finish sends the last batch, with a fault if the input is truncated or corrupt.
 func (p *parser) finish(ctx context.Context, batch []record, line int, err error) {
-	if !errors.Is(err, io.EOF) {
+	if errors.Is(err, ErrFormat) {
+		p.err = err
+	} else if !errors.Is(err, io.EOF) {
 		if fault, ok := p.in.damaged(line, err); ok {
 			batch = append(batch, record{line: line, fault: fault})
 		} else {

@@ -15,32 +15,42 @@ import (
 // indexColumn names a first column that has no name, as pandas and R write their index.
 const indexColumn = "column_1"
 
+const titleAdvice = "if it is a title, remove the lines above the column names"
+
 // rows makes an object of each row of a CSV file, with the header's names as keys and strings as values.
 type rows struct {
 	in     csvReader
 	header []string // as it was read
 	keys   []string // as JSON, colon included
 	object bytes.Buffer
+
+	headerText string // the header's line, even if it is invalid
+	declared   bool   // the file declares its separator
 }
 
-// newRows reads the header. The error wraps ErrFormat or is an I/O error.
-func newRows(content *bufio.Reader, limit int, separator rune) (*rows, error) {
-	r := &rows{in: csvReader{in: content, limit: limit, separator: separator}}
+// newRows reads the header. The error wraps ErrFormat or is an I/O error. With an error, the result only
+// describes what was read.
+func newRows(content *bufio.Reader, limit int, d dialect) (*rows, error) {
+	r := &rows{in: csvReader{in: content, limit: limit, dialect: d}}
 	for {
 		header, err := r.in.read()
 		if err == io.EOF {
 			return r, nil // it is empty
 		}
 		if err != nil {
-			return nil, err
+			return r, err
 		}
 		mark, ok := bytes.CutPrefix(header.text, []byte("sep="))
 		switch {
 		case ok && utf8.RuneCount(mark) == 1: // Excel's separator declaration
-			r.in.separator, _ = utf8.DecodeRune(mark)
+			r.declared = true
+			if !d.forced {
+				r.in.separator, _ = utf8.DecodeRune(mark)
+			}
 		case !header.blank():
+			r.headerText = string(header.text)
 			if err := r.setHeader(header); err != nil {
-				return nil, fmt.Errorf("%w: its header, line %d: %w", ErrFormat, header.line, err)
+				return r, fmt.Errorf("%w: its header, line %d: %w", ErrFormat, header.line, err)
 			}
 			return r, nil
 		}
@@ -55,13 +65,13 @@ func (r *rows) setHeader(header *csvRow) error {
 		bytes.HasPrefix(text, []byte("[")) && (json.Valid(text) || isJSONPrefix(text)):
 		return fmt.Errorf("%s is JSON, not CSV; to import JSON objects, leave out --format csv", excerpt(text))
 	case header.bareCR:
-		return errors.New("it has CR line endings; convert it, e.g. tr '\\r' '\\n'")
+		return errMixedLineEndings
 	case header.length > r.in.limit:
 		return errors.New(tooLong(header.line, header.length, r.in.limit).Detail)
 	case !utf8.Valid(text):
 		return errNotUTF8
-	case len(header.fields) == 1 && strings.ContainsAny(header.fields[0], ",;\t|"):
-		return fmt.Errorf("%s is a single column; specify the separator, e.g. --separator ';'", excerpt(text))
+	case len(header.fields) == 1 && strings.ContainsAny(header.fields[0], ","+otherSeparators):
+		return fmt.Errorf("%s is a single column; %s, or else specify the separator, e.g. --separator ';'", excerpt(text), titleAdvice)
 	case header.err != nil:
 		return header.err
 	}
@@ -86,6 +96,9 @@ func (r *rows) setHeader(header *csvRow) error {
 
 func (r *rows) ready() bool {
 	waiting, _ := r.in.in.Peek(r.in.in.Buffered())
+	if r.in.cr && len(waiting) > 0 {
+		return bytes.ContainsAny(waiting[:len(waiting)-1], "\r\n") // after a CR, the reader waits for a possible LF
+	}
 	return bytes.IndexByte(waiting, '\n') >= 0
 }
 
@@ -108,7 +121,8 @@ func (r *rows) next() (piece, error) {
 	switch err = row.err; {
 	case err != nil:
 	case len(r.keys) == 1 && len(fields) > 1:
-		return p, broken("%d fields, but the header has one; remove the lines above the header", len(fields))
+		return p, fmt.Errorf("%w: line %d has %d fields, but the header %s has one; %s, or else put line %d in quotes",
+			ErrFormat, p.line, len(fields), excerpt([]byte(r.header[0])), titleAdvice, p.line)
 	case len(fields) != len(r.keys):
 		err = fmt.Errorf("%d fields, the header has %d", len(fields), len(r.keys))
 	case len(fields) > 1 && slices.Equal(fields, r.header):

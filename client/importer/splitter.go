@@ -31,7 +31,7 @@ type splitter interface {
 func split(content *bufio.Reader, limit int, cfg *Config) (splitter, error) {
 	switch {
 	case cfg.Format == CSV:
-		return newRows(content, limit, cfg.Separator)
+		return openCSV(content, limit, cfg.Separator)
 	case hasDocuments(content):
 		return &documents{in: content, limit: limit, line: 1}, nil
 	}
