@@ -67,6 +67,7 @@ If the nodes have a users file, the role admin is required.`,
 	cmd.Flags().BoolVar(&f.skipCheck, "no-check", false, "do not verify the backup after writing it")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	cmd.SetUsageTemplate(runnableUsage)
 	cmd.AddCommand(newBackupList(a), newBackupCheck(a))
 	return cmd
 }

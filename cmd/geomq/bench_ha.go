@@ -63,6 +63,7 @@ if an acknowledged message is neither in the log nor in a ledger.`,
 	cmd.Flags().DurationVar(&f.Burst, "burst", 3*time.Second, "`TIME` to publish at full speed")
 	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for temporary data (default: the system's temporary directory)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the results as one JSON object")
+	ignoreCase(cmd, "mode")
 	return cmd
 }
 

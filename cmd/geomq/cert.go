@@ -99,6 +99,7 @@ The command cannot check applications.`,
 	cmd.Flags().BoolVar(&renew, "renew", false, "renew the certificates in the file or directory NAME")
 	cmd.Flags().StringVar(&step, "replace-ca", "", "run this `STEP` of replacing the CA of the directory NAME: trust, issue or finish")
 	cmd.Flags().BoolVar(&replacement.force, "force", false, "with --replace-ca, do not check the running nodes and gateways")
+	ignoreCase(cmd, "replace-ca")
 	replacement.connection.flags(cmd)
 	cmd.Flags().StringVar(&dir, "dir", ".", "output directory")
 	return cmd

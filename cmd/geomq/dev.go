@@ -111,6 +111,7 @@ The exit code is 1 if a step took too long or a message was lost.`,
 	cmd.Flags().StringVar(&scene, "scene", "", "run the demonstration `SCENE` and exit: "+regionLoss)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result of the scene as one JSON object")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "write the nodes' logs to stderr")
+	ignoreCase(cmd, "ports", "scene")
 	return cmd
 }
 

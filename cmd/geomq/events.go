@@ -69,6 +69,7 @@ resume after that event.`,
 	cmd.Flags().IntVar(&f.tail, "tail", -1, "show only the last `N` existing events (default: all)")
 	cmd.Flags().BoolVar(&f.follow, "follow", false, "keep printing new events until Ctrl-C")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each event")
+	ignoreCase(cmd, "kind")
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(kindNames(), cobra.ShellCompDirectiveNoFileComp)) // as in completeFlag

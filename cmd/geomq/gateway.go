@@ -108,7 +108,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 	cmd.Flags().BoolVar(&f.insecure, "insecure", false, "allow non-loopback listeners even though clients may connect in plaintext")
 	cmd.Flags().BoolVar(&f.check, "check", false, "only check the configuration")
 	f.logs.flags(cmd)
-	cmd.SetUsageTemplate(new(cobra.Command).UsageTemplate()) // unlike other command groups, this one is runnable
+	cmd.SetUsageTemplate(runnableUsage) // unlike most command groups, this one is runnable
 	cmd.AddCommand(newGatewayStatus(a))
 	return cmd
 }

@@ -86,6 +86,7 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 	flags.IntVar(&op.MaxDeliver, "max-deliver", 0, "dead-letter a message after `N` deliveries; 0 means never")
 	flags.BoolVar(&op.Ordered, "ordered", false, "process messages with the same key in order")
 	flags.IntVar(&op.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per origin and queue")
+	ignoreCase(cmd, "scope", "from")
 	return cmd
 }
 

@@ -48,6 +48,7 @@ limit cannot be converted.` + operationHelp,
 	flags.StringVar(&log, "log", "", "convert the consumers on `LOG`, if several logs have one of this name")
 	flags.StringVar(&team, "team", "", "convert the consumers that users of `TEAM` created")
 	flags.StringVar(&from, "from", "beginning", "`beginning` or now: where to start on streams without such a consumer")
+	ignoreCase(cmd, "from")
 	return cmd
 }
 

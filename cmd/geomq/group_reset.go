@@ -45,6 +45,7 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 	cmd.Flags().StringVar(&to, "to", "", "continue at `POSITION` (required)")
 	cmd.Flags().StringVar(&op.Log, "log", "", "only on `LOG`, one CommitLog (ORDERS@us-east)")
 	cmd.Flags().StringVar(&region, "region", "", "only in `REGION` (--scope everywhere)")
+	ignoreCase(cmd, "to")
 	a.completeGroup(cmd, &f.connectionFlags)
 	a.completeFlag(cmd, "log", &f.connectionFlags, streamNames)
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)

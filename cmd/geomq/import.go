@@ -46,6 +46,11 @@ column_1. FILE may be UTF-8 or UTF-16, and compressed with gzip, zstd or bzip2.
 An object's line number is the line on which it starts, or the next unused
 number if an earlier object already has that one.
 
+CSV columns may be separated by commas, semicolons, tabs or "|", and lines may
+end with LF, CRLF or CR. Commas are preferred, so give --separator if a file
+with another separator has a comma in its header. Remove any title above the
+header.
+
 --key names the field that holds the ordering key. Its value, escaped if
 necessary, becomes the last token of the subject. If the log is partitioned by a
 header, that header is set too.
@@ -61,7 +66,7 @@ no valid line. With --on-error stop the import ends at the first one with exit
 code 1, as it does for a truncated file, an unsupported encoding or any other
 failure.`,
 		Example: `  geomq import events.ndjson.gz --topic orders.created --key page --region us-east
-  geomq import sheet.csv --format csv --separator ';' --topic orders.created
+  geomq import sheet.csv --format csv --topic orders.created
   geomq import events.ndjson --topic orders.created --dedupe --on-error stop`,
 		Args: arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -80,11 +85,12 @@ func (f *importFlags) flags(a *app, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.onError, "on-error", "skip", "`POLICY` for malformed lines: skip or stop")
 	cmd.Flags().StringVar(&f.ackLog, "ack-log", "", "append \"<line> <offset>\" to `FILE` for every acknowledged line")
 	cmd.Flags().StringVar(&f.format, "format", string(importer.JSON), "`FORMAT` of the file: json or csv")
-	cmd.Flags().StringVar(&f.columns, "separator", ",", "CSV column separator `CHARACTER`; \\t is a tab")
+	cmd.Flags().StringVar(&f.columns, "separator", "", "CSV column separator `CHARACTER`; \\t is a tab (default: detected)")
 	cmd.Flags().BoolVar(&f.dedupe, "dedupe", false, "skip lines that an earlier import of the same file has published")
 	cmd.Flags().IntVar(&f.fromLine, "from-line", 1, "start at this line")
 	cmd.Flags().BoolVar(&f.quiet, "quiet", false, "do not print progress or a summary")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the counts as one JSON object")
+	ignoreCase(cmd, "format", "on-error")
 	a.completeFlag(cmd, "topic", &f.connectionFlags, topicNames)
 }
 
@@ -93,13 +99,16 @@ func (a *app) runImport(ctx context.Context, f *importFlags, file string) (err e
 		return usagef("geomq import needs --topic TOPIC, e.g. --topic orders.created")
 	}
 	separator := []rune(strings.ReplaceAll(f.columns, `\t`, "\t"))
-	if len(separator) != 1 {
+	if len(separator) > 1 {
 		return usagef("--separator takes one character, not %q", f.columns)
 	}
 	cfg := importer.Config{
 		Topic: f.topic, Key: f.key, Stream: f.stream, Dedupe: f.dedupe, FromLine: f.fromLine,
-		Format: importer.Format(f.format), Separator: separator[0],
+		Format: importer.Format(f.format),
 		Logger: slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelError})),
+	}
+	if len(separator) == 1 {
+		cfg.Separator = separator[0]
 	}
 	if cfg.OnError, err = importer.ParsePolicy(f.onError); err != nil {
 		return usagef("--on-error: %w", err)
@@ -190,6 +199,8 @@ log's dedupe_window has passed`, r.Stream, r.Moved.Line, r.Moved.Is, r.Moved.Wan
 		return nil
 	case r.Skipped[importer.NotAnObject] == skipped:
 		return errors.New("nothing in the file is a JSON object; if it is a table, save it as CSV and add --format csv")
+	case r.Skipped[importer.NoRow] == skipped:
+		return errors.New("no row matches the header; if the file begins with a title, remove the lines above the column names")
 	}
 	return errors.New("nothing in the file could be imported")
 }

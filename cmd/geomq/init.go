@@ -89,6 +89,7 @@ commands use it.`,
 	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "succeed if all of these nodes exist already, for use in startup scripts")
 	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show the nodes and ports without writing anything")
 	cmd.Flags().BoolVar(&w.json, "json", false, "print nodes, ports and advice as JSON")
+	ignoreCase(cmd, "gateway-tls")
 	return cmd
 }
 

@@ -35,7 +35,7 @@ func (a *app) promptInit(ctx context.Context, w *initFlags, existing []*configs.
 	}
 	if len(existing) == 0 {
 		err = a.prompt(ctx, "Host of a witness at a third site (needed with two regions)", "none", func(text string) error {
-			if text == "none" {
+			if strings.EqualFold(text, "none") {
 				return nil
 			}
 			w.witnesses = []string{text}

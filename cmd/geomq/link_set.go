@@ -58,6 +58,7 @@ Control messages are never rate-limited.` + operationHelp,
 	cmd.Flags().Var((*bytesFlag)(&op.Credit), "credit", "maximum bytes in flight per link, 1MiB to 1GiB")
 	cmd.Flags().Var((*bytesFlag)(&op.Frame), "frame", "frame size before compression, 64KiB to 256KiB")
 	cmd.Flags().StringVar(&op.Compression, "compression", "", "`CODEC`: zstd, s2 or none")
+	ignoreCase(cmd, "compression")
 	periodFlags(cmd, &period, "duration of the override, such as 4h or 2d (default: until unset)")
 	a.setFlags(cmd, &f, &op)
 	return cmd

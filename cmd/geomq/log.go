@@ -14,9 +14,16 @@ import (
 
 func newLog(a *app) *cobra.Command {
 	log := &cobra.Command{
-		Use:     "log",
-		Short:   "List, inspect, purge and repair logs",
-		Long:    "log manages logs. To compare the copies of a log, use geomq verify.",
+		Use:   "log",
+		Short: "List, inspect, purge and repair logs",
+		Long: `log manages logs. To compare the copies of a log, use geomq verify.
+
+delete and purge erase messages in every region, and the log stays in use.
+delete takes offsets; purge takes the oldest messages, or those of a subject.
+
+retire and remove take a log out of use. retire closes it to producers, erases
+nothing, and can be undone. Once a region's configuration no longer has the log,
+remove erases that region's copy. The other regions keep theirs.`,
 		Example: "  geomq log ls",
 	}
 	asGroup(log)
@@ -44,7 +51,9 @@ are hidden while they are healthy, except with --json.`,
 				Problems []string    `json:"problems,omitempty"`
 			}{orEmpty(st.Logs), st.Retired, st.Problems}
 		},
-	}), newLogShow(a), newPurge(a), newDelete(a), newRepair(a), newAdmit(a), newRebalance(a), newQueues(a), newRetire(a), newRemoveLog(a), newMigrate(a), newMapping(a))
+	}), newLogShow(a))
+	log.AddCommand(newDelete(a), newPurge(a), newRetire(a), newRemoveLog(a))
+	log.AddCommand(newRepair(a), newAdmit(a), newQueues(a), newRebalance(a), newMigrate(a), newMapping(a))
 	return log
 }
 

@@ -21,8 +21,9 @@ func newMigrate(a *app) *cobra.Command {
 	var region string
 	var access accessFlags
 	cmd := &cobra.Command{
-		Use:   "take LOG",
-		Short: "Migrate a stream from another NATS server, with its offsets and consumers",
+		Use:     "take LOG",
+		Aliases: []string{"migrate"},
+		Short:   "Migrate a stream from another NATS server, with its offsets and consumers",
 		Long: `take copies a stream from a running NATS server into LOG at the same offsets,
 and keeps following it. LOG must be new, and is closed to producers during the
 migration. The stream and its clients are not affected. The stream's

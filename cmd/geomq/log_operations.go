@@ -181,8 +181,9 @@ func newRebalance(a *app) *cobra.Command {
 	var f operationFlags
 	var region string
 	cmd := &cobra.Command{
-		Use:   "even LOG",
-		Short: "Rebalance the queues of a log across the brokers of a region",
+		Use:     "even LOG",
+		Aliases: []string{"rebalance"},
+		Short:   "Rebalance the queues of a log across the brokers of a region",
 		Long: `even moves queues of LOG between the brokers of a region until all have the same
 number. Use it after adding a broker. With mode: sync, each queue has three or
 five copies, which move one at a time; with multi-master it has one. Queues on

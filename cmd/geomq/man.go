@@ -69,6 +69,8 @@ func (a *app) page(cmd *cobra.Command) string {
 	preformatted(&b, "EXAMPLES", cmd.Example)
 	if cmd.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(pageName(cmd.Parent())))
+	} else {
+		preformatted(&b, "EXIT STATUS", exitCodesHelp)
 	}
 	return b.String()
 }

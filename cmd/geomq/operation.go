@@ -42,6 +42,7 @@ func (f *operationFlags) reasonFlag(cmd *cobra.Command) {
 // acceptLossFlag is for operations that are refused if a feature would lose something.
 func (f *operationFlags) acceptLossFlag(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.losses, "accept-loss", nil, "accept the losses of these `FEATURES`, as listed when the operation is refused")
+	ignoreCase(cmd, "accept-loss")
 }
 
 func (f *operationFlags) acceptLoss() string { return strings.Join(f.losses, ",") }

@@ -49,9 +49,9 @@ func newFailover(a *app) *cobra.Command {
 	var op admin.FailoverRequest
 	var from, to string
 	cmd := &cobra.Command{
-		Use:   "failover --from REGION",
+		Use:   "failover REGION",
 		Short: "Fail over a region that is down to another region",
-		Long: `failover moves the work of a failed region to another region. By default this
+		Long: `failover moves the work of the failed REGION to another region. By default this
 happens automatically within seconds, when a majority of regions and witnesses
 cannot reach it, or when it has lost its quorum, its master or its storage. Use
 this command if failover.takeover is manual, if too few voters are left for a
@@ -64,13 +64,19 @@ failback". Messages in flight may then be processed twice.
 If half or more of the voters are unreachable, they could have made a
 conflicting decision. --stopped confirms that you have verified that they are
 stopped.` + operationHelp,
-		Example: `  geomq failover --from us-east --dry-run
-  geomq failover --from us-east --to ap-south --yes
-  geomq failover --from us-east --stopped --reason "data center fire"`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Example: `  geomq failover us-east --dry-run
+  geomq failover us-east --to ap-south --yes
+  geomq failover us-east --stopped --reason "data center fire"`,
+		Args: arguments("[REGION]"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				if from != "" && from != args[0] {
+					return usagef("name the failed region either as REGION or with --from; --to names the failover region")
+				}
+				from = args[0]
+			}
 			if from == "" {
-				return usagef("geomq failover needs --from REGION: the failed region")
+				return usagef("geomq failover needs REGION: the failed region")
 			}
 			op.From = geo.Region(from)
 			op.To = geo.Region(to)
@@ -97,10 +103,11 @@ stopped.` + operationHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION` (required)")
+	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION`, instead of the argument")
 	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the healthy one that holds the most of its logs)")
 	cmd.Flags().BoolVar(&op.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
 	cmd.Flags().BoolVar(&op.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "from", &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "to", &f.connectionFlags, regionNames)
 	return cmd

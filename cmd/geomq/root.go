@@ -72,16 +72,7 @@ If the nodes use TLS, set GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA to files created by
 "geomq cert". If they have a users file, set GEOMQ_USER and GEOMQ_PASSWORD.
 
 Commands that make changes show a plan and ask for confirmation. --yes skips the
-prompt, and --dry-run only shows the plan.
-
-Exit codes:
-  0    success
-  1    failure
-  2    usage error
-  3    "geomq status": not every region is known to be safe to lose
-  4    "geomq status": all are, but a log, replica or disk needs attention
-  5    an operation was refused or not confirmed, and nothing was changed
-  130  terminated by a second Ctrl-C`,
+prompt, and --dry-run only shows the plan.`,
 		Example: `  geomq dev                     # three regions on this machine
   geomq pub orders.created '{"id":1}' --region us-east
   geomq sub ORDERS --from beginning --region eu-west
@@ -90,14 +81,15 @@ Exit codes:
 		SilenceUsage:  true,
 	}
 	asGroup(root)
-	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .HasAvailableSubCommands)}}", 1))
-	root.AddCommand(
-		newDev(a), newPlan(a), newInit(a), newServer(a), newGateway(a), newDoctor(a), newConfig(a), newCert(a), newUser(a),
-		newImport(a), newPub(a), newSub(a),
-		a.withNodeLogin(newStatus(a)), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newDrill(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
-		newGroup(a), newDelayed(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
-		newBench(a), newVersion(a), newMan(a), newKubernetes(a),
-	)
+	setHelpTemplates(root)
+	addSection(root, "Try geomq", newDev(a), newBench(a))
+	addSection(root, "Deploy", newPlan(a), newInit(a), newConfig(a), newDoctor(a), newServer(a), newGateway(a), newCert(a), newUser(a))
+	addSection(root, "Publish and consume", newPub(a), newSub(a), newImport(a), newGroup(a), newDelayed(a), newBucket(a))
+	addSection(root, "Observe and tune", a.withNodeLogin(newStatus(a)), newTop(a), newDashboard(a), newLink(a), newEvents(a), newTrace(a))
+	addSection(root, "Fail over and back", newFailover(a), newFailback(a), newDrill(a), newRegion(a))
+	addSection(root, "Maintain and repair", newLog(a), newBroker(a), newVerify(a), newLedger(a), newBackup(a), newRestore(a))
+	root.AddCommand(newVersion(a), newMan(a), newKubernetes(a))
+	acceptConfigDurations(root)
 	return root
 }
 

@@ -128,6 +128,8 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"sub ORDERS@us-east --origin us-east", "already includes its origin"},
 		{"backup list", "geomq backup ls needs ADDRESS"},
 		{"restore backups copy --rejoin", "never joins the deployment"},
+		{"failover", "geomq failover needs REGION"},
+		{"failover eu-west --from us-east", "either as REGION or with --from"},
 		{"log show", "geomq log show needs LOG"},
 		{"log show 'OR DERS'", "not a log name"},
 		{"log purge ORDERS@us-east", "exactly one of before, keep and subject"},

@@ -6,6 +6,8 @@ import (
 	"io"
 	"log/slog"
 	"reflect"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,6 +36,7 @@ type logFlags struct {
 func (f *logFlags) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 	cmd.Flags().StringVar(&f.level, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
+	ignoreCase(cmd, "log-format")
 }
 
 func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
@@ -87,8 +90,9 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 				}
 				return cfg, err
 			}
-			watch, _ := a.lookup(watchEnv)
-			reloads, stop := watchReloads(read, watch == "true")
+			setting, _ := a.lookup(watchEnv)
+			watch, _ := strconv.ParseBool(strings.ToLower(setting)) // anything else is false
+			reloads, stop := watchReloads(read, watch)
 			defer stop()
 			cfg, err := read()
 			if err != nil {

@@ -68,6 +68,7 @@ date. If the file does not exist, --from applies.
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each message")
 	cmd.Flags().BoolVar(&f.once, "once", false, "deduplicate by Nats-Msg-Id across all origins")
 	cmd.Flags().StringVar(&f.cursor, "cursor", "", "`FILE` that stores the read position")
+	ignoreCase(cmd, "from")
 	a.completeFirst(cmd, &f.connectionFlags, logNames)
 	a.completeFlag(cmd, "origin", &f.connectionFlags, regionNames)
 	return cmd

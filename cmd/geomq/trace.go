@@ -60,6 +60,7 @@ Exit code 1 means that the message was not found, or that no node was reachable.
 	cmd.Flags().StringVar(&f.from, "from", "1h", "where to start: beginning, OFFSET, TIME or DURATION")
 	cmd.Flags().StringVar(&f.to, "to", "", "where to stop: OFFSET, TIME or DURATION (default: the newest message)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
+	ignoreCase(cmd, "from")
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 	return cmd
 }

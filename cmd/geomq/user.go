@@ -195,6 +195,7 @@ and read every log, and delete consumers), read (can only read logs) or none
 	cmd.Flags().StringVar(&u.Certificate, "certificate", "", "full `SUBJECT` of the user's certificate, e.g. CN=billing")
 	cmd.Flags().StringVar(&u.NKey, "nkey", "", "the user's public nkey (`KEY`), which starts with U")
 	cmd.Flags().StringVar(&limit, "rights", "", "`RIGHTS` at brokers of a user without a team: all, read or none")
+	ignoreCase(cmd, "admin", "rights")
 	cmd.MarkFlagsMutuallyExclusive("certificate", "nkey")
 	cmd.MarkFlagsMutuallyExclusive("team", "rights")
 	_ = cmd.RegisterFlagCompletionFunc("rights", cobra.FixedCompletions([]string{"all", "read", "none"}, cobra.ShellCompDirectiveNoFileComp))
