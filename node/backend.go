@@ -41,12 +41,12 @@ type backend struct {
 	admin.BrokerRemover
 	failover.Operations
 	admin.BacklogCounter
-	logadmin.MessageService
+	*logadmin.Service
 	replication.LagLimits
 	admin.Migrator
 	admin.BackupSource
 	admin.ConnectivityChecker
-	admin.Tracer
+	tracer tracer
 	admin.ConnectionLister
 	admin.MemberLister
 }
@@ -60,18 +60,18 @@ func newBackend(n *Node) backend {
 		DelayedService:      delayed.Operations{Scheduler: n.delayed},
 		QueueOperator:       queues.Operations{Manager: n.queues},
 		ReplicaOperator:     replicaOperations{replication.Operations{Manager: n.replicas}, n},
-		Retirer:             logadmin.RetiredOperations{RetiredLogs: n.retired},
+		Retirer:             n.retired,
 		Promoter:            n.shared.Role,
 		Drainer:             n.balancer,
 		BrokerRemover:       &placement.Remover{Shared: &n.shared, Drainer: n.balancer},
 		Operations:          failover.Operations{Commands: n.failover.Commands()},
 		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
-		MessageService:      logadmin.MessageService{Ledger: n.ledger},
+		Service:             n.logAdmin,
 		LagLimits:           replication.LagLimits{Manager: n.replicas, Confirmations: n.confirmations},
 		Migrator:            migrate.Operations{Migrator: n.migration},
 		BackupSource:        export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.positions.Snapshot},
 		ConnectivityChecker: connectivityChecker{n},
-		Tracer:              tracer{n},
+		tracer:              tracer{n},
 		ConnectionLister:    connectionLister{n.shared.Broker},
 		MemberLister:        memberLister{n},
 	}
@@ -96,7 +96,7 @@ type tracer struct{ node *Node }
 
 // Trace implements admin.Tracer.
 func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
-	page, err := t.node.ledger.Service.Trace(ctx, q)
+	page, err := t.node.logAdmin.Trace(ctx, q)
 	if err != nil {
 		return page, err
 	}
@@ -161,4 +161,9 @@ func (l memberLister) Members(group string) (all []admin.Member, err error) {
 // Report implements api.LogReporter.
 func (b backend) Report(ready bool) (*serving.Report, gateway.Isolation) {
 	return b.Availability.Report(ready)
+}
+
+// Trace implements admin.Tracer. It replaces the method of logadmin.Service, which knows no groups.
+func (b backend) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	return b.tracer.Trace(ctx, q)
 }

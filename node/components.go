@@ -52,7 +52,7 @@ func (n *Node) newBuckets() *kv.Manager {
 func (n *Node) newRecovery() *recovery.Manager {
 	return recovery.New(recovery.Deps{
 		Shared: &n.shared, Workers: &n.workers, Unloaded: n.unloaded, Regions: n.failover, Queues: n.queues,
-		Purges: n.purgeApplier(), Link: n.linkConfig, Confirmations: n.confirmations,
+		Purges: n.logAdmin, Link: n.linkConfig, Confirmations: n.confirmations,
 	})
 }
 
@@ -75,19 +75,15 @@ func (n *Node) newFailover() *failover.Controller {
 func (n *Node) newReplicas() *replication.Manager {
 	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.decisions})
 	return replication.New(replication.Deps{
-		Shared: &n.shared, Workers: &n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger,
+		Shared: &n.shared, Workers: &n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.logAdmin,
 		Master: n.master, Groups: groups.DamageReporter{Coordinator: n.groups},
 	})
 }
 
-func (n *Node) newLedger() logadmin.Ledger {
-	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
+func (n *Node) newLogAdmin() *logadmin.Service {
+	return logadmin.New(logadmin.Deps{
 		Shared: &n.shared, Workers: &n.workers, Queues: n.queues, Node: entryNode{n}, Regions: n.failover, Pending: &n.pendingPurges,
-	})}
-}
-
-func (n *Node) purgeApplier() logadmin.PurgeApplier {
-	return logadmin.PurgeApplier{Service: n.ledger.Service}
+	})
 }
 
 // retiredRule returns the rule that identifies the region's retired logs.
@@ -98,7 +94,7 @@ func (n *Node) retiredRule() logadmin.RetirementRule {
 func (n *Node) newRetired(blocked []geo.Topic) *logadmin.RetiredLogs {
 	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
 		Shared: &n.shared, Workers: &n.workers, RetirementRule: n.retiredRule(), Node: retiredNode{n},
-		Blocked: blocked, Placement: n.placement, Service: n.ledger.Service,
+		Blocked: blocked, Placement: n.placement, Service: n.logAdmin,
 	})
 }
 

@@ -118,11 +118,11 @@ func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, 
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	log, err := n.ledger.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
+	log, err := n.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	return n.ledger.PublishAgain(ctx, log, &record)
+	return n.logAdmin.PublishAgain(ctx, log, &record)
 }
 
 // Held returns the entries of a log without their local storage times.

@@ -61,17 +61,17 @@ func (n groupNode) isGroup(stream, name string) bool {
 type groupWriter struct{ node *Node }
 
 func (w groupWriter) Open(log *logs.Log) error {
-	_, err := w.node.ledger.OriginLog(log.ID.Stream())
+	_, err := w.node.logAdmin.OriginLog(log.ID.Stream())
 	return err
 }
 
 func (w groupWriter) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error {
-	_, err := w.node.ledger.Publish(ctx, log, subject, header, body)
+	_, err := w.node.logAdmin.Publish(ctx, log, subject, header, body)
 	return err
 }
 
 func (w groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
-	return w.node.ledger.Erase(ctx, s, log, reason, gone)
+	return w.node.logAdmin.Erase(ctx, s, log, reason, gone)
 }
 
 // StartLog starts the workers of a dead-letter log. It does nothing before plan has run.

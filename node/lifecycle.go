@@ -14,7 +14,6 @@ import (
 	"geomq/internal/feature/kv"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/settings"
-	"geomq/internal/feature/status"
 	"geomq/internal/feature/view"
 	"geomq/internal/service/lifecycle"
 )
@@ -29,7 +28,7 @@ func registerFeatures(n *Node) {
 		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers, Transactions: true},
 		kv.Lifecycle{Manager: n.buckets},
 		view.Lifecycle{Manager: n.views},
-		status.ClientStreamLifecycle{ClientStreams: n.clientStreams},
+		n.clientStreams,
 		settings.Lifecycle{Users: n.users},
 		logadmin.Lifecycle{},
 		confirmations.Lifecycle{Service: n.confirmations},

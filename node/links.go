@@ -125,7 +125,7 @@ func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
 		Region: n.cfg.Region, Holder: n.shared.Store, MaxEntry: n.shared.MaxEntry(), Ready: n.serves, Denies: n.failover.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
-		Purged: n.purgeApplier().Purged, Progress: n.confirmations.Progress,
+		Purged: n.logAdmin.Purged, Progress: n.confirmations.Progress,
 		Reconfigured: func() <-chan struct{} {
 			_, changed := n.settings.Now()
 			return changed

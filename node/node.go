@@ -107,7 +107,7 @@ type Node struct {
 	views          *view.Manager
 	broadcast      *broadcast.Service
 	migration      *migrate.Migrator
-	ledger         logadmin.Ledger
+	logAdmin       *logadmin.Service
 	status         *status.Collector
 	decisions      failover.Decisions
 	failover       *failover.Controller
@@ -310,7 +310,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.tasks.Go(func() { n.failover.Run(workCtx) })
 	n.tasks.Go(func() { report(failed, n.status.Availability.Run(workCtx)) })
 	n.tasks.Go(func() { n.signalReady(workCtx) })
-	n.tasks.Go(func() { n.ledger.RunRetention(workCtx) })
+	n.tasks.Go(func() { n.logAdmin.RunLedgerRetention(workCtx) })
 	n.tasks.Go(func() { n.replicas.WatchLag(workCtx) })
 	n.tasks.Go(func() { sys.Supervise(workCtx, n.otherSites, n.dialer.Monitor) })
 	n.tasks.Go(func() { n.linkSockets.Run(workCtx) })

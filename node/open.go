@@ -179,7 +179,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	n.alerts = n.newAlerts()
 	n.failover = n.newFailover()
 	n.queues = n.newQueues()
-	n.ledger = n.newLedger()
+	n.logAdmin = n.newLogAdmin()
 	n.groups = n.newGroups()
 	n.delayed = n.newDelayed()
 	n.buckets = n.newBuckets()

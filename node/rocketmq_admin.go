@@ -21,11 +21,11 @@ func (r rocketMQAdmin) Disk() admin.Disk                      { return r.n.disk.
 func (r rocketMQAdmin) Parts(log geo.LogName) []geo.CommitLog { return r.n.catalog.Parts(log) }
 
 func (r rocketMQAdmin) Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*entry.Entry, error] {
-	return r.n.ledger.Service.Newest(ctx, q)
+	return r.n.logAdmin.Newest(ctx, q)
 }
 
 func (r rocketMQAdmin) OffsetAt(ctx context.Context, id geo.CommitLog, at time.Time) (geo.Offset, error) {
-	log, err := r.n.ledger.Service.Find(ctx, id.Stream())
+	log, err := r.n.logAdmin.Find(ctx, id.Stream())
 	if err != nil {
 		return 0, err
 	}

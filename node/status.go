@@ -56,7 +56,7 @@ func (s statusNode) findings() (all []admin.Problem) {
 		}
 	}
 	add(admin.ProblemLog, n.placement.Problems())
-	add(admin.ProblemLog, n.purgeApplier().Problems(n.formerOrigins))
+	add(admin.ProblemLog, n.logAdmin.PurgeProblems(n.formerOrigins))
 	add(admin.ProblemRegion, n.shared.Role.Problems())
 	add(admin.ProblemRegion, n.placement.MemberProblems())
 	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))

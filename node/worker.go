@@ -174,7 +174,7 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
-	wg.Go(func() { w.node.purgeApplier().Work(ctx, w.Log) })
+	wg.Go(func() { w.node.logAdmin.ApplyPurges(ctx, w.Log) })
 	wg.Go(func() {
 		w.copy.AwaitBlocks(ctx)
 		w.node.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })

@@ -23,12 +23,9 @@ import (
 // messagePageTimeout limits the scan for one page of messages.
 const messagePageTimeout = time.Second
 
-// MessageService browses, publishes and drops single messages.
-type MessageService struct{ Ledger }
-
 // Messages implements api.MessageService.
-func (s MessageService) Messages(ctx context.Context, q api.MessageQuery) (api.MessagePage, error) {
-	log, err := s.Find(ctx, q.Stream)
+func (svc *Service) Messages(ctx context.Context, q api.MessageQuery) (api.MessagePage, error) {
+	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
 		return api.MessagePage{}, err
 	}
@@ -128,15 +125,15 @@ func preview(e *entry.Entry) api.Message {
 }
 
 // PublishMessage implements api.MessageService.
-func (s MessageService) PublishMessage(ctx context.Context, op api.PublishRequest, report api.Report) (api.Outcome, error) {
-	configured := s.Configured.Logs()
+func (svc *Service) PublishMessage(ctx context.Context, op api.PublishRequest, report api.Report) (api.Outcome, error) {
+	configured := svc.Configured.Logs()
 	at := slices.IndexFunc(configured, func(log configs.Log) bool {
-		return slices.Contains(log.Regions, s.Config.Region) && geo.Topics(log.Topics).Matches(op.Subject)
+		return slices.Contains(log.Regions, svc.Config.Region) && geo.Topics(log.Topics).Matches(op.Subject)
 	})
 	if at < 0 {
-		return api.Outcome{}, fmt.Errorf("%w: no log in %s stores the subject %s; see geomq log ls", api.ErrRefused, s.Config.Region, op.Subject)
+		return api.Outcome{}, fmt.Errorf("%w: no log in %s stores the subject %s; see geomq log ls", api.ErrRefused, svc.Config.Region, op.Subject)
 	}
-	log, err := s.writable(s.Queues.QueueFor(configured[at].Name, op.Subject).Stream())
+	log, err := svc.writable(svc.Queues.QueueFor(configured[at].Name, op.Subject).Stream())
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -144,9 +141,9 @@ func (s MessageService) PublishMessage(ctx context.Context, op api.PublishReques
 	for name, value := range op.Headers {
 		headers[name] = []string{value}
 	}
-	outcome := api.Outcome{Entries: 1, Text: fmt.Sprintf("a message of %d bytes would be published to %s in %s", len(op.Body), op.Subject, s.Config.Region)}
+	outcome := api.Outcome{Entries: 1, Text: fmt.Sprintf("a message of %d bytes would be published to %s in %s", len(op.Body), op.Subject, svc.Config.Region)}
 	err = lifecycle.NewSteps(report, op.DryRun).Do(ctx, "publish", 1, "", func(ctx context.Context, _ func(uint64)) error {
-		ack, err := s.Publish(ctx, log, op.Subject, entry.Block(headers), []byte(op.Body))
+		ack, err := svc.Publish(ctx, log, op.Subject, entry.Block(headers), []byte(op.Body))
 		outcome.Text = fmt.Sprintf("published to %s as %s/%d, with the id %s", op.Subject, ack.Stream, ack.Seq, headers[entry.MessageID][0])
 		if ack.Duplicate {
 			outcome.Entries = 0
@@ -158,11 +155,11 @@ func (s MessageService) PublishMessage(ctx context.Context, op api.PublishReques
 }
 
 // DropDead implements api.DeadLetterDropper.
-func (s MessageService) DropDead(ctx context.Context, op api.DropDeadRequest, report api.Report) (api.Outcome, error) {
+func (svc *Service) DropDead(ctx context.Context, op api.DropDeadRequest, report api.Report) (api.Outcome, error) {
 	id, _ := geo.ParseCommitLog(op.Log) // the request is valid
 	log, isDeadLetters := id.Log.CutDeadLetter()
 	letters := geo.Topic(fmt.Sprintf("%s%s.%s.>", geo.DeadLetterPrefix, log, op.Name))
-	e, err := s.Entry(ctx, op.Log, op.Offset)
+	e, err := svc.Entry(ctx, op.Log, op.Offset)
 	otherEntry := err == nil && (!isDeadLetters || !letters.Matches(e.Subject)) // not a dead letter of this group
 	if errors.Is(err, api.ErrNotFound) || otherEntry {
 		err = fmt.Errorf("%w: group %s has no dead letter at %s/%d; see geomq group dead-letters ls %[2]s", api.ErrNotFound, op.Name, op.Log, op.Offset)
@@ -170,7 +167,7 @@ func (s MessageService) DropDead(ctx context.Context, op api.DropDeadRequest, re
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	return s.Delete(ctx, api.DeleteRequest{
+	return svc.Delete(ctx, api.DeleteRequest{
 		Log: op.Log, Offsets: geo.RangesOf([]geo.Offset{op.Offset}), Reason: "dead letter dropped", DryRun: op.DryRun,
 	}, report)
 }

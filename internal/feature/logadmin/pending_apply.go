@@ -28,17 +28,14 @@ const (
 // quiet reports no steps.
 var quiet = lifecycle.NewSteps(func(api.Step) {}, false)
 
-// PurgeApplier applies pending purges to this node's copies.
-type PurgeApplier struct{ *Service }
-
-// Work applies the pending purges of a log that this node leads, until ctx is cancelled.
-func (a PurgeApplier) Work(ctx context.Context, log *logs.Log) {
+// ApplyPurges applies the pending purges of a log that this node leads, until ctx is cancelled.
+func (svc *Service) ApplyPurges(ctx context.Context, log *logs.Log) {
 	if log.ID.Compacted() {
 		return
 	}
-	c := newPurgedCopy(a.Service, log)
+	c := newPurgedCopy(svc, log)
 	for delay := minPurgeInterval; ctx.Err() == nil; delay = min(2*delay, maxPurgeInterval) {
-		changed := a.Pending.changed.Receive()
+		changed := svc.Pending.changed.Receive()
 		more, err := c.apply(ctx)
 		log.Task("apply purges").Report(ctx, err)
 		var due <-chan time.Time
@@ -55,13 +52,13 @@ func (a PurgeApplier) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-// CatchUp implements recovery.Purges. It reads the control logs of the other regions first. A purge that it misses, or
-// cannot complete, is left to Work.
-func (a PurgeApplier) CatchUp(ctx context.Context, log *logs.Log) error {
+// CatchUpOnPurges implements recovery.Purges. It reads the control logs of the other regions first. A purge that it misses, or
+// cannot complete, is left to ApplyPurges.
+func (svc *Service) CatchUpOnPurges(ctx context.Context, log *logs.Log) error {
 	syncing, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
-	a.Regions.SyncDecisions(syncing)
+	svc.Regions.SyncDecisions(syncing)
 	cancel()
-	_, err := newPurgedCopy(a.Service, log).apply(ctx)
+	_, err := newPurgedCopy(svc, log).apply(ctx)
 	if errors.Is(err, errIncomplete) {
 		return nil
 	}
@@ -69,27 +66,27 @@ func (a PurgeApplier) CatchUp(ctx context.Context, log *logs.Log) error {
 }
 
 // Purged reports whether the origin of a log has yet to apply deletions that this node knows.
-func (a PurgeApplier) Purged(ctx context.Context, id geo.CommitLog) bool {
-	if a.Pending.Awaited(id) {
+func (svc *Service) Purged(ctx context.Context, id geo.CommitLog) bool {
+	if svc.Pending.Awaited(id) {
 		return true
 	}
-	provisional, _ := a.Store.ProvisionalOf(ctx, id) // after an error, the origin reads the purge from a control log
+	provisional, _ := svc.Store.ProvisionalOf(ctx, id) // after an error, the origin reads the purge from a control log
 	return len(provisional) > 0
 }
 
-// Problems reports the reachable regions that have not applied a purge within purgeOverdue. The first region that has
+// PurgeProblems reports the reachable regions that have not applied a purge within purgeOverdue. The first region that has
 // applied it reports them.
-func (a PurgeApplier) Problems(former *FormerOrigins) (all []string) {
-	if a.Role.CheckLeader() != nil {
+func (svc *Service) PurgeProblems(former *FormerOrigins) (all []string) {
+	if svc.Role.CheckLeader() != nil {
 		return nil
 	}
-	for _, log := range a.Workers.Logs() {
-		for _, purge := range a.Pending.open(log.ID, ^uint64(0)) {
+	for _, log := range svc.Workers.Logs() {
+		for _, purge := range svc.Pending.open(log.ID, ^uint64(0)) {
 			if !log.Leads.Load() || time.Since(purge.At) < purgeOverdue {
 				continue
 			}
-			applied := func(region geo.Region) bool { return a.Pending.hasApplied(log.ID, purge.ID, region) }
-			regions := slices.Sorted(slices.Values(append(a.reachableHolders(log), log.Region)))
+			applied := func(region geo.Region) bool { return svc.Pending.hasApplied(log.ID, purge.ID, region) }
+			regions := slices.Sorted(slices.Values(append(svc.reachableHolders(log), log.Region)))
 			if first := slices.IndexFunc(regions, applied); regions[max(first, 0)] != log.Region {
 				continue
 			}

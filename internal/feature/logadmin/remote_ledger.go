@@ -22,9 +22,9 @@ type remoteLedger struct {
 }
 
 // ledgerOf returns the ledger of another node. The caller must close its client.
-func (l Ledger) ledgerOf(node string) (remoteLedger, error) {
-	client, err := l.Peers.Named(node)
-	return remoteLedger{client, l.Config.Region, node}, err
+func (svc *Service) ledgerOf(node string) (remoteLedger, error) {
+	client, err := svc.Peers.Named(node)
+	return remoteLedger{client, svc.Config.Region, node}, err
 }
 
 // Show reads one record.

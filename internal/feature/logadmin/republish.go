@@ -22,22 +22,22 @@ const publishTimeout = 5 * time.Second
 
 // Republish implements api.Operator. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
-func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
-	owner := l.Role.LedgerOwner()
+func (svc *Service) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
+	owner := svc.Role.LedgerOwner()
 	remote := owner != "" && op.Node != "" && op.Node != owner
 	switch {
 	case len(op.Elsewhere) == 0:
-		if err := l.Role.CheckLeader(); err != nil {
+		if err := svc.Role.CheckLeader(); err != nil {
 			return api.Outcome{}, err
 		}
 	case remote:
-		return api.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", api.ErrElsewhere, l.Config.Node, op.Node)
+		return api.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", api.ErrElsewhere, svc.Config.Node, op.Node)
 	default:
-		return l.markRemote(ctx, op, lifecycle.NewSteps(report, op.DryRun))
+		return svc.markRemote(ctx, op, lifecycle.NewSteps(report, op.DryRun))
 	}
-	var from ledgerStore = l.Store.Records.Ledger
+	var from ledgerStore = svc.Store.Records.Ledger
 	if remote {
-		other, err := l.ledgerOf(op.Node)
+		other, err := svc.ledgerOf(op.Node)
 		if err != nil {
 			return api.Outcome{}, err
 		}
@@ -48,14 +48,14 @@ func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report a
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	resent, err := l.findResent(ctx, from, ids)
+	resent, err := svc.findResent(ctx, from, ids)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	s, n := lifecycle.NewSteps(report, op.DryRun), len(ids)-len(resent)
-	outcome := api.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
+	outcome := api.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), svc.Config.Region)}
 	if s.Dry {
-		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), l.Config.Region)
+		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), svc.Config.Region)
 	}
 	if len(resent) > 0 {
 		outcome.Text += fmt.Sprintf("; %d are already in the log, because their producers resent them", len(resent))
@@ -67,7 +67,7 @@ func (l Ledger) Republish(ctx context.Context, op api.RepublishRequest, report a
 			if known {
 				err = from.MarkRepublished(ctx, id, again.As, again.At)
 			} else {
-				again, err = l.republish(ctx, from, id)
+				again, err = svc.republish(ctx, from, id)
 			}
 			switch {
 			case errors.Is(err, api.ErrRefused): // continue with the others
@@ -120,16 +120,16 @@ func pending(ctx context.Context, from ledgerStore, op api.RepublishRequest) ([]
 	return ids, err
 }
 
-func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (api.Republished, error) {
+func (svc *Service) republish(ctx context.Context, from ledgerStore, id string) (api.Republished, error) {
 	record, err := from.Show(ctx, id)
 	if err != nil {
 		return api.Republished{}, err
 	}
-	log, err := l.writable(l.Queues.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
+	log, err := svc.writable(svc.Queues.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
 	if err != nil {
 		return api.Republished{}, err
 	}
-	again, err := l.PublishAgain(ctx, log, &record)
+	again, err := svc.PublishAgain(ctx, log, &record)
 	if err != nil {
 		return again, err
 	}
@@ -137,12 +137,12 @@ func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (api
 }
 
 // writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
-func (l Ledger) writable(stream string) (*logs.Log, error) {
-	log, err := l.OriginLog(stream)
-	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, api.ErrElsewhere) {
+func (svc *Service) writable(stream string) (*logs.Log, error) {
+	log, err := svc.OriginLog(stream)
+	if svc.Config.Broker.Brokers <= 1 || !errors.Is(err, api.ErrElsewhere) {
 		return log, err
 	}
-	for _, log := range l.Workers.Logs() {
+	for _, log := range svc.Workers.Logs() {
 		if log.ID.Stream() == stream {
 			return log, nil
 		}
@@ -151,24 +151,24 @@ func (l Ledger) writable(stream string) (*logs.Log, error) {
 }
 
 // PublishAgain publishes a record byte for byte, so that the broker deduplicates it by key.
-func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (api.Republished, error) {
+func (svc *Service) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (api.Republished, error) {
 	again := api.Republished{ID: record.ID, At: time.Now()}
 	subject := string(record.Entry.Subject)
 	if !slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
 		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", api.ErrRefused, log.ID, subject)
 	}
 	header := republishedHeader(record, true)
-	if int64(len(header)+len(record.Entry.Body)) > l.MaxEntry() {
+	if int64(len(header)+len(record.Entry.Body)) > svc.MaxEntry() {
 		header = republishedHeader(record, false)
 	}
-	ack, err := l.Publish(ctx, log, subject, header, record.Entry.Body)
+	ack, err := svc.Publish(ctx, log, subject, header, record.Entry.Body)
 	if err == nil {
-		log, err = l.writable(ack.Stream) // a message without a key goes to any queue
+		log, err = svc.writable(ack.Stream) // a message without a key goes to any queue
 	}
 	if err != nil {
 		return again, err
 	}
-	held, err := l.Store.Lookup(ctx, log.ID)
+	held, err := svc.Store.Lookup(ctx, log.ID)
 	if err != nil {
 		return again, err
 	}
@@ -190,10 +190,10 @@ type Ack struct {
 }
 
 // Publish publishes to an origin log as a client would, and preserves the header block byte for byte.
-func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
+func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	cfg := l.Broker.Plain("geomq republish")
+	cfg := svc.Broker.Plain("geomq republish")
 	cfg.AnySubject = true
 	conn, err := wire.Dial(ctx, cfg)
 	if err != nil {
@@ -202,7 +202,7 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 	defer conn.Close()
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
-		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", api.ErrNotReady, log.ID, l.Workers.Problem(log.ID))
+		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", api.ErrNotReady, log.ID, svc.Workers.Problem(log.ID))
 	}
 	if errors.Is(err, wire.ErrSubject) || errors.Is(err, wire.ErrMaxPayload) {
 		return ack, fmt.Errorf("%w: %w", api.ErrRefused, err)
@@ -237,12 +237,12 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 }
 
 // markRemote marks entries that another region has republished.
-func (l Ledger) markRemote(ctx context.Context, op api.RepublishRequest, s lifecycle.Steps) (api.Outcome, error) {
+func (svc *Service) markRemote(ctx context.Context, op api.RepublishRequest, s lifecycle.Steps) (api.Outcome, error) {
 	n := uint64(len(op.Elsewhere))
 	outcome := api.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
 	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {
 		for i, again := range op.Elsewhere {
-			err := l.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
+			err := svc.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
 			if errors.Is(err, ledger.ErrUnknown) {
 				return fmt.Errorf("%w: %w", api.ErrNotFound, err)
 			}

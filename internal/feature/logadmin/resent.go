@@ -17,7 +17,7 @@ const maxResendScan = 100_000
 // findResent returns, by ledger ID, the entries that producers resent with the same Nats-Msg-Id, as they do when a
 // master fails before replying. The broker deduplicates only within its window. Entries of other regions' logs are not
 // searched.
-func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) (map[string]api.Republished, error) {
+func (svc *Service) findResent(ctx context.Context, from ledgerStore, ids []string) (map[string]api.Republished, error) {
 	type logEpoch struct {
 		log   geo.LogName
 		epoch uint64
@@ -28,7 +28,7 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 		if err != nil {
 			return nil, err
 		}
-		if r.Log.Origin != l.Config.Region || len(entry.Value(r.Entry.Header, entry.MessageID)) == 0 {
+		if r.Log.Origin != svc.Config.Region || len(entry.Value(r.Entry.Header, entry.MessageID)) == 0 {
 			continue
 		}
 		of := logEpoch{r.Log.Log, r.Epoch}
@@ -39,11 +39,11 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 	}
 	found := map[string]api.Republished{}
 	for of, keys := range lost {
-		for _, log := range l.Workers.Logs() {
+		for _, log := range svc.Workers.Logs() {
 			if !log.IsOwn() || log.ID.Log != of.log {
 				continue
 			}
-			if err := l.seek(ctx, log.ID, of.epoch, keys, found); err != nil {
+			if err := svc.seek(ctx, log.ID, of.epoch, keys, found); err != nil {
 				return nil, fmt.Errorf("search %s for resent messages: %w", log.ID, err)
 			}
 		}
@@ -52,8 +52,8 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 }
 
 // seek searches a log for keys after the end of an epoch.
-func (l Ledger) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys map[string]string, found map[string]api.Republished) error {
-	held, err := l.Store.Lookup(ctx, log)
+func (svc *Service) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys map[string]string, found map[string]api.Republished) error {
+	held, err := svc.Store.Lookup(ctx, log)
 	if err != nil {
 		return err
 	}

@@ -17,19 +17,19 @@ const (
 	maxRetentionInterval = 10 * time.Minute
 )
 
-// RunRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
-func (l Ledger) RunRetention(ctx context.Context) {
+// RunLedgerRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
+func (svc *Service) RunLedgerRetention(ctx context.Context) {
 	for interval := minRetentionInterval; sys.Sleep(ctx, interval); {
 		interval = maxRetentionInterval
-		for _, log := range l.Configured.All() {
+		for _, log := range svc.Configured.All() {
 			if age := log.Retention.MaxAge; age > 0 {
 				interval = min(interval, max(age/10, minRetentionInterval))
 			}
 		}
-		forgotten, err := l.Store.Records.Ledger.Forget(ctx, l.expired)
+		forgotten, err := svc.Store.Records.Ledger.Forget(ctx, svc.expired)
 		if forgotten > 0 {
-			l.Store.Records.Counts.Changed.Store(true)
-			l.Log.Info("removed expired entries from the ledger", "entries", forgotten)
+			svc.Store.Records.Counts.Changed.Store(true)
+			svc.Log.Info("removed expired entries from the ledger", "entries", forgotten)
 		}
 		sys.Task{Name: "remove expired entries from the ledger"}.Report(ctx, err)
 		if err != nil {
@@ -38,8 +38,8 @@ func (l Ledger) RunRetention(ctx context.Context) {
 	}
 }
 
-func (l Ledger) expired(r *ledger.Record) bool {
-	return slices.ContainsFunc(l.Configured.All(), func(log configs.Log) bool {
+func (svc *Service) expired(r *ledger.Record) bool {
+	return slices.ContainsFunc(svc.Configured.All(), func(log configs.Log) bool {
 		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
 	})
 }

@@ -14,19 +14,16 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// RetiredOperations implements api.Retirer.
-type RetiredOperations struct{ *RetiredLogs }
-
 // RetireLog implements api.Retirer. The retirement is stored with the log's streams, where any node that opens them
 // finds it, until the log is removed from the configuration.
-func (o RetiredOperations) RetireLog(ctx context.Context, op api.RetireRequest, report api.Report) (api.Outcome, error) {
+func (r *RetiredLogs) RetireLog(ctx context.Context, op api.RetireRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, op.DryRun)
-	if err := o.checkTarget(op.Node); err != nil {
+	if err := r.checkTarget(op.Node); err != nil {
 		return api.Outcome{}, err
 	}
-	own := o.Workers.Writable(op.Log)
+	own := r.Workers.Writable(op.Log)
 	if len(own) == 0 {
-		return o.retireUnconfigured(ctx, op, s)
+		return r.retireUnconfigured(ctx, op, s)
 	}
 	why, name := lifecycle.WithReason("retired by an operator on "+time.Now().UTC().Format(time.DateOnly), op.Reason), "close "+string(op.Log)+" to producers"
 	if op.Undo {
@@ -42,21 +39,21 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op api.RetireRequest, 
 		return nil
 	})
 	if err == nil && op.Node == "" {
-		err = o.forward(ctx, s, func(node string) api.Operation { op.Node = node; return op })
+		err = r.forward(ctx, s, func(node string) api.Operation { op.Node = node; return op })
 	}
 	if err != nil || op.Undo || op.Node != "" {
 		return api.Outcome{Text: fmt.Sprintf("%s accepts messages in %s again", op.Log, op.Region)}, err
 	}
 	for _, log := range own {
-		if err := o.awaitReplicas(ctx, log, s); err != nil {
+		if err := r.awaitReplicas(ctx, log, s); err != nil {
 			return api.Outcome{}, err
 		}
 	}
-	o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogRetire, Region: op.Region, Log: op.Log})
+	r.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogRetire, Region: op.Region, Log: op.Log})
 	if op.DryRun {
 		return api.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and remain readable", op.Log, op.Region)}, nil
 	}
-	queues, err := o.Service.WrittenQueues(ctx, op.Log)
+	queues, err := r.Service.WrittenQueues(ctx, op.Log)
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -72,8 +69,8 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op api.RetireRequest, 
 
 // retireUnconfigured retires a log that is no longer configured. It already rejects producers, so what remains is to
 // check that other regions have its entries.
-func (o RetiredOperations) retireUnconfigured(ctx context.Context, op api.RetireRequest, s lifecycle.Steps) (api.Outcome, error) {
-	held, err := o.Broker.CommitLogs(ctx)
+func (r *RetiredLogs) retireUnconfigured(ctx context.Context, op api.RetireRequest, s lifecycle.Steps) (api.Outcome, error) {
+	held, err := r.Broker.CommitLogs(ctx)
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -82,19 +79,19 @@ func (o RetiredOperations) retireUnconfigured(ctx context.Context, op api.Retire
 	found := false
 	for i := range held {
 		id := held[i].ID
-		if id.Log != op.Log || id.Origin != o.Region {
+		if id.Log != op.Log || id.Origin != r.Region {
 			continue
 		}
-		if named, err := o.configuredOnPeers(ctx, id); err != nil || named {
-			return out, cmp.Or(err, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrElsewhere, o.Region, id))
+		if named, err := r.configuredOnPeers(ctx, id); err != nil || named {
+			return out, cmp.Or(err, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrElsewhere, r.Region, id))
 		}
-		log := o.Node.Retired(id)
-		err := s.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return o.reconcile(ctx, log, &held[i]) })
+		log := r.Node.Retired(id)
+		err := s.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return r.reconcile(ctx, log, &held[i]) })
 		if err != nil {
 			return out, err
 		}
 		found = true
-		unreplicated += o.soleEntries(ctx, &held[i])
+		unreplicated += r.soleEntries(ctx, &held[i])
 	}
 	switch {
 	case !found:
@@ -129,14 +126,14 @@ func Retire(ctx context.Context, log *logs.Log, why string) error {
 }
 
 // awaitReplicas waits until the other reachable regions have all entries of a retired queue.
-func (o RetiredOperations) awaitReplicas(ctx context.Context, log *logs.Log, s lifecycle.Steps) error {
+func (r *RetiredLogs) awaitReplicas(ctx context.Context, log *logs.Log, s lifecycle.Steps) error {
 	name := "finish replicating " + log.ID.Stream()
-	others, without := o.replicaRegions(ctx, log)
+	others, without := r.replicaRegions(ctx, log)
 	if len(others) == 0 {
 		if len(without) == 0 {
 			return nil
 		}
-		return s.Do(ctx, name, 0, fmt.Sprintf("its entries stay only in %s: the configurations of %s have no log %s", o.Region, geo.Names(without), log.ID.Log),
+		return s.Do(ctx, name, 0, fmt.Sprintf("its entries stay only in %s: the configurations of %s have no log %s", r.Region, geo.Names(without), log.ID.Log),
 			func(context.Context, func(uint64)) error { return nil })
 	}
 	look := func() (end, least geo.Offset, note string, err error) {
@@ -179,12 +176,12 @@ func (o RetiredOperations) awaitReplicas(ctx context.Context, log *logs.Log, s l
 
 // replicaRegions splits the other regions into those that replicate the queue and those that do not have it configured.
 // Unreachable regions count as replicating.
-func (o RetiredOperations) replicaRegions(ctx context.Context, log *logs.Log) (others, without []geo.Region) {
+func (r *RetiredLogs) replicaRegions(ctx context.Context, log *logs.Log) (others, without []geo.Region) {
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
 	for _, region := range log.OtherRegions() {
-		peers := o.Peers.Of(region)
-		if named, err := o.namedAt(ctx, peers, log.ID); err == nil && !named && len(peers) > 0 {
+		peers := r.Peers.Of(region)
+		if named, err := r.namedAt(ctx, peers, log.ID); err == nil && !named && len(peers) > 0 {
 			without = append(without, region)
 		} else {
 			others = append(others, region)
@@ -194,22 +191,22 @@ func (o RetiredOperations) replicaRegions(ctx context.Context, log *logs.Log) (o
 }
 
 // checkTarget rejects an operation for another node. Without a node name the master executes it and forwards it.
-func (o RetiredOperations) checkTarget(node string) error {
+func (r *RetiredLogs) checkTarget(node string) error {
 	if node == "" {
-		return o.Role.CheckLeader()
+		return r.Role.CheckLeader()
 	}
-	if node != o.Config.Node {
-		return fmt.Errorf("%w: this is node %s, not %s", api.ErrElsewhere, o.Config.Node, node)
+	if node != r.Config.Node {
+		return fmt.Errorf("%w: this is node %s, not %s", api.ErrElsewhere, r.Config.Node, node)
 	}
 	return nil
 }
 
 // forward repeats an operation on the other nodes of a region that elects its master.
-func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op func(node string) api.Operation) error {
-	for _, name := range logs.Siblings(o.Config) {
+func (r *RetiredLogs) forward(ctx context.Context, s lifecycle.Steps, op func(node string) api.Operation) error {
+	for _, name := range logs.Siblings(r.Config) {
 		node := string(name)
 		err := s.Do(ctx, "repeat on "+node, 0, "", func(ctx context.Context, _ func(uint64)) error {
-			client, err := o.Peers.Named(node)
+			client, err := r.Peers.Named(node)
 			if err != nil {
 				return fmt.Errorf("%w: node %s is unreachable: start it, and repeat the command", api.ErrNotReady, node)
 			}

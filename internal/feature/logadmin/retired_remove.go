@@ -15,23 +15,23 @@ import (
 )
 
 // RemoveLog implements api.Retirer.
-func (o RetiredOperations) RemoveLog(ctx context.Context, req api.RemoveLogRequest, report api.Report) (api.Outcome, error) {
+func (r *RetiredLogs) RemoveLog(ctx context.Context, req api.RemoveLogRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, req.DryRun)
-	if err := o.checkTarget(req.Node); err != nil {
+	if err := r.checkTarget(req.Node); err != nil {
 		return api.Outcome{}, err
 	}
-	held, err := o.removable(ctx, req.Log)
+	held, err := r.removable(ctx, req.Log)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	alone := uint64(0)
 	for i := range held {
-		alone += o.soleEntries(ctx, &held[i])
+		alone += r.soleEntries(ctx, &held[i])
 	}
 	if alone > 0 && !req.LastCopy {
 		return api.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", api.ErrRefused, alone, req.Log)
 	}
-	if err := o.describeRemoval(ctx, s, req); err != nil {
+	if err := r.describeRemoval(ctx, s, req); err != nil {
 		return api.Outcome{}, err
 	}
 	var out api.Outcome
@@ -40,7 +40,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req api.RemoveLogReque
 		h := &held[i]
 		names = append(names, h.ID.Stream())
 		out.Entries += h.Extent.Entries
-		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return o.remove(ctx, h.ID) })
+		err := s.Do(ctx, "remove "+h.ID.Stream(), h.Extent.Entries, "", func(ctx context.Context, _ func(uint64)) error { return r.remove(ctx, h.ID) })
 		if err != nil {
 			return api.Outcome{}, err
 		}
@@ -49,38 +49,38 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req api.RemoveLogReque
 		out.Text = fmt.Sprintf("%s would no longer store %s", req.Region, strings.Join(names, ", "))
 	} else {
 		out.Text = fmt.Sprintf("%s no longer stores %s", req.Region, strings.Join(names, ", "))
-		o.Events.Record(control.Record{
-			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, req.Log, o.Region),
-			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, req.Log, geo.Entries(out.Entries), lifecycle.Because(req.Reason)),
+		r.Events.Record(control.Record{
+			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, req.Log, r.Region),
+			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", r.Region, req.Log, geo.Entries(out.Entries), lifecycle.Because(req.Reason)),
 		})
 	}
 	if req.Node == "" {
-		err = o.forward(ctx, s, func(node string) api.Operation { req.Node = node; return req })
+		err = r.forward(ctx, s, func(node string) api.Operation { req.Node = node; return req })
 	}
 	return out, err
 }
 
 // remove deletes a stream. A replica without an origin is retired first, or it would be fetched again.
-func (o RetiredOperations) remove(ctx context.Context, id geo.CommitLog) error {
-	if o.Former.Includes(id) {
-		if o.Role.CheckLeader() == nil {
-			o.Events.Record(keptRecord(id, false))
+func (r *RetiredLogs) remove(ctx context.Context, id geo.CommitLog) error {
+	if r.Former.Includes(id) {
+		if r.Role.CheckLeader() == nil {
+			r.Events.Record(keptRecord(id, false))
 		}
-		if err := lifecycle.Until(ctx, func() bool { return o.Retired(id) && o.Workers.Find(id) == nil }); err != nil {
+		if err := lifecycle.Until(ctx, func() bool { return r.Retired(id) && r.Workers.Find(id) == nil }); err != nil {
 			return err
 		}
 	}
-	if err := o.Node.Remove(ctx, id); err != nil {
+	if err := r.Node.Remove(ctx, id); err != nil {
 		return err
 	}
-	if kept, _ := o.Former.announced(id); kept && o.Role.CheckLeader() == nil {
-		o.Events.Record(keptRecord(id, false))
+	if kept, _ := r.Former.announced(id); kept && r.Role.CheckLeader() == nil {
+		r.Events.Record(keptRecord(id, false))
 	}
-	return o.Service.Store.Records.Provisional.Drop(ctx, id)
+	return r.Service.Store.Records.Provisional.Drop(ctx, id)
 }
 
-func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req api.RemoveLogRequest) error {
-	held, err := o.Broker.CommitLogs(ctx)
+func (r *RetiredLogs) describeRemoval(ctx context.Context, s lifecycle.Steps, req api.RemoveLogRequest) error {
+	held, err := r.Broker.CommitLogs(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,13 +90,13 @@ func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Step
 			op.Stored = append(op.Stored, h.ID.Log)
 		}
 	}
-	o.Features.Describe(ctx, s, op)
+	r.Features.Describe(ctx, s, op)
 	return nil
 }
 
 // removable returns the streams of a log and its order, or the named stream, that this region is not configured to hold.
-func (o RetiredOperations) removable(ctx context.Context, log string) (all []broker.Held, err error) {
-	held, err := o.Broker.CommitLogs(ctx)
+func (r *RetiredLogs) removable(ctx context.Context, log string) (all []broker.Held, err error) {
+	held, err := r.Broker.CommitLogs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -106,20 +106,20 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 		if string(owner) != log && h.ID.Stream() != log {
 			continue
 		}
-		if !o.Retired(h.ID) {
-			l := o.Workers.Find(h.ID)
+		if !r.Retired(h.ID) {
+			l := r.Workers.Find(h.ID)
 			denied := l != nil && l.Denied()
-			if denied || o.Former.Includes(h.ID) {
+			if denied || r.Former.Includes(h.ID) {
 				all = append(all, h)
 			} else {
 				kept = h.ID.Stream()
 			}
 			continue
 		}
-		if named, err := o.configuredOnPeers(ctx, h.ID); err != nil {
+		if named, err := r.configuredOnPeers(ctx, h.ID); err != nil {
 			return nil, err
 		} else if named {
-			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrRefused, o.Region, h.ID)
+			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", api.ErrRefused, r.Region, h.ID)
 		}
 		all = append(all, h)
 	}
@@ -127,18 +127,18 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 	case len(all) > 0:
 		return all, nil
 	case kept != "":
-		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", api.ErrRefused, o.Region, kept)
+		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", api.ErrRefused, r.Region, kept)
 	}
-	return nil, fmt.Errorf("%w: region %s has no data of %s", api.ErrNotFound, o.Region, log)
+	return nil, fmt.Errorf("%w: region %s has no data of %s", api.ErrNotFound, r.Region, log)
 }
 
 // soleEntries returns the number of a log's entries that no other reachable region has.
-func (o RetiredOperations) soleEntries(ctx context.Context, held *broker.Held) uint64 {
+func (r *RetiredLogs) soleEntries(ctx context.Context, held *broker.Held) uint64 {
 	if held.ID.Origin == logs.ViewRegion || held.ID.Log.Internal() {
 		return 0
 	}
-	others := slices.DeleteFunc(slices.Clone(o.Settings.Current().Regions), func(r geo.Region) bool { return r == o.Region })
-	replies, _ := o.Node.Retired(held.ID).QueryAll(ctx, others)
+	others := slices.DeleteFunc(slices.Clone(r.Settings.Current().Regions), func(region geo.Region) bool { return region == r.Region })
+	replies, _ := r.Node.Retired(held.ID).QueryAll(ctx, others)
 	last := held.Extent.First - 1
 	for _, there := range replies {
 		if there.Exists {

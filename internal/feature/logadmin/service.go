@@ -51,11 +51,8 @@ type Queues interface {
 	QueueFor(log geo.LogName, subject string) geo.CommitLog
 }
 
-// Service executes operations on log entries.
+// Service executes operations on log entries, and on the ledger, which stores acknowledged entries that are no longer in any log.
 type Service struct{ Deps }
 
 // New returns a Service.
 func New(deps Deps) *Service { return &Service{deps} }
-
-// Ledger executes operations on the ledger, which stores acknowledged entries that are no longer in any log.
-type Ledger struct{ *Service }

@@ -47,7 +47,7 @@ type Limits interface {
 
 // Purges applies the deletions that other regions have made while the origin of a log was unavailable.
 type Purges interface {
-	CatchUp(context.Context, *logs.Log) error
+	CatchUpOnPurges(context.Context, *logs.Log) error
 }
 
 // Regions gives other regions time to report that this region was declared down.

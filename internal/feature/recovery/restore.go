@@ -207,7 +207,7 @@ func (rec *recovery) admit(ctx context.Context) error {
 	}
 	if len(rec.purged) > 0 {
 		rec.showStep("applies the deletions that were made while it was unavailable")
-		if err := l.manager.Purges.CatchUp(ctx, l.Log); err != nil {
+		if err := l.manager.Purges.CatchUpOnPurges(ctx, l.Log); err != nil {
 			return err
 		}
 	}
