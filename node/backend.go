@@ -13,13 +13,9 @@ import (
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/export"
-	"geomq/internal/feature/failover"
 	"geomq/internal/feature/groups"
 	"geomq/internal/feature/ha/placement"
-	"geomq/internal/feature/kv"
 	"geomq/internal/feature/logadmin"
-	"geomq/internal/feature/migrate"
-	"geomq/internal/feature/queues"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/rocketmq"
 	"geomq/internal/feature/status"
@@ -39,7 +35,7 @@ type backend struct {
 	admin.Promoter
 	admin.Drainer
 	admin.BrokerRemover
-	failover.Operations
+	regionOperations
 	admin.BacklogCounter
 	*logadmin.Service
 	replication.LagLimits
@@ -51,24 +47,34 @@ type backend struct {
 	admin.MemberLister
 }
 
+// regionOperations is the part of admin.Operator that changes regions.
+type regionOperations interface {
+	AddRegion(context.Context, admin.AddRegionRequest, admin.Report) (admin.Outcome, error)
+	DrainRegion(context.Context, admin.DrainRegionRequest, admin.Report) (admin.Outcome, error)
+	RemoveRegion(context.Context, admin.RemoveRegionRequest, admin.Report) (admin.Outcome, error)
+	RebuildRegion(context.Context, admin.RebuildRegionRequest, admin.Report) (admin.Outcome, error)
+	Failover(context.Context, admin.FailoverRequest, admin.Report) (admin.Outcome, error)
+	Failback(context.Context, admin.FailbackRequest, admin.Report) (admin.Outcome, error)
+}
+
 func newBackend(n *Node) backend {
 	return backend{
 		Collector:           n.status,
 		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
 		groupOperations:     groupNode{n}.adopter(),
-		BucketService:       kv.Operations{Manager: n.buckets},
-		DelayedService:      delayed.Operations{Scheduler: n.delayed},
-		QueueOperator:       queues.Operations{Manager: n.queues},
-		ReplicaOperator:     replicaOperations{replication.Operations{Manager: n.replicas}, n},
+		BucketService:       n.buckets,
+		DelayedService:      n.delayed,
+		QueueOperator:       n.queues,
+		ReplicaOperator:     replicaOperations{n.replicas, n},
 		Retirer:             n.retired,
 		Promoter:            n.shared.Role,
 		Drainer:             n.balancer,
 		BrokerRemover:       &placement.Remover{Shared: &n.shared, Drainer: n.balancer},
-		Operations:          failover.Operations{Commands: n.failover.Commands()},
+		regionOperations:    n.failover,
 		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
 		Service:             n.logAdmin,
 		LagLimits:           replication.LagLimits{Manager: n.replicas, Confirmations: n.confirmations},
-		Migrator:            migrate.Operations{Migrator: n.migration},
+		Migrator:            n.migration,
 		BackupSource:        export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.positions.Snapshot},
 		ConnectivityChecker: connectivityChecker{n},
 		tracer:              tracer{n},

@@ -7,14 +7,10 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/feature/confirmations"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/groups"
-	"geomq/internal/feature/groups/deadletters"
-	"geomq/internal/feature/kv"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/settings"
-	"geomq/internal/feature/view"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -23,15 +19,15 @@ import (
 func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
 		groups.Lifecycle{Coordinator: n.groups},
-		deadletters.Lifecycle{Store: n.groups.Dead},
+		n.groups.Dead,
 		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers},
 		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers, Transactions: true},
-		kv.Lifecycle{Manager: n.buckets},
-		view.Lifecycle{Manager: n.views},
+		n.buckets,
+		n.views,
 		n.clientStreams,
 		settings.Lifecycle{Users: n.users},
 		logadmin.Lifecycle{},
-		confirmations.Lifecycle{Service: n.confirmations},
+		n.confirmations,
 	}}
 	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
 }

@@ -11,34 +11,31 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Lifecycle implements lifecycle.Feature for the logs with the option confirm.
-type Lifecycle struct{ *Service }
-
 // Name implements lifecycle.Feature.
-func (Lifecycle) Name() string { return "confirm" }
+func (s *Service) Name() string { return "confirm" }
 
 // HandOver implements lifecycle.Feature. A drained region keeps its links, and so keeps confirming.
-func (Lifecycle) HandOver(context.Context) error { return nil }
+func (s *Service) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature. Links report their positions again when they reconnect.
-func (Lifecycle) Recovery(*logs.Log) string { return "" }
+func (s *Service) Recovery(*logs.Log) string { return "" }
 
 // Assess implements lifecycle.Feature.
-func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	for _, log := range l.Settings.Current().Logs {
+func (s *Service) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+	for _, log := range s.Settings.Current().Logs {
 		held := op.Kind == lifecycle.RegionAdd || slices.Contains(log.Regions, op.Region)
 		affected := log.Confirm.Enabled() && held && (op.Log == "" || op.Log == log.Name)
 		if !affected {
 			continue
 		}
-		if c := l.assess(op, &log); c.Text != "" {
+		if c := s.assess(op, &log); c.Text != "" {
 			all = append(all, c)
 		}
 	}
 	return all, nil
 }
 
-func (l Lifecycle) assess(op lifecycle.Operation, log *configs.Log) lifecycle.Consequence {
+func (s *Service) assess(op lifecycle.Operation, log *configs.Log) lifecycle.Consequence {
 	switch op.Kind {
 	case lifecycle.RegionAdd:
 		return lifecycle.Noticef("if %s holds %s, other regions confirm its messages from now on, and it confirms theirs once it has caught up", op.Region, log.Name)
@@ -47,11 +44,11 @@ func (l Lifecycle) assess(op lifecycle.Operation, log *configs.Log) lifecycle.Co
 	case lifecycle.RegionRebuild:
 		return lifecycle.Noticef("%s confirms no messages of %s until it has caught up; meanwhile, %s", op.Region, log.Name, effectOfLosingOne(log))
 	case lifecycle.LinkPause:
-		return lifecycle.Noticef("%s confirms no messages of %s from %s during the pause; %s", l.region, log.Name, op.Region, effectOfLosingOne(log))
+		return lifecycle.Noticef("%s confirms no messages of %s from %s during the pause; %s", s.region, log.Name, op.Region, effectOfLosingOne(log))
 	case lifecycle.LinkLimit:
-		return lifecycle.Noticef("whenever %s needs more than the limit, %s confirms its messages from %s late; %s", log.Name, l.region, op.Region, effectOfLosingOne(log))
+		return lifecycle.Noticef("whenever %s needs more than the limit, %s confirms its messages from %s late; %s", log.Name, s.region, op.Region, effectOfLosingOne(log))
 	case lifecycle.RegionRemove:
-		return assessRemoval(op.Region, op.Region != l.region, log)
+		return assessRemoval(op.Region, op.Region != s.region, log)
 	case lifecycle.Unconfigure:
 		return assessRemoval(op.Region, false, log)
 	}

@@ -17,9 +17,6 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Operations implements api.DelayedService.
-type Operations struct{ *Scheduler }
-
 // lateAfter is the lateness from which a problem is reported.
 const lateAfter = 30 * time.Second
 
@@ -77,12 +74,12 @@ func (w *logWorker) problem() string {
 }
 
 // Later implements api.DelayedService.
-func (o Operations) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
+func (s *Scheduler) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
 	if stream, _, listOne := strings.Cut(name, "/"); listOne {
-		return o.listOne(ctx, stream, name)
+		return s.listOne(ctx, stream, name)
 	}
 	found := false
-	for _, log := range o.Workers.Logs() {
+	for _, log := range s.Workers.Logs() {
 		target, holdsPending := log.Config.Awaited()
 		if !holdsPending || !log.IsOwn() {
 			continue
@@ -94,7 +91,7 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list api
 			continue
 		}
 		found = true
-		w := o.loadedWorker(ctx, log.ID.Log)
+		w := s.loadedWorker(ctx, log.ID.Log)
 		if w == nil {
 			list.Missing = append(list.Missing, log.ID.Stream())
 			continue
@@ -106,7 +103,7 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list api
 		}
 	}
 	if !found {
-		return list, o.notFound(name)
+		return list, s.notFound(name)
 	}
 	slices.SortStableFunc(list.Messages, func(a, b api.DelayedMessage) int { return a.Due.Compare(b.Due) })
 	list.Messages = list.Messages[:min(limit, len(list.Messages))]
@@ -247,17 +244,17 @@ func (w *logWorker) show(ctx context.Context, m machine.Waiting) (api.DelayedMes
 }
 
 // DropLater implements api.DelayedService.
-func (o Operations) DropLater(ctx context.Context, op api.DropDelayedRequest, report api.Report) (api.Outcome, error) {
+func (s *Scheduler) DropLater(ctx context.Context, op api.DropDelayedRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
-	if log, _ := o.Configured.Named(id.Log); log.Later > 0 {
+	if log, _ := s.Configured.Named(id.Log); log.Later > 0 {
 		return api.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq delayed ls prints", api.ErrBadRequest, id.Log)
 	}
-	w := o.of(id.Log)
+	w := s.of(id.Log)
 	if w == nil {
-		return api.Outcome{}, o.notFound(op.Log)
+		return api.Outcome{}, s.notFound(op.Log)
 	}
 	position := machine.Position{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {

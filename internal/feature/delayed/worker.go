@@ -100,7 +100,7 @@ func (w *logWorker) upkeep(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, upkeepInterval)
 		if w.awaitLoaded(attempt) {
-			w.Task("remove expired delayed messages").Report(ctx, (&retention{w}).trim(attempt))
+			w.Task("remove expired delayed messages").Report(ctx, w.trimExpired(attempt))
 		}
 		cancel()
 	}

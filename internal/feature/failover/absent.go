@@ -21,55 +21,52 @@ import (
 
 const absentReason = "regions were not restored into this copy"
 
-// copyTakeover takes over for the regions that are absent from a copy.
-type copyTakeover struct{ ctrl *Controller }
-
-// run takes over the work of absent regions until ctx is cancelled. It returns at once unless the node is a copy.
-func (t copyTakeover) run(ctx context.Context) {
+// takeOverAbsent takes over the work of absent regions until ctx is cancelled. It returns at once unless the node is a copy.
+func (c *Controller) takeOverAbsent(ctx context.Context) {
 	task := sys.Task{Name: "take over the regions that were not restored into this copy"}
 	defer task.Report(ctx, nil)
 	for sys.Tick(ctx, observeInterval) {
 		// The file is read each time, because restoring another region into the copy changes it.
-		text, err := os.ReadFile(filepath.Join(t.ctrl.Config.Data, saved.AbsentVoters))
+		text, err := os.ReadFile(filepath.Join(c.Config.Data, saved.AbsentVoters))
 		if errors.Is(err, fs.ErrNotExist) {
 			return
 		}
 		if err == nil {
-			err = t.takeOverFrom(ctx, t.unreachable(strings.Fields(string(text))))
+			err = c.takeOverFrom(ctx, c.unreachableVoters(strings.Fields(string(text))))
 		}
 		task.Report(ctx, err)
 	}
 }
 
-// unreachable returns the voters among names that do not respond. An absent region may have been started by other means.
-func (t copyTakeover) unreachable(names []string) (voters []geo.Region) {
-	t.ctrl.evaluator.query(func(m *states.Machine) { voters = slices.Concat(m.Unseen(), m.Silent()) })
+// unreachableVoters returns the voters among names that do not respond. An absent region may have been started by other means.
+func (c *Controller) unreachableVoters(names []string) (voters []geo.Region) {
+	c.evaluator.query(func(m *states.Machine) { voters = slices.Concat(m.Unseen(), m.Silent()) })
 	return slices.DeleteFunc(voters, func(v geo.Region) bool { return !slices.Contains(names, string(v)) })
 }
 
 // takeOverFrom moves the work that absent regions are responsible for to this region. That includes its own work, if the
 // backup was made while it was drained or down.
-func (t copyTakeover) takeOverFrom(ctx context.Context, absent []geo.Region) error {
-	if t.ctrl.checkVoter(ctx) != nil {
+func (c *Controller) takeOverFrom(ctx context.Context, absent []geo.Region) error {
+	if c.checkVoter(ctx) != nil {
 		return nil // the control log is not open yet
 	}
-	override, err := overrule(len(t.ctrl.sites()), absent, true, absentReason)
+	override, err := overrule(len(c.sites()), absent, true, absentReason)
 	if err != nil {
 		return err
 	}
-	self := t.ctrl.Config.Region
-	for _, region := range t.ctrl.regions() {
-		before := t.ctrl.Decisions.Of(region)
+	self := c.Config.Region
+	for _, region := range c.regions() {
+		before := c.Decisions.Of(region)
 		next := states.Decision{Region: region, State: states.Down, StandIn: self, Stopped: override != nil, Reason: "it was not restored into this copy"}
 		switch {
 		case !slices.Contains(absent, before.StandIn):
 			continue
 		case region == self:
 			next = states.Decision{Region: self, State: states.Up, StandIn: self, Reason: "its failover region was not restored into this copy"}
-		case !slices.Contains(absent, region) || t.ctrl.Decisions.Of(self).StandIn != self:
+		case !slices.Contains(absent, region) || c.Decisions.Of(self).StandIn != self:
 			continue // another restored region is responsible
 		}
-		_, err := t.ctrl.Commands().propose(ctx, region, override, func(now states.Decision) (states.Decision, error) {
+		_, err := c.propose(ctx, region, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, errSuperseded
 			}

@@ -15,32 +15,32 @@ import (
 )
 
 // AddRegion implements api.Operator.
-func (cmds *Commands) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
-	ctrl := cmds.ctrl
-	if err := cmds.may(ctx); err != nil {
+func (c *Controller) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
+	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := cmds.awaitAdditions(ctx); err != nil {
+	if err := c.awaitAdditions(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	current := ctrl.Registry.Of(req.Region)
-	c := &change{Commands: cmds, steps: lifecycle.NewSteps(report, req.DryRun), membership: states.Membership{
+	current := c.Registry.Of(req.Region)
+	addition := &change{ctrl: c, steps: lifecycle.NewSteps(report, req.DryRun), membership: states.Membership{
 		Region: req.Region, Number: current.Number + 1, Spared: req.Spared, Reason: req.Reason,
 	}}
-	if slices.Contains(ctrl.Registry.Parties(), req.Region) {
-		c.membership = current
+	if slices.Contains(c.Registry.Parties(), req.Region) {
+		addition.membership = current
 		if current.Number == 0 {
 			return api.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", api.ErrRefused, req.Region)
 		}
-	} else if err := c.mayAdd(ctx); err != nil {
+	} else if err := addition.mayAdd(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := c.run(ctx); err != nil {
+	if err := addition.run(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is part of the deployment and receives %s. Check its progress with: geomq link ls", req.Region, c.logs())
+	c.Features.Describe(ctx, addition.steps, lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
+	text := fmt.Sprintf("%s is part of the deployment and receives %s. Check its progress with: geomq link ls", req.Region, addition.logs())
 	if req.DryRun {
-		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, c.logs())
+		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, addition.logs())
 	}
 	return api.Outcome{Text: text}, nil
 }

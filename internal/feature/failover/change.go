@@ -15,7 +15,7 @@ import (
 
 // change is an operation that adds or removes a region.
 type change struct {
-	*Commands
+	ctrl       *Controller
 	steps      lifecycle.Steps
 	membership states.Membership
 	without    []geo.Region // regions that need not have all entries of the removed one
@@ -103,14 +103,13 @@ func reachableVoters(voters, silent []geo.Region) (reachable []geo.Region, major
 }
 
 // awaitAdditions waits until this node runs with the regions that another node has just added.
-func (cmds *Commands) awaitAdditions(ctx context.Context) error {
-	ctrl := cmds.ctrl
-	if ctrl.removed() != "" {
+func (c *Controller) awaitAdditions(ctx context.Context) error {
+	if c.removed() != "" {
 		return nil // it applies no changes
 	}
 	return lifecycle.Until(ctx, func() bool {
-		running := ctrl.sites()
-		return !slices.ContainsFunc(ctrl.Registry.Parties(), func(r geo.Region) bool { return !slices.Contains(running, r) })
+		running := c.sites()
+		return !slices.ContainsFunc(c.Registry.Parties(), func(r geo.Region) bool { return !slices.Contains(running, r) })
 	})
 }
 

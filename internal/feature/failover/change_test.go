@@ -57,15 +57,15 @@ func TestRemovalWaitsForTheVoter(t *testing.T) {
 
 // The region may be down or excluded, so that no other node has checked its name.
 func TestUnknownRegionErrorListsRegions(t *testing.T) {
-	o := (&Controller{Deps: Deps{
+	ctrl := &Controller{Deps: Deps{
 		Shared:   &service.Shared{},
 		Settings: fixedSettings{&configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}},
-	}}).Commands()
-	err := o.check("us-east", "us-eest")
+	}}
+	err := ctrl.checkRegions("us-east", "us-eest")
 	if !errors.Is(err, api.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
 		t.Errorf("%v", err)
 	}
-	if err := o.check("us-east", "eu-west"); err != nil {
+	if err := ctrl.checkRegions("us-east", "eu-west"); err != nil {
 		t.Errorf("%v", err)
 	}
 }

@@ -23,41 +23,41 @@ const voteTimeout = 15 * time.Second
 // errSuperseded reports that another decision was made during an operation.
 var errSuperseded = errors.New("another decision was made in the meantime")
 
-// Commands implements the region operations of api.Operator.
-type Commands struct{ ctrl *Controller }
-
 // RebuildRegion implements api.Operator.
-func (cmds *Commands) RebuildRegion(ctx context.Context, req api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
-	r := &rebuild{cmds, lifecycle.NewSteps(report, req.DryRun), req}
+func (c *Controller) RebuildRegion(ctx context.Context, req api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
+	r := &rebuild{c, lifecycle.NewSteps(report, req.DryRun), req}
+	if req.SetAside && !c.Restart.Requested() {
+		return r.setAside(ctx)
+	}
 	return r.run(ctx)
 }
 
 // propose runs a vote on an operator's decision about a region. It is withdrawn after voteTimeout.
-func (cmds *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
+func (c *Controller) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", api.ErrNotReady, voteTimeout))
 	defer cancel()
-	return cmds.ctrl.decider(region).want(ctx, &intent{decide: decide, override: by})
+	return c.decider(region).want(ctx, &intent{decide: decide, override: by})
 }
 
-// may returns an error if this node cannot propose decisions, for example because its region was removed.
-func (cmds *Commands) may(ctx context.Context) error {
-	if why := cmds.ctrl.removed(); why != "" {
+// checkMayPropose returns an error if this node cannot propose decisions, for example because its region was removed.
+func (c *Controller) checkMayPropose(ctx context.Context) error {
+	if why := c.removed(); why != "" {
 		return fmt.Errorf("%w: %s", api.ErrRefused, why)
 	}
-	if own := cmds.ctrl.Decisions.Of(cmds.ctrl.Config.Region); own.Impairment != "" {
+	if own := c.Decisions.Of(c.Config.Region); own.Impairment != "" {
 		next := "move its work to another region with geomq failover --from " + string(own.Region)
 		if own.State.Away() {
 			next = fmt.Sprintf("its work has already moved to %s", own.StandIn)
 		}
 		return fmt.Errorf("%w: %s cannot carry out this operation until it is repaired (%s); %s", api.ErrRefused, own.Region, own.Impairment, next)
 	}
-	return cmds.ctrl.checkVoter(ctx)
+	return c.checkVoter(ctx)
 }
 
-// check rejects regions that are not part of the deployment.
-func (cmds *Commands) check(named ...geo.Region) error {
+// checkRegions rejects regions that are not part of the deployment.
+func (c *Controller) checkRegions(named ...geo.Region) error {
 	for _, region := range named {
-		if all := cmds.ctrl.regions(); !slices.Contains(all, region) {
+		if all := c.regions(); !slices.Contains(all, region) {
 			return api.NoRegion(region, all)
 		}
 	}
@@ -65,25 +65,25 @@ func (cmds *Commands) check(named ...geo.Region) error {
 }
 
 // awaitReachability waits until it is known whether these regions are reachable, which a starting node cannot tell yet.
-func (cmds *Commands) awaitReachability(ctx context.Context, report api.Report, of ...geo.Region) error {
+func (c *Controller) awaitReachability(ctx context.Context, report api.Report, of ...geo.Region) error {
 	unsure := func() (some []geo.Region) {
-		cmds.ctrl.evaluator.query(func(m *states.Machine) { some = m.Unseen() })
+		c.evaluator.query(func(m *states.Machine) { some = m.Unseen() })
 		return slices.DeleteFunc(some, func(v geo.Region) bool { return !slices.Contains(of, v) })
 	}
 	first := unsure()
 	if len(first) == 0 {
 		return nil
 	}
-	note := "no heartbeat yet since node " + cmds.ctrl.Config.Node + " started"
+	note := "no heartbeat yet since node " + c.Config.Node + " started"
 	return lifecycle.NewSteps(report, false).Do(ctx, "check whether "+geo.Names(first)+" is reachable", 0, note, func(ctx context.Context, _ func(uint64)) error {
 		return lifecycle.Until(ctx, func() bool { return len(unsure()) == 0 })
 	})
 }
 
-// written returns the region's logs that producers write, on any of its brokers.
-func (cmds *Commands) written() (all []*logs.Log) {
-	for _, log := range cmds.ctrl.Workers.Logs() {
-		if log.IsOrigin() && !log.ID.Log.Internal() && !cmds.ctrl.Workers.Former(log) {
+// writtenLogs returns the region's logs that producers write, on any of its brokers.
+func (c *Controller) writtenLogs() (all []*logs.Log) {
+	for _, log := range c.Workers.Logs() {
+		if log.IsOrigin() && !log.ID.Log.Internal() && !c.Workers.Former(log) {
 			all = append(all, log)
 		}
 	}
@@ -106,9 +106,9 @@ func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
 
 // checkReplicated returns an error if the region's disks hold entries that no other region has. A drain ensures that
 // for the tails of its own logs.
-func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region) error {
-	region := cmds.ctrl.Config.Region
-	sums, err := cmds.ctrl.Records.Ledger.Summary(ctx)
+func (c *Controller) checkReplicated(ctx context.Context, without []geo.Region) error {
+	region := c.Config.Region
+	sums, err := c.Records.Ledger.Summary(ctx)
 	if err != nil && !errors.Is(err, ledger.ErrRecord) { // a corrupt record cannot be republished
 		return fmt.Errorf("%w: could not read the ledger of %s: %w; see geomq status, and try again", api.ErrNotReady, region, err)
 	}
@@ -117,12 +117,12 @@ func (cmds *Commands) checkReplicated(ctx context.Context, without []geo.Region)
 			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, sum.Log, sum.Log, region)
 		}
 	}
-	return cmds.checkLogs(ctx, without)
+	return c.checkLogs(ctx, without)
 }
 
 // checkLogs is the part of checkReplicated that compares the region's copies with those of the other regions.
-func (cmds *Commands) checkLogs(ctx context.Context, without []geo.Region) error {
-	for _, log := range cmds.ctrl.Workers.Logs() {
+func (c *Controller) checkLogs(ctx context.Context, without []geo.Region) error {
+	for _, log := range c.Workers.Logs() {
 		_, extent, err := lifecycle.Lookup(ctx, log)
 		if err != nil {
 			return fmt.Errorf("%w: could not check that other regions have all entries of %s: %w; try again, or see docs/operating.md, replacing a disk", api.ErrNotReady, log.ID, err)

@@ -32,11 +32,11 @@ func TestAcceptsWrites(t *testing.T) {
 		log("OPENING", true, logs.State{}),
 		log("AWAY", false, logs.State{Open: true, DownBroker: "us-east-2"}),
 	}
-	o := (&Controller{Deps: Deps{
+	ctrl := &Controller{Deps: Deps{
 		Shared:  &service.Shared{},
 		Workers: fakeWorkers{logs: all, former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }},
-	}}).Commands()
-	written := o.written()
+	}}
+	written := ctrl.writtenLogs()
 	if len(written) != 4 {
 		t.Errorf("producers write %d logs", len(written))
 	}
@@ -61,11 +61,11 @@ func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmds := (&Controller{Deps: Deps{
+	ctrl := &Controller{Deps: Deps{
 		Shared:  &service.Shared{Config: &configs.Config{Region: "us-east"}, Records: records},
 		Workers: fakeWorkers{logs: []*logs.Log{log}},
-	}}).Commands()
-	if err := cmds.checkReplicated(t.Context(), nil); err != nil {
+	}}
+	if err := ctrl.checkReplicated(t.Context(), nil); err != nil {
 		t.Errorf("without a copy: %v", err)
 	}
 
@@ -74,7 +74,7 @@ func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 	}
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := cmds.checkLogs(cancelled, nil); !errors.Is(err, api.ErrNotReady) {
+	if err := ctrl.checkLogs(cancelled, nil); !errors.Is(err, api.ErrNotReady) {
 		t.Errorf("after a failed lookup: got %v, want %v", err, api.ErrNotReady)
 	}
 
@@ -83,7 +83,7 @@ func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 	if err := records.Ledger.Put(t.Context(), orphan); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmds.checkReplicated(t.Context(), nil); !errors.Is(err, api.ErrRefused) {
+	if err := ctrl.checkReplicated(t.Context(), nil); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("with an entry in the ledger: got %v, want %v", err, api.ErrRefused)
 	}
 }

@@ -131,9 +131,6 @@ func (c *Controller) decider(region geo.Region) *decider {
 	return c.deciders[region]
 }
 
-// Commands returns the admin operations on regions.
-func (c *Controller) Commands() *Commands { return &Commands{c} }
-
 // Run evaluates regions, votes, and applies membership changes until ctx is cancelled.
 func (c *Controller) Run(ctx context.Context) {
 	c.evaluator.setFault(c.health.fault())
@@ -144,7 +141,7 @@ func (c *Controller) Run(ctx context.Context) {
 	group.Go(func() { sys.Supervise(ctx, c.otherSites, c.heartbeat) })
 	group.Go(func() { c.vote(ctx) })
 	group.Go(func() { c.followMembership(ctx) })
-	group.Go(func() { copyTakeover{c}.run(ctx) })
+	group.Go(func() { c.takeOverAbsent(ctx) })
 	group.Go(func() {
 		for ; ctx.Err() == nil; sys.Tick(ctx, observeInterval) {
 			c.observe()

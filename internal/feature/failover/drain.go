@@ -19,15 +19,19 @@ import (
 )
 
 // DrainRegion implements api.Operator.
-func (cmds *Commands) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
-	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
-	return d.execute(ctx)
+func (c *Controller) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
+	d := &drain{ctrl: c, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
+	out, err := d.execute(ctx)
+	if err == nil {
+		c.Features.Describe(ctx, d.steps, lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
+	}
+	return out, err
 }
 
 // execute checks and runs the drain, and describes its outcome.
 func (d *drain) execute(ctx context.Context) (api.Outcome, error) {
 	req := d.req
-	if err := d.may(ctx); err != nil {
+	if err := d.ctrl.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	if !req.DryRun {
@@ -57,7 +61,7 @@ func (d *drain) execute(ctx context.Context) (api.Outcome, error) {
 
 // drain is one operation that hands over the local region's work.
 type drain struct {
-	*Commands
+	ctrl  *Controller
 	req   api.DrainRegionRequest
 	steps lifecycle.Steps
 	// discardsDisks is set for a removal or a rebuild, in which only the operator may decide to skip a region.
@@ -73,7 +77,7 @@ type drain struct {
 // check verifies that there is a failover region, and that all regions that must catch up are reachable.
 func (d *drain) check() error {
 	ctrl, region := d.ctrl, d.req.Region
-	if err := d.Commands.check(d.req.Without...); err != nil {
+	if err := ctrl.checkRegions(d.req.Without...); err != nil {
 		return err
 	}
 	now := ctrl.Decisions.Of(region)
@@ -120,7 +124,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 		ctrl.evaluator.setDrained(true)
 	}
 	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients go to other regions", func(ctx context.Context, _ func(uint64)) error {
-		closing, err = d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
+		closing, err = d.ctrl.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
@@ -146,7 +150,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 		return err
 	}
 	return d.steps.Do(ctx, "hand over to "+string(d.to), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		_, err := d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
+		_, err := d.ctrl.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if err := d.checkCurrent(closing); err != nil {
 				return now, err
 			}
@@ -179,7 +183,7 @@ func (d *drain) awaitDrained(ctx context.Context, closing states.Decision) error
 
 // closed reports whether all logs of the region reject producers, and all accepted messages are stored.
 func (d *drain) closed(ctx context.Context) bool {
-	return !slices.ContainsFunc(d.written(), func(log *logs.Log) bool {
+	return !slices.ContainsFunc(d.ctrl.writtenLogs(), func(log *logs.Log) bool {
 		taking, err := acceptsWrites(ctx, log)
 		if err != nil || taking || log.Leads.Load() || log.State().DownBroker != "" {
 			return err != nil || taking

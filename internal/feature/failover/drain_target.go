@@ -75,7 +75,7 @@ func (d *drain) checkTargets() error {
 	}
 	hasFailed := func(r geo.Region) bool { return slices.Contains(d.failed, r) }
 	isUsable := func(r geo.Region) bool { return d.whyUnusable(r) == "" }
-	for _, log := range d.written() {
+	for _, log := range d.ctrl.writtenLogs() {
 		if slices.ContainsFunc(log.Regions(), hasFailed) && !slices.ContainsFunc(d.awaited(log), isUsable) {
 			return fmt.Errorf("%w: %s failed during the drain, and no other region can take over %s", api.ErrRefused, geo.Names(d.failed), log.ID)
 		}

@@ -16,26 +16,25 @@ import (
 )
 
 // Failover implements api.Operator.
-func (cmds *Commands) Failover(ctx context.Context, req api.FailoverRequest, report api.Report) (api.Outcome, error) {
-	ctrl := cmds.ctrl
-	if err := cmds.may(ctx); err != nil {
+func (c *Controller) Failover(ctx context.Context, req api.FailoverRequest, report api.Report) (api.Outcome, error) {
+	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := cmds.check(req.From); err != nil {
+	if err := c.checkRegions(req.From); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := cmds.awaitReachability(ctx, report, req.From); err != nil {
+	if err := c.awaitReachability(ctx, report, req.From); err != nil {
 		return api.Outcome{}, err
 	}
-	before := ctrl.Decisions.Of(req.From)
-	override, err := cmds.mayTakeOver(before, req)
+	before := c.Decisions.Of(req.From)
+	override, err := c.mayTakeOver(before, req)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	var decided states.Decision
 	err = s.Do(ctx, "fail over from "+string(req.From)+" to "+string(req.To), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		decided, err = cmds.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
+		decided, err = c.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
@@ -55,18 +54,17 @@ func (cmds *Commands) Failover(ctx context.Context, req api.FailoverRequest, rep
 
 // mayTakeOver returns an error if the failover is not allowed, and the override for voters that the operator has
 // declared stopped.
-func (cmds *Commands) mayTakeOver(now states.Decision, req api.FailoverRequest) (*vote.Override, error) {
-	ctrl := cmds.ctrl
+func (c *Controller) mayTakeOver(now states.Decision, req api.FailoverRequest) (*vote.Override, error) {
 	var silent []geo.Region
 	var serves bool
-	ctrl.evaluator.query(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(req.To) })
+	c.evaluator.query(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(req.To) })
 	switch {
 	case now.StandIn == req.To && (now.Forced || !req.Force):
 		return nil, fmt.Errorf("%w: %s", api.ErrRefused, now)
 	case now.StandIn == req.From && !slices.Contains(silent, req.From) && !req.Force:
 		return nil, fmt.Errorf("%w: %s is reachable, so it need not be declared down: geomq region drain %s hands its work over without loss; if it cannot, add --force", api.ErrRefused, req.From, req.From)
 	case !serves:
-		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", api.ErrRefused, req.To, ctrl.Decisions.Of(req.To))
+		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", api.ErrRefused, req.To, c.Decisions.Of(req.To))
 	}
 	answers := !slices.Contains(silent, req.From)
 	if req.Force && answers {
@@ -74,7 +72,7 @@ func (cmds *Commands) mayTakeOver(now states.Decision, req api.FailoverRequest) 
 	}
 	// The operator need not declare a region stopped that is known to be running: it learns of the decision.
 	running := len(silent) == 1 && silent[0] == req.From && (answers || now.Impairment != "")
-	return overrule(len(ctrl.sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
+	return overrule(len(c.sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
 }
 
 // overrule returns an operator's override for the unreachable voters if the others are no majority, or nil. Even with
@@ -94,20 +92,19 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 }
 
 // Failback implements api.Operator.
-func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, report api.Report) (api.Outcome, error) {
-	ctrl := cmds.ctrl
-	if err := cmds.may(ctx); err != nil {
+func (c *Controller) Failback(ctx context.Context, req api.FailbackRequest, report api.Report) (api.Outcome, error) {
+	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	before := ctrl.Decisions.Of(req.Region)
-	_, interrupted := ctrl.evaluator.interruptedDrain()
+	before := c.Decisions.Of(req.Region)
+	_, interrupted := c.evaluator.interruptedDrain()
 	if !before.State.Away() && !interrupted {
 		return api.Outcome{}, fmt.Errorf("%w: %s: there is nothing to fail back", api.ErrRefused, before)
 	}
 	var unfit string
 	var silent []geo.Region
-	ctrl.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
-	override, err := overrule(len(ctrl.sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
+	c.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
+	override, err := overrule(len(c.sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -116,7 +113,7 @@ func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, rep
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	err = s.Do(ctx, "fail back from "+string(before.StandIn), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		_, err := cmds.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
+		_, err := c.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
@@ -125,16 +122,16 @@ func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, rep
 		return err
 	})
 	if err == nil && !req.DryRun {
-		ctrl.evaluator.setDrained(false)
+		c.evaluator.setDrained(false)
 	}
 	if err == nil {
 		err = s.Do(ctx, "open the logs to producers", 0, "", func(ctx context.Context, _ func(uint64)) error {
-			all := cmds.written()
+			all := c.writtenLogs()
 			return lifecycle.Until(ctx, func() bool {
-				if ctrl.Gate.For(logs.GateDrained) != "" {
+				if c.Gate.For(logs.GateDrained) != "" {
 					return false // the gate has not seen the decision yet
 				}
-				return len(all) == 0 || ctrl.Gate.Why() != "" || slices.ContainsFunc(all, func(log *logs.Log) bool {
+				return len(all) == 0 || c.Gate.Why() != "" || slices.ContainsFunc(all, func(log *logs.Log) bool {
 					taking, err := acceptsWrites(ctx, log)
 					return err == nil && taking
 				})
@@ -143,7 +140,7 @@ func (cmds *Commands) Failback(ctx context.Context, req api.FailbackRequest, rep
 	}
 	// A drain does not reset the time for which a gateway has seen a broker healthy, but an outage or a restart does.
 	text := fmt.Sprintf("%s has failed back; gateways move its clients back now, or, if it was recently stopped or unreachable, once it has been healthy for their home_after (%s on this node)",
-		req.Region, ctrl.Settings.Current().Gateway.HomeAfter)
+		req.Region, c.Settings.Current().Gateway.HomeAfter)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would fail back from %s", req.Region, before.StandIn)
 	}

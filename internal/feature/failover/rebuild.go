@@ -17,7 +17,7 @@ import (
 
 // rebuild restores a region's logs from other regions.
 type rebuild struct {
-	*Commands
+	ctrl  *Controller
 	steps lifecycle.Steps
 	api.RebuildRegionRequest
 }
@@ -104,13 +104,13 @@ func (r *rebuild) refillProgress(ctx context.Context, log *logs.Log) (now refill
 }
 
 // setAside drains the region and restarts its node with an empty data directory.
-func (r *rebuild) setAside(ctx context.Context, o Operations) (api.Outcome, error) {
+func (r *rebuild) setAside(ctx context.Context) (api.Outcome, error) {
 	ctrl, region := r.ctrl, r.Region
 	if err := r.mayBeginEmpty(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	op := lifecycle.Operation{Kind: lifecycle.RegionRebuild, Region: region, AcceptLoss: r.AcceptLoss, Without: r.Without}
-	entries, err := o.vacate(ctx, r.steps, op, lifecycle.WithReason("its disks are set aside", r.Reason))
+	entries, err := ctrl.vacate(ctx, r.steps, op, lifecycle.WithReason("its disks are set aside", r.Reason))
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -140,5 +140,5 @@ func (r *rebuild) mayBeginEmpty(ctx context.Context) error {
 	if err := ctrl.Disk.CheckSecondCopy(); err != nil {
 		return err
 	}
-	return r.checkReplicated(ctx, r.Without)
+	return r.ctrl.checkReplicated(ctx, r.Without)
 }

@@ -16,40 +16,39 @@ import (
 )
 
 // RemoveRegion implements api.Operator.
-func (o Operations) RemoveRegion(ctx context.Context, req api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
-	ctrl := o.ctrl
-	may := o.may
-	if req.Region == ctrl.Config.Region {
-		may = ctrl.checkVoter // also to complete an interrupted removal
+func (c *Controller) RemoveRegion(ctx context.Context, req api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
+	may := c.checkMayPropose
+	if req.Region == c.Config.Region {
+		may = c.checkVoter // also to complete an interrupted removal
 	}
 	if err := may(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := o.awaitAdditions(ctx); err != nil {
+	if err := c.awaitAdditions(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	now := ctrl.Registry.Of(req.Region)
-	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, membership: states.Membership{
+	now := c.Registry.Of(req.Region)
+	removal := &change{ctrl: c, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, membership: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Gone: true, Reason: req.Reason,
 	}}
 	var entries uint64
 	var err error
 	switch {
 	case now.Gone: // complete an interrupted removal
-		c.membership = now
-	case !slices.Contains(ctrl.regions(), req.Region):
-		return api.Outcome{}, api.NoRegion(req.Region, ctrl.regions())
+		removal.membership = now
+	case !slices.Contains(c.regions(), req.Region):
+		return api.Outcome{}, api.NoRegion(req.Region, c.regions())
 	default:
-		err = o.awaitReachability(ctx, report, ctrl.sites()...)
+		err = c.awaitReachability(ctx, report, c.sites()...)
 		if err == nil {
-			err = c.keepsMajority()
+			err = removal.keepsMajority()
 		}
 		if err == nil {
-			entries, err = o.prepareRemoval(ctx, c, req)
+			entries, err = c.prepareRemoval(ctx, removal, req)
 		}
 	}
 	if err == nil {
-		err = c.run(ctx)
+		err = removal.run(ctx)
 	}
 	if err != nil {
 		return api.Outcome{}, err
@@ -62,32 +61,32 @@ func (o Operations) RemoveRegion(ctx context.Context, req api.RemoveRegionReques
 }
 
 // prepareRemoval returns once the deployment no longer depends on the region, except for accepted losses.
-func (o Operations) prepareRemoval(ctx context.Context, c *change, req api.RemoveRegionRequest) (entries uint64, err error) {
-	local := o.ctrl.Config.Region
+func (c *Controller) prepareRemoval(ctx context.Context, removal *change, req api.RemoveRegionRequest) (entries uint64, err error) {
+	local := c.Config.Region
 	op := lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: req.Region, AcceptLoss: req.AcceptLoss, Without: req.Without}
 	if req.Region == local {
-		if err := o.check(req.Without...); err != nil {
+		if err := c.checkRegions(req.Without...); err != nil {
 			return 0, err
 		}
-		if err := o.checkReplicated(ctx, req.Without); err != nil {
+		if err := c.checkReplicated(ctx, req.Without); err != nil {
 			return 0, err
 		}
-		return o.vacate(ctx, c.steps, op, lifecycle.WithReason("it is being removed", req.Reason))
+		return c.vacate(ctx, removal.steps, op, lifecycle.WithReason("it is being removed", req.Reason))
 	}
 	op.DisksLost = req.Lost
-	for _, log := range o.ctrl.Settings.Current().Logs {
+	for _, log := range c.Settings.Current().Logs {
 		if len(log.Regions) > 1 && slices.Contains(log.Regions, req.Region) && !slices.Contains(log.Regions, local) {
 			log.Regions = slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == req.Region })
 			op.Remote = append(op.Remote, log)
 		}
 	}
-	if err := c.prepareUnreachable(ctx, req); err != nil {
+	if err := removal.prepareUnreachable(ctx, req); err != nil {
 		return 0, err
 	}
-	if err := o.ctrl.Features.Approve(ctx, c.steps, op); err != nil {
+	if err := c.Features.Approve(ctx, removal.steps, op); err != nil {
 		return 0, err
 	}
-	if !slices.Contains(o.ctrl.Silent(), req.Region) {
+	if !slices.Contains(c.Silent(), req.Region) {
 		return 0, fmt.Errorf("%w: %s is reachable again: repeat the command, so that it is drained first", api.ErrRefused, req.Region)
 	}
 	return 0, nil
@@ -95,31 +94,30 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req api.Remov
 
 // vacate drains the local region before op discards its disks. Features are consulted before the drain, so that a
 // refusal changes nothing, and again after it, when producers can no longer add anything.
-func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
-	ctrl := o.ctrl
-	if err := o.ctrl.Features.Check(ctx, op); err != nil {
+func (c *Controller) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
+	if err := c.Features.Check(ctx, op); err != nil {
 		return 0, err
 	}
-	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
+	if !c.Drained() || c.Decisions.Of(op.Region).State != states.Drained {
 		req := api.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}
-		d := &drain{Commands: o.Commands, req: req, steps: s, discardsDisks: true}
+		d := &drain{ctrl: c, req: req, steps: s, discardsDisks: true}
 		out, err := d.execute(ctx)
 		if err != nil {
 			return 0, err
 		}
 		entries = out.Entries
 	}
-	drained := ctrl.Decisions.Of(op.Region)
-	err = o.ctrl.Features.Confirm(ctx, s, op)
+	drained := c.Decisions.Of(op.Region)
+	err = c.Features.Confirm(ctx, s, op)
 	if errors.Is(err, api.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
 		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
 	}
-	for _, log := range ctrl.Workers.Logs() {
+	for _, log := range c.Workers.Logs() {
 		if err == nil && log.ID == geo.ControlLog(op.Region) { // it has definitions, and a drain does not wait for it
-			err = equalize(ctx, s, log, slices.Concat(op.Without, ctrl.Config.Witnesses))
+			err = equalize(ctx, s, log, slices.Concat(op.Without, c.Config.Witnesses))
 		}
 	}
-	if now := ctrl.Decisions.Of(op.Region); err == nil && !s.Dry && (now.State != states.Drained || now.Term != drained.Term) {
+	if now := c.Decisions.Of(op.Region); err == nil && !s.Dry && (now.State != states.Drained || now.Term != drained.Term) {
 		err = fmt.Errorf("%w: %s; repeat the command", errSuperseded, now) // producers may have written again
 	}
 	return entries, err

@@ -10,28 +10,25 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Lifecycle implements lifecycle.Feature and lifecycle.Definer for buckets.
-type Lifecycle struct{ *Manager }
-
-var _ lifecycle.Definer = Lifecycle{}
+var _ lifecycle.Definer = (*Manager)(nil)
 
 // Name implements lifecycle.Feature.
-func (Lifecycle) Name() string { return "buckets" }
+func (mgr *Manager) Name() string { return "buckets" }
 
 // RecordKind implements lifecycle.Definer.
-func (Lifecycle) RecordKind() control.Kind { return control.BucketDefined }
+func (mgr *Manager) RecordKind() control.Kind { return control.BucketDefined }
 
 // Supersedes implements lifecycle.Definer.
-func (Lifecycle) Supersedes(a, b control.Record) bool {
+func (mgr *Manager) Supersedes(a, b control.Record) bool {
 	var next, last Definition
 	return json.Unmarshal([]byte(a.Payload), &next) == nil && json.Unmarshal([]byte(b.Payload), &last) == nil && next.replaces(last)
 }
 
 // HandOver implements lifecycle.Feature. Only an operator changes a bucket's home.
-func (Lifecycle) HandOver(context.Context) error { return nil }
+func (mgr *Manager) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature; see dropStale.
-func (Lifecycle) Recovery(log *logs.Log) string {
+func (mgr *Manager) Recovery(log *logs.Log) string {
 	bucket, _, is := log.ID.Log.Bucket()
 	if !is {
 		return ""
@@ -40,8 +37,8 @@ func (Lifecycle) Recovery(log *logs.Log) string {
 }
 
 // Assess implements lifecycle.Feature.
-func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	for _, d := range l.All() {
+func (mgr *Manager) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+	for _, d := range mgr.All() {
 		if d.Deleted || !op.Covers(d.Log()) {
 			continue
 		}
@@ -52,7 +49,7 @@ func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []life
 		case lifecycle.RegionDrain, lifecycle.RegionRebuild:
 			c.Text = fmt.Sprintf("bucket %s is read-only until %s is back", d.Bucket, d.Home)
 		case lifecycle.LinkPause:
-			c = lifecycle.Noticef("reads of bucket %s in %s return old values", d.Bucket, l.Config.Region)
+			c = lifecycle.Noticef("reads of bucket %s in %s return old values", d.Bucket, mgr.Config.Region)
 		default:
 			continue
 		}

@@ -37,34 +37,34 @@ type closed struct {
 }
 
 // MoveBucket implements api.BucketService.
-func (o Operations) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+func (mgr *Manager) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
+	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	d, err := o.lookup(op.Bucket)
+	d, err := mgr.lookup(op.Bucket)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	text := fmt.Sprintf("the home of bucket %s is %s", d.Bucket, op.Home)
 	if d.Home == op.Home { // an interrupted move may have left it closed
 		err := s.Do(ctx, "open the bucket in "+string(d.Home), 0, "already its home", func(ctx context.Context, _ func(uint64)) error {
-			return o.Node.Close(ctx, d.Log(), "")
+			return mgr.Node.Close(ctx, d.Log(), "")
 		})
 		if err == nil {
-			err = o.awaitAvailable(ctx, s, d)
+			err = mgr.awaitAvailable(ctx, s, d)
 		}
 		return api.Outcome{Text: text}, err
 	}
-	if err := o.movable(ctx, d, op); err != nil {
+	if err := mgr.movable(ctx, d, op); err != nil {
 		return api.Outcome{}, err
 	}
-	next, err := o.move(ctx, s, d, op)
+	next, err := mgr.move(ctx, s, d, op)
 	if err == nil {
-		err = o.record(ctx, s, next, text+" now"+lifecycle.Because(op.Reason))
+		err = mgr.record(ctx, s, next, text+" now"+lifecycle.Because(op.Reason))
 	}
 	if err == nil {
-		err = o.awaitAvailable(ctx, s, next)
+		err = mgr.awaitAvailable(ctx, s, next)
 	}
 	if op.DryRun {
 		text = fmt.Sprintf("the home of bucket %s would be %s", d.Bucket, op.Home)
@@ -75,8 +75,8 @@ func (o Operations) MoveBucket(ctx context.Context, op api.MoveBucketRequest, re
 	return api.Outcome{Text: text}, err
 }
 
-func (o Operations) lookup(bucket geo.Bucket) (Definition, error) {
-	d, known := o.Of(bucket)
+func (mgr *Manager) lookup(bucket geo.Bucket) (Definition, error) {
+	d, known := mgr.Of(bucket)
 	if !known || d.Deleted {
 		return d, fmt.Errorf("%w: there is no replicated bucket %s; see geomq bucket ls", api.ErrNotFound, bucket)
 	}
@@ -84,12 +84,12 @@ func (o Operations) lookup(bucket geo.Bucket) (Definition, error) {
 }
 
 // movable rejects a move that would lose data without the operator's consent.
-func (o Operations) movable(ctx context.Context, d Definition, op api.MoveBucketRequest) error {
-	if err := o.checkCreate(ctx, Definition{Bucket: d.Bucket, Home: op.Home}); err != nil {
+func (mgr *Manager) movable(ctx context.Context, d Definition, op api.MoveBucketRequest) error {
+	if err := mgr.checkCreate(ctx, Definition{Bucket: d.Bucket, Home: op.Home}); err != nil {
 		return err
 	}
-	unreachable := o.lost(d.Home)
-	switch log := o.Workers.Find(d.Log()); {
+	unreachable := mgr.lost(d.Home)
+	switch log := mgr.Workers.Find(d.Log()); {
 	case log == nil:
 		return fmt.Errorf("%w: %s has no replica of the bucket yet", api.ErrNotReady, op.Home)
 	case unreachable && !op.Lost:
@@ -101,13 +101,13 @@ func (o Operations) movable(ctx context.Context, d Definition, op api.MoveBucket
 }
 
 // move creates the bucket's next log, which is not yet writable.
-func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op api.MoveBucketRequest) (next Definition, err error) {
-	log, through := o.Workers.Find(d.Log()), geo.Offset(0)
+func (mgr *Manager) move(ctx context.Context, s lifecycle.Steps, d Definition, op api.MoveBucketRequest) (next Definition, err error) {
+	log, through := mgr.Workers.Find(d.Log()), geo.Offset(0)
 	if op.Lost {
-		through, err = o.longestCopy(ctx, d, log)
-	} else if err = o.blocked(d); err == nil {
+		through, err = mgr.longestCopy(ctx, d, log)
+	} else if err = mgr.blocked(d); err == nil {
 		err = s.Do(ctx, "close the bucket in "+string(d.Home), 0, "puts are rejected until it is reopened", func(ctx context.Context, _ func(uint64)) (err error) {
-			through, err = o.closeAt(ctx, d, op.Home)
+			through, err = mgr.closeAt(ctx, d, op.Home)
 			return err
 		})
 	}
@@ -120,7 +120,7 @@ func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, o
 			last := localEnd(ctx, log)
 			done(uint64(last))
 			if last < through {
-				blocked = o.blocked(d)
+				blocked = mgr.blocked(d)
 			}
 			return last >= through || blocked != nil
 		})
@@ -138,26 +138,26 @@ func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, o
 		if err != nil {
 			return err
 		}
-		next, err = o.copyInto(ctx, held, d, op)
+		next, err = mgr.copyInto(ctx, held, d, op)
 		return err
 	})
 	return next, err
 }
 
 // blocked returns an error if this region's copy of the bucket cannot catch up.
-func (o Operations) blocked(d Definition) error {
-	if why := o.Node.Blocked(d.Log()); why != "" {
-		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", api.ErrRefused, o.Config.Region, d.Bucket, why)
+func (mgr *Manager) blocked(d Definition) error {
+	if why := mgr.Node.Blocked(d.Log()); why != "" {
+		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", api.ErrRefused, mgr.Config.Region, d.Bucket, why)
 	}
 	return nil
 }
 
 // longestCopy returns where the most complete copy of a bucket with a lost home ends. A region that is not lost
 // itself has to answer, because it may have puts that no other region has.
-func (o Operations) longestCopy(ctx context.Context, d Definition, log *logs.Log) (last geo.Offset, err error) {
+func (mgr *Manager) longestCopy(ctx context.Context, d Definition, log *logs.Log) (last geo.Offset, err error) {
 	reply, unreachable := log.QueryAll(ctx, log.OtherRegions())
 	for region, err := range unreachable {
-		if region != d.Home && !o.lost(region) {
+		if region != d.Home && !mgr.lost(region) {
 			return 0, fmt.Errorf("%w: %s may have the most complete copy of bucket %s, and did not say where it ends: %w; try again", api.ErrNotReady, region, d.Bucket, err)
 		}
 	}
@@ -220,18 +220,18 @@ func (mgr *Manager) close(ctx context.Context, m *nats.Msg) []byte {
 }
 
 // copyInto creates the bucket's new log in this region. An incomplete log from an earlier attempt is replaced.
-func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op api.MoveBucketRequest) (Definition, error) {
+func (mgr *Manager) copyInto(ctx context.Context, from logs.Stored, d Definition, op api.MoveBucketRequest) (Definition, error) {
 	extent, err := from.Extent(ctx)
 	if err != nil {
 		return d, err
 	}
 	next := d.movedTo(op.Home, extent.Last)
-	if _, err := o.Broker.Lookup(ctx, next.Log()); err == nil {
-		if err := o.Node.Remove(ctx, next.Log(), extent.Last, ""); err != nil {
+	if _, err := mgr.Broker.Lookup(ctx, next.Log()); err == nil {
+		if err := mgr.Node.Remove(ctx, next.Log(), extent.Last, ""); err != nil {
 			return d, err
 		}
 	}
-	log, err := o.Node.Create(ctx, o.logOf(next), next.Log(), extent)
+	log, err := mgr.Node.Create(ctx, mgr.logOf(next), next.Log(), extent)
 	if err != nil {
 		return d, err
 	}
@@ -243,7 +243,7 @@ func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition
 	}
 	end := extent.Last
 	if op.Lost {
-		if end, err = skipAhead(ctx, log, extent, o.Workers.Find(d.Log())); err != nil {
+		if end, err = skipAhead(ctx, log, extent, mgr.Workers.Find(d.Log())); err != nil {
 			return d, err
 		}
 	}
@@ -251,7 +251,7 @@ func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition
 		err = log.Flush(ctx)
 	}
 	if err == nil {
-		err = o.Node.Settle(next.Log(), end)
+		err = mgr.Node.Settle(next.Log(), end)
 	}
 	return next, err
 }

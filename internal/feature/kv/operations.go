@@ -15,18 +15,15 @@ import (
 	"geomq/internal/service/lifecycle"
 )
 
-// Operations implements api.BucketService.
-type Operations struct{ *Manager }
-
-var _ api.BucketService = Operations{}
+var _ api.BucketService = (*Manager)(nil)
 
 // CreateBucket implements api.BucketService.
-func (o Operations) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+func (mgr *Manager) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
+	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	known, is := o.Of(op.Bucket)
+	known, is := mgr.Of(op.Bucket)
 	d := Definition{Bucket: op.Bucket, Number: known.Number + 1, Home: op.Home, History: op.History, Floor: known.Floor}
 	switch {
 	case is && !known.Deleted && (known.Home != op.Home || known.History != op.History):
@@ -34,22 +31,22 @@ func (o Operations) CreateBucket(ctx context.Context, op api.CreateBucketRequest
 	case is && !known.Deleted:
 		d = known // resume an interrupted operation
 	default:
-		if err := o.checkCreate(ctx, d); err != nil {
+		if err := mgr.checkCreate(ctx, d); err != nil {
 			return api.Outcome{}, err
 		}
-		if err := o.checkTeamBuckets(ctx, d.Bucket); err != nil {
+		if err := mgr.checkTeamBuckets(ctx, d.Bucket); err != nil {
 			return api.Outcome{}, err
 		}
 		if d.Floor > 0 && !op.DryRun {
-			if err := o.createAfterFloor(ctx, d); err != nil {
+			if err := mgr.createAfterFloor(ctx, d); err != nil {
 				return api.Outcome{}, err
 			}
 		}
 	}
 	text := fmt.Sprintf("bucket %s is available in every region, with home %s", d.Bucket, d.Home)
-	err := o.record(ctx, s, d, text)
+	err := mgr.record(ctx, s, d, text)
 	if err == nil {
-		err = o.awaitAvailable(ctx, s, d)
+		err = mgr.awaitAvailable(ctx, s, d)
 	}
 	if op.DryRun {
 		text = fmt.Sprintf("bucket %s would be available in every region, with home %s", d.Bucket, d.Home)
@@ -58,22 +55,22 @@ func (o Operations) CreateBucket(ctx context.Context, op api.CreateBucketRequest
 }
 
 // createAfterFloor creates the empty log of a bucket whose name was used before.
-func (o Operations) createAfterFloor(ctx context.Context, d Definition) error {
-	log, err := o.Node.Create(ctx, o.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
+func (mgr *Manager) createAfterFloor(ctx context.Context, d Definition) error {
+	log, err := mgr.Node.Create(ctx, mgr.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
 	if err == nil {
 		err = log.Flush(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return o.Node.Settle(d.Log(), d.Floor)
+	return mgr.Node.Settle(d.Log(), d.Floor)
 }
 
 // floor returns an offset above the bucket's revisions. The margin covers puts that the home accepts before it
 // learns of the deletion.
-func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
+func (mgr *Manager) floor(ctx context.Context, d Definition) geo.Offset {
 	last := max(d.Floor, d.minOffset())
-	if log := o.Workers.Find(d.Log()); log != nil {
+	if log := mgr.Workers.Find(d.Log()); log != nil {
 		reply, _ := log.QueryAll(ctx, log.OtherRegions())
 		for _, there := range reply {
 			last = max(last, there.Extent.Last)
@@ -84,14 +81,14 @@ func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
 }
 
 // checkCreate returns an error if the bucket cannot be created.
-func (o Operations) checkCreate(ctx context.Context, d Definition) error {
-	if o.Role.HasStandbys() {
+func (mgr *Manager) checkCreate(ctx context.Context, d Definition) error {
+	if mgr.Role.HasStandbys() {
 		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", api.ErrRefused, d.Home)
 	}
-	if why := o.Role.Full(1); why != "" {
+	if why := mgr.Role.Full(1); why != "" {
 		return fmt.Errorf("%w: %s", api.ErrRefused, why)
 	}
-	all, err := o.clientStreams(ctx)
+	all, err := mgr.clientStreams(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,8 +105,8 @@ func (o Operations) checkCreate(ctx context.Context, d Definition) error {
 }
 
 // checkTeamBuckets refuses the name of a new bucket if a team uses it.
-func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) error {
-	all, err := o.clientStreams(ctx)
+func (mgr *Manager) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) error {
+	all, err := mgr.clientStreams(ctx)
 	if err != nil {
 		return err
 	}
@@ -124,26 +121,26 @@ func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 }
 
 // clientStreams returns the streams that clients have created, by region.
-func (o Operations) clientStreams(ctx context.Context) ([]api.ClientStreams, error) {
-	here := api.ClientStreams{Region: o.Config.Region}
-	local, err := o.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
+func (mgr *Manager) clientStreams(ctx context.Context) ([]api.ClientStreams, error) {
+	here := api.ClientStreams{Region: mgr.Config.Region}
+	local, err := mgr.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", api.ErrNotReady, here.Region, err)
 	}
 	for _, stream := range local {
 		here.Streams = append(here.Streams, stream.String())
 	}
-	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own api.ClientStreams) bool { return own.Region == here.Region }), here), nil
+	return append(slices.DeleteFunc(mgr.ClientStreams.Show(), func(own api.ClientStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record appends a definition to the control log, which all regions read.
-func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition, text string) error {
+func (mgr *Manager) record(ctx context.Context, s lifecycle.Steps, d Definition, text string) error {
 	return s.Do(ctx, "record the bucket", 1, "replicated to every region", func(ctx context.Context, _ func(uint64)) error {
 		payload, _ := json.Marshal(d) // cannot fail
 		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
 		select {
-		case <-o.Events.Record(r):
-			o.define(d)
+		case <-mgr.Events.Record(r):
+			mgr.define(d)
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -152,30 +149,30 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition,
 }
 
 // awaitAvailable blocks until the bucket is available in its home and then in every reachable region.
-func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Definition) error {
+func (mgr *Manager) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Definition) error {
 	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		return lifecycle.Until(ctx, func() bool {
-			log := o.Workers.Find(d.Log())
-			return log != nil && log.Opened() && o.copy(ctx, d).State == api.BucketOpen
+			log := mgr.Workers.Find(d.Log())
+			return log != nil && log.Opened() && mgr.copy(ctx, d).State == api.BucketOpen
 		})
 	})
-	for _, region := range o.Settings.Current().Regions {
-		if region == o.Config.Region || err != nil {
+	for _, region := range mgr.Settings.Current().Regions {
+		if region == mgr.Config.Region || err != nil {
 			continue
 		}
 		note := ""
-		if slices.Contains(o.Regions.Silent(), region) {
+		if slices.Contains(mgr.Regions.Silent(), region) {
 			note = "unreachable; it receives the bucket when it is back"
 		}
 		err = s.Do(ctx, "replicate the bucket to "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
 			problem, began := "", time.Now()
 			err := lifecycle.Until(ctx, func() bool {
-				there, why := o.availableIn(ctx, region, d)
+				there, why := mgr.availableIn(ctx, region, d)
 				problem = why
 				if why == "" {
 					began = time.Now()
 				}
-				return there || slices.Contains(o.Regions.Silent(), region) || time.Since(began) > problemTimeout
+				return there || slices.Contains(mgr.Regions.Silent(), region) || time.Since(began) > problemTimeout
 			})
 			if err == nil && problem != "" {
 				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", api.ErrNotReady, region, problem)
@@ -190,8 +187,8 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 const problemTimeout = 10 * time.Second
 
 // availableIn reports whether the bucket is available in another region, or that region's problem.
-func (o Operations) availableIn(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
-	status, err := o.Peers.Status(ctx, region)
+func (mgr *Manager) availableIn(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
+	status, err := mgr.Peers.Status(ctx, region)
 	if err != nil {
 		return false, ""
 	}
@@ -209,19 +206,19 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 }
 
 // DeleteBucket implements api.BucketService.
-func (o Operations) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+func (mgr *Manager) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
+	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
-	d, err := o.lookup(op.Bucket)
+	d, err := mgr.lookup(op.Bucket)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	d.Floor = o.floor(ctx, d)
+	d.Floor = mgr.floor(ctx, d)
 	d.Number, d.Deleted = d.Number+1, true
 	text := fmt.Sprintf("bucket %s and its contents are deleted in every region", d.Bucket)
 	if op.DryRun {
 		text = fmt.Sprintf("bucket %s and its contents would be deleted in every region", d.Bucket)
 	}
-	return api.Outcome{Text: text}, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
+	return api.Outcome{Text: text}, mgr.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
 }

@@ -21,7 +21,7 @@ func (masterRole) HasStandbys() bool { return true }
 
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 	shared := &service.Shared{Config: &configs.Config{Region: "us-east"}, Role: masterRole{}}
-	err := Operations{New(Deps{Shared: shared})}.checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
+	err := New(Deps{Shared: shared}).checkCreate(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
 	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
 		t.Errorf("got %v", err)
 	}
@@ -37,13 +37,13 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	o := Operations{New(Deps{
+	o := New(Deps{
 		Shared: &service.Shared{
 			Config: &configs.Config{Region: "us-east"}, Broker: b, Role: logs.StandaloneRole{},
 			Workers: everyLog{}, Settings: testkit.FixedSettings{Config: &configs.Config{}}, Membership: testkit.FixedMembership{},
 		},
 		Definitions: &Definitions{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
-	})}
+	})
 	_, err = o.CreateBucket(t.Context(), api.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(api.Step) {})
 	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
 		t.Errorf("create: got %v, want a refusal that names the team", err)

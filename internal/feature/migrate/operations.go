@@ -18,13 +18,10 @@ import (
 // pollInterval is the interval at which operations check the migration's progress.
 const pollInterval = 50 * time.Millisecond
 
-// Operations implements api.Migrator.
-type Operations struct{ *Migrator }
-
 // TakeLog implements api.Migrator. Once the state is recorded, the migration continues even if the operation is
 // cancelled.
-func (o Operations) TakeLog(ctx context.Context, op api.MigrateRequest, report api.Report) (api.Outcome, error) {
-	t, s, err := o.find(ctx, op)
+func (m *Migrator) TakeLog(ctx context.Context, op api.MigrateRequest, report api.Report) (api.Outcome, error) {
+	t, s, err := m.find(ctx, op)
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -50,13 +47,13 @@ func (o Operations) TakeLog(ctx context.Context, op api.MigrateRequest, report a
 }
 
 // find returns the migration of op's log and its stored state.
-func (o Operations) find(ctx context.Context, op api.MigrateRequest) (*migration, state, error) {
-	if err := o.Role.CheckLeader(); err != nil {
+func (m *Migrator) find(ctx context.Context, op api.MigrateRequest) (*migration, state, error) {
+	if err := m.Role.CheckLeader(); err != nil {
 		return nil, state{}, err
 	}
-	written := o.Node.Writable(op.Log)
+	written := m.Node.Writable(op.Log)
 	if len(written) == 0 {
-		return nil, state{}, o.unconfigured(ctx, op)
+		return nil, state{}, m.unconfigured(ctx, op)
 	}
 	log := written[0]
 	switch {
@@ -65,13 +62,13 @@ func (o Operations) find(ctx context.Context, op api.MigrateRequest) (*migration
 	case !log.Opened():
 		return nil, state{}, fmt.Errorf("%w: %s is recovering: repeat the command when it is open", api.ErrRefused, log.ID)
 	}
-	t := o.of(log)
+	t := m.of(log)
 	s, err := t.state(ctx)
 	return t, s, err
 }
 
 // unconfigured returns an error that explains how to configure the missing log.
-func (o Operations) unconfigured(ctx context.Context, op api.MigrateRequest) error {
+func (m *Migrator) unconfigured(ctx context.Context, op api.MigrateRequest) error {
 	topics := "the stream's subjects"
 	if from, err := dial(op.From, streamOf(op), op.Access); err == nil {
 		defer from.close()

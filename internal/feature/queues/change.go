@@ -17,34 +17,31 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Operations implements api.QueueOperator.
-type Operations struct{ *Manager }
-
 // Queues implements api.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
-func (o Operations) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
-	if err := o.Role.CheckLeader(); err != nil {
+func (m *Manager) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
+	if err := m.Role.CheckLeader(); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	if err := s.Retry(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
+	if err := s.Retry(ctx, "read the current queue layout", m.read); err != nil { // another node may have decided a moment ago
 		return api.Outcome{}, err
 	}
-	log, next, err := o.wanted(op)
+	log, next, err := m.wanted(op)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	now, _ := o.Known(op.Log, op.Region)
+	now, _ := m.Known(op.Log, op.Region)
 	if now.Spread != next {
-		if err := o.changeable(ctx, log, now); err != nil {
+		if err := m.changeable(ctx, log, now); err != nil {
 			return api.Outcome{}, err
 		}
 		now = now.Next(next)
 		const decide = "decide"
 		note := fmt.Sprintf("%s permanently has the layout %q in %s", log.Name, next, op.Region)
-		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: op.Region, Log: log.Name})
+		m.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: op.Region, Log: log.Name})
 		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
-			return s.Retry(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
+			return s.Retry(ctx, decide, func(ctx context.Context) error { return m.Decisions.Decide(ctx, now) })
 		})
 		if errors.Is(err, broker.ErrTaken) {
 			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", api.ErrRefused, log.Name)
@@ -53,7 +50,7 @@ func (o Operations) Queues(ctx context.Context, op api.QueuesRequest, report api
 	if err == nil {
 		begin, total := "switch each queue to the new layout", uint64(len(now.Queues()))
 		err = s.Do(ctx, begin, total, "producers wait until all queues have switched", func(ctx context.Context, _ func(uint64)) error {
-			return o.await(ctx, now, func(done uint64, note string) {
+			return m.await(ctx, now, func(done uint64, note string) {
 				report(api.Step{Name: begin, State: api.StepRunning, Done: done, Total: total, Note: note})
 			})
 		})
@@ -66,17 +63,17 @@ func (o Operations) Queues(ctx context.Context, op api.QueuesRequest, report api
 		text = "%s would have the layout %q in %s"
 	}
 	text = fmt.Sprintf(text, log.Name, next, op.Region)
-	if note := o.Outdated(log); note != "" && !s.Dry {
+	if note := m.Outdated(log); note != "" && !s.Dry {
 		text += "; " + note
 	}
 	return api.Outcome{Text: text}, nil
 }
 
 // wanted returns the log that op names and its new layout, which is validated like a configuration.
-func (o Operations) wanted(op api.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
-	cfg := *o.Settings.Current()
+func (m *Manager) wanted(op api.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
+	cfg := *m.Settings.Current()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
-		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)
+		return l.Name == op.Log && slices.Contains(l.Regions, m.Config.Region)
 	})
 	if at < 0 {
 		return log, next, fmt.Errorf("%w: region %s has no log %s", api.ErrNotFound, op.Region, op.Log)
@@ -85,7 +82,7 @@ func (o Operations) wanted(op api.QueuesRequest) (log configs.Log, next geo.Spre
 	cfg.Logs = slices.Clone(cfg.Logs)
 	changed := &cfg.Logs[at]
 	changed.Queues = op.Queues
-	if now := o.SpreadOf(*changed, o.Config.Region); now.Several() {
+	if now := m.SpreadOf(*changed, m.Config.Region); now.Several() {
 		changed.Key = configs.Key{Token: now.Key, Header: now.Header}
 	}
 	switch {
@@ -101,17 +98,17 @@ func (o Operations) wanted(op api.QueuesRequest) (log configs.Log, next geo.Spre
 }
 
 // changeable rejects a change that would block producers.
-func (o Operations) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
-	if gone := o.away(now); gone != "" { // the other queues would stay blocked
+func (m *Manager) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
+	if gone := m.away(now); gone != "" { // the other queues would stay blocked
 		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", api.ErrRefused, log.Name, gone)
 	}
-	if why := o.Gate.Why(); why != "" {
+	if why := m.Gate.Why(); why != "" {
 		return fmt.Errorf("%w: publishing is already blocked: %s", api.ErrRefused, why)
 	}
-	held, err := o.Broker.CommitLogs(ctx) // includes the last known state of queues on unreachable brokers
-	for _, id := range now.CommitLogs(o.Config.Region) {
-		if err == nil && !o.Node.QueueOf(id).Opened() {
-			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is recovering"))
+	held, err := m.Broker.CommitLogs(ctx) // includes the last known state of queues on unreachable brokers
+	for _, id := range now.CommitLogs(m.Config.Region) {
+		if err == nil && !m.Node.QueueOf(id).Opened() {
+			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(m.Node.Problem(id), "it is recovering"))
 		}
 		if err == nil { // its offsets are those of the stream that is being migrated
 			err = checkMigration(held, id)
@@ -135,20 +132,20 @@ func checkMigration(held []broker.Held, id geo.CommitLog) error {
 
 // await blocks until all queues have reached the generation and the active ones accept messages. It fails if a newer
 // generation appears.
-func (o Operations) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
-	open := now.Spread.CommitLogs(now.Log, o.Config.Region)
+func (m *Manager) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
+	open := now.Spread.CommitLogs(now.Log, m.Config.Region)
 	for {
 		through := 0
-		for _, id := range now.CommitLogs(o.Config.Region) {
-			if o.arrived(ctx, id, now, open) {
+		for _, id := range now.CommitLogs(m.Config.Region) {
+			if m.arrived(ctx, id, now, open) {
 				through++
 			}
 		}
 		if through == len(now.Queues()) {
 			return nil
 		}
-		at(uint64(through), cmp.Or(o.away(now), "producers wait until all queues have switched"))
-		if newest, _ := o.Known(now.Log, o.Config.Region); newest.Number > now.Number {
+		at(uint64(through), cmp.Or(m.away(now), "producers wait until all queues have switched"))
+		if newest, _ := m.Known(now.Log, m.Config.Region); newest.Number > now.Number {
 			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", api.ErrRefused, now.Log, newest.Spread)
 		}
 		if !sys.Sleep(ctx, PollInterval) {
@@ -157,10 +154,10 @@ func (o Operations) await(ctx context.Context, now logs.Generation, at func(thro
 	}
 }
 
-func (o Operations) arrived(ctx context.Context, id geo.CommitLog, now logs.Generation, open []geo.CommitLog) bool {
+func (m *Manager) arrived(ctx context.Context, id geo.CommitLog, now logs.Generation, open []geo.CommitLog) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	held, err := o.Broker.Lookup(ctx, id)
+	held, err := m.Broker.Lookup(ctx, id)
 	if err != nil {
 		return false
 	}
@@ -172,5 +169,5 @@ func (o Operations) arrived(ctx context.Context, id geo.CommitLog, now logs.Gene
 		return true
 	}
 	fenced, err := held.Fenced(ctx)
-	return err == nil && (!fenced || !slices.Contains(open, id) || o.Gate.Why() != "")
+	return err == nil && (!fenced || !slices.Contains(open, id) || m.Gate.Why() != "")
 }

@@ -15,27 +15,27 @@ import (
 
 // Even implements api.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
 // over the reachable brokers. Leadership of replicated queues is balanced automatically.
-func (o Operations) Even(ctx context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
-	reachable, err := o.Broker.Neighbours()
+func (m *Manager) Even(ctx context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
+	reachable, err := m.Broker.Neighbours()
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	log, known := o.Configured.Named(op.Log)
+	log, known := m.Configured.Named(op.Log)
 	if !known {
 		return api.Outcome{}, fmt.Errorf("%w: region %s holds no %s", api.ErrNotFound, op.Region, op.Log)
 	}
 	shared := log.Mode == configs.ModeMultiMaster || log.Mode == configs.ModeSync
-	if !o.Role.SharesStreams() || !shared {
+	if !m.Role.SharesStreams() || !shared {
 		return api.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s; only a cluster with mode multi-master or sync can rebalance them", api.ErrRefused, op.Log, op.Region)
 	}
-	moves, err := o.planMoves(ctx, op.Log, reachable)
+	moves, err := m.planMoves(ctx, op.Log, reachable)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	for _, m := range moves {
-		err := s.Do(ctx, "move "+m.id.Stream(), 0, fmt.Sprintf("from %s to %s", m.from, m.to), func(ctx context.Context, _ func(uint64)) error {
-			return o.move(ctx, m)
+	for _, mv := range moves {
+		err := s.Do(ctx, "move "+mv.id.Stream(), 0, fmt.Sprintf("from %s to %s", mv.from, mv.to), func(ctx context.Context, _ func(uint64)) error {
+			return m.move(ctx, mv)
 		})
 		if err != nil {
 			return api.Outcome{}, err
@@ -54,20 +54,20 @@ type move struct {
 	from, to string
 }
 
-func (o Operations) move(ctx context.Context, m move) error {
-	held, err := o.Broker.Lookup(ctx, m.id)
+func (m *Manager) move(ctx context.Context, mv move) error {
+	held, err := m.Broker.Lookup(ctx, mv.id)
 	switch {
 	case err != nil:
 		return err
 	case held.Home() != "":
-		return held.Move(ctx, m.to)
+		return held.Move(ctx, mv.to)
 	}
-	return held.MoveCopy(ctx, m.from, m.to)
+	return held.MoveCopy(ctx, mv.from, mv.to)
 }
 
 // planMoves computes the moves from the current placement. Queues that do not exist here yet are ignored.
-func (o Operations) planMoves(ctx context.Context, log geo.LogName, reachable []string) (moves []move, err error) {
-	held, err := o.Broker.CommitLogs(ctx)
+func (m *Manager) planMoves(ctx context.Context, log geo.LogName, reachable []string) (moves []move, err error) {
+	held, err := m.Broker.CommitLogs(ctx)
 	if err != nil {
 		return nil, err
 	}

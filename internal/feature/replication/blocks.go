@@ -296,20 +296,20 @@ func (c *Copy) blockHolders() (holders []geo.Region) {
 	return c.holders()
 }
 
-// scrubRepairer implements scrub.Repairer.
-type scrubRepairer struct{ *Copy }
-
-func (c scrubRepairer) Evict(r geo.Range) {
+// Evict implements scrub.Repairer.
+func (c *Copy) Evict(r geo.Range) {
 	if files, err := c.manager.Broker.BlockFiles(c.ID); err == nil {
 		files.Evict(r)
 	}
 }
 
-func (c scrubRepairer) Repair(ctx context.Context, r geo.Range) bool {
+// Repair implements scrub.Repairer.
+func (c *Copy) Repair(ctx context.Context, r geo.Range) bool {
 	return len(c.repairBlocks(ctx, c.blockHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left
 }
 
-func (c scrubRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
+// Replace implements scrub.Repairer.
+func (c *Copy) Replace(ctx context.Context, entries []entry.Entry) bool {
 	c.blocks.running.Lock()
 	defer c.blocks.running.Unlock()
 	files, err := c.manager.Broker.BlockFiles(c.ID)

@@ -16,16 +16,16 @@ import (
 
 // AcceptGap implements api.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
 // written yet.
-func (o Operations) AcceptGap(ctx context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
-	c, held, err := o.find(ctx, op.Log)
+func (mgr *Manager) AcceptGap(ctx context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
+	c, held, err := mgr.find(ctx, op.Log)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	ranges, err := gap{c}.target(ctx, held, op.Ranges)
+	ranges, err := c.gapToAccept(ctx, held, op.Ranges)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	without, unreachable, err := gap{c}.missing(ctx, ranges)
+	without, unreachable, err := c.checkGapIsLost(ctx, ranges)
 	if err != nil {
 		return api.Outcome{}, err
 	}
@@ -53,16 +53,13 @@ func (o Operations) AcceptGap(ctx context.Context, op api.AcceptGapRequest, repo
 	return outcome, err
 }
 
-// gap is a copy with missing offsets that an operation accepts as lost.
-type gap struct{ *Copy }
-
-// target returns the offsets to accept: those that the operation names, or else those that the link reports as missing.
+// gapToAccept returns the offsets to accept: those that the operation names, or else those that the link reports as missing.
 // It fails unless the link is halted by missing offsets.
-func (g gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
-	status, region := g.Link.Status(), g.Region
+func (c *Copy) gapToAccept(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
+	status, region := c.Link.Status(), c.Region
 	absent := status.MissingOffsets()
 	if len(absent) == 0 {
-		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", api.ErrRefused, g.ID, region, status.State)
+		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", api.ErrRefused, c.ID, region, status.State)
 	}
 	if len(named) == 0 {
 		named = absent
@@ -72,25 +69,25 @@ func (g gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (ge
 		return nil, err
 	}
 	if named[0].First <= extent.Last {
-		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", api.ErrRefused, g.ID, extent.Last, region)
+		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", api.ErrRefused, c.ID, extent.Last, region)
 	}
 	return named, nil
 }
 
-// missing queries all other regions for ranges, and refuses the operation if any has entries there. It returns the
+// checkGapIsLost queries all other regions for ranges, and refuses the operation if any has entries there. It returns the
 // regions that are missing all of them and those that did not reply. An entry that the link found to be corrupt counts
 // as missing.
-func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
+func (c *Copy) checkGapIsLost(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
 	unserved := geo.Ranges(nil)
-	if status := g.Link.Status(); status.Cause == mirror.CauseGap {
+	if status := c.Link.Status(); status.Cause == mirror.CauseGap {
 		unserved = status.MissingOffsets()
 	}
 	end := geo.Offset(0)
-	for _, region := range g.Regions() {
-		if region == g.Region {
+	for _, region := range c.Regions() {
+		if region == c.Region {
 			continue
 		}
-		has, extent, err := g.has(ctx, region, geo.Minus(ranges, unserved))
+		has, extent, err := c.has(ctx, region, geo.Minus(ranges, unserved))
 		switch {
 		case ctx.Err() != nil:
 			return nil, nil, ctx.Err()
@@ -98,7 +95,7 @@ func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 			unreachable = append(unreachable, region)
 		case len(has) > 0:
 			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or accept other offsets",
-				api.ErrRefused, region, g.ID, has[:min(len(has), 5)].List())
+				api.ErrRefused, region, c.ID, has[:min(len(has), 5)].List())
 		default:
 			without, end = append(without, region), max(end, extent.Last)
 		}
@@ -107,10 +104,10 @@ func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 	slices.Sort(unreachable)
 	if last := ranges[len(ranges)-1].Last; len(without) == 0 {
 		return nil, nil, fmt.Errorf("%w: no other region reports whether it has offsets %s of %s: %s",
-			api.ErrRefused, ranges.List(), g.ID, describeHolders(without, unreachable))
+			api.ErrRefused, ranges.List(), c.ID, describeHolders(without, unreachable))
 	} else if last > end {
 		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not missing, it has not been written yet",
-			api.ErrRefused, g.ID, end, geo.Names(without), last)
+			api.ErrRefused, c.ID, end, geo.Names(without), last)
 	}
 	return without, unreachable, nil
 }

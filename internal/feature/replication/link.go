@@ -27,8 +27,8 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 		c.untilPaused(ctx, requested, func(ctx context.Context) {
 			var polling sync.WaitGroup
 			defer polling.Wait()
-			polling.Go(func() { deletionPoller{c}.run(ctx) })
-			polling.Go(func() { localRetention{c}.run(ctx) })
+			polling.Go(func() { c.pollDeletions(ctx) })
+			polling.Go(func() { c.runLocalRetention(ctx) })
 			slaves := &slaveHolders{copy: c}
 			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
 				c.runLink(ctx, slaves)

@@ -20,8 +20,8 @@ import (
 )
 
 // find returns the replica that an operator names, and its stream.
-func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
-	c, err := o.replica(stream)
+func (mgr *Manager) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
+	c, err := mgr.replica(stream)
 	if err != nil {
 		return nil, logs.Stored{}, err
 	}
@@ -34,8 +34,8 @@ func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored
 
 // Repair implements api.ReplicaOperator. The replica is
 // rebuilt from another holder, after the entries that only this region has were saved in the ledger.
-func (o Operations) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
-	c, held, err := o.find(ctx, op.Log)
+func (mgr *Manager) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
+	c, held, err := mgr.find(ctx, op.Log)
 	if err != nil {
 		return api.Outcome{}, err
 	}

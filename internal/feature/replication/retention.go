@@ -12,29 +12,26 @@ import (
 )
 
 const (
-	// minRetentionInterval and maxRetentionInterval bound the time between two runs of localRetention.
+	// minRetentionInterval and maxRetentionInterval bound the time between two passes of runLocalRetention.
 	minRetentionInterval = time.Second
 	maxRetentionInterval = time.Minute
 	// retentionSlack is how far an origin's retention may be behind max_age.
 	retentionSlack = time.Minute
 )
 
-// localRetention applies max_age to a replica while no origin does. A replica normally follows its origin's first
-// offset. The limits on size need no enforcement meanwhile, because the log does not grow.
-type localRetention struct{ *Copy }
-
-// run removes expired entries until ctx is cancelled.
-func (r localRetention) run(ctx context.Context) {
-	if r.IsOwn() || r.ID.Compacted() {
+// runLocalRetention applies max_age to a replica while no origin does, until ctx is cancelled. A replica normally follows its
+// origin's first offset. The limits on size need no enforcement meanwhile, because the log does not grow.
+func (c *Copy) runLocalRetention(ctx context.Context) {
+	if c.IsOwn() || c.ID.Compacted() {
 		return
 	}
-	task := r.Task("remove expired entries")
+	task := c.Task("remove expired entries")
 	for ctx.Err() == nil {
-		reconfigured := r.Reconfigured()
-		table, decided := r.manager.Tuning.Decisions.Now()
+		reconfigured := c.Reconfigured()
+		table, decided := c.manager.Tuning.Decisions.Now()
 		var due <-chan time.Time
-		if origin := table.Of(r.ID.Origin); r.applies(origin) {
-			next, err := r.trim(ctx, origin)
+		if origin := table.Of(c.ID.Origin); c.needsLocalRetention(origin) {
+			next, err := c.trimExpired(ctx, origin)
 			task.Report(ctx, err)
 			due = time.After(min(max(next, minRetentionInterval), maxRetentionInterval))
 		} else {
@@ -49,26 +46,26 @@ func (r localRetention) run(ctx context.Context) {
 	}
 }
 
-// applies reports whether the replica must apply max_age itself, given the state of its origin.
-func (r localRetention) applies(origin states.Decision) bool {
-	if r.Current().Retention.MaxAge == 0 {
+// needsLocalRetention reports whether the replica must apply max_age itself, given the state of its origin.
+func (c *Copy) needsLocalRetention(origin states.Decision) bool {
+	if c.Current().Retention.MaxAge == 0 {
 		return false
 	}
-	if r.NoOrigin() {
+	if c.NoOrigin() {
 		return true
 	}
-	if _, delays := r.Config.Awaited(); delays {
+	if _, delays := c.Config.Awaited(); delays {
 		return false // the failover region is delivering these messages, however late
 	}
 	return origin.State == states.Down || origin.State == states.Drained
 }
 
-// trim removes the expired entries, and returns the time until the next one expires.
-func (r localRetention) trim(ctx context.Context, origin states.Decision) (next time.Duration, err error) {
-	if link := r.Link.Status(); link.State == mirror.StateStreaming && link.Origin {
+// trimExpired removes the expired entries, and returns the time until the next one expires.
+func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next time.Duration, err error) {
+	if link := c.Link.Status(); link.State == mirror.StateStreaming && link.Origin {
 		return 0, nil // a drained origin that is still running
 	}
-	held, err := r.Lookup(ctx)
+	held, err := c.Lookup(ctx)
 	if errors.Is(err, mirror.ErrNoLog) {
 		return 0, nil
 	}
@@ -79,7 +76,7 @@ func (r localRetention) trim(ctx context.Context, origin states.Decision) (next 
 	if err != nil {
 		return 0, err
 	}
-	maxAge := r.Current().Retention.MaxAge
+	maxAge := c.Current().Retention.MaxAge
 	first := extent.First
 	next = maxRetentionInterval
 	for e, err := range logs.Entries(ctx, held, extent.Range()) {
@@ -87,7 +84,7 @@ func (r localRetention) trim(ctx context.Context, origin states.Decision) (next 
 			return 0, err
 		}
 		// Regions may have different limits. An origin that kept older entries than this region would has a longer one.
-		if !r.NoOrigin() && origin.Since.Sub(e.When()) > maxAge+retentionSlack {
+		if !c.NoOrigin() && origin.Since.Sub(e.When()) > maxAge+retentionSlack {
 			break
 		}
 		if left := maxAge - time.Since(e.When()); left > 0 {

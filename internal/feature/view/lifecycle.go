@@ -9,26 +9,23 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Lifecycle implements lifecycle.Feature for merged views.
-type Lifecycle struct{ *Manager }
-
 // Name implements lifecycle.Feature.
-func (Lifecycle) Name() string { return "views" }
+func (m *Manager) Name() string { return "views" }
 
 // HandOver implements lifecycle.Feature. Each region builds its own view.
-func (Lifecycle) HandOver(context.Context) error { return nil }
+func (m *Manager) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature.
-func (l Lifecycle) Recovery(log *logs.Log) string {
-	if now, _ := l.Configured.Named(log.ID.Log); !now.View {
+func (m *Manager) Recovery(log *logs.Log) string {
+	if now, _ := m.Configured.Named(log.ID.Log); !now.View {
 		return ""
 	}
 	return fmt.Sprintf("%s keeps the entries that it has merged; to rebuild it, reload without view: true and then with it", viewOf(log.ID.Log))
 }
 
 // Assess implements lifecycle.Feature.
-func (l Lifecycle) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	for _, log := range l.Configured.All() {
+func (m *Manager) Assess(_ context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+	for _, log := range m.Configured.All() {
 		switch {
 		case !log.View || !slices.Contains(log.Regions, op.Region):
 		case op.Kind == lifecycle.RegionRebuild:

@@ -11,27 +11,24 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Lifecycle implements lifecycle.Feature for dead letters.
-type Lifecycle struct{ *Store }
-
 // Name implements lifecycle.Feature.
-func (Lifecycle) Name() string { return "dead-letters" }
+func (st *Store) Name() string { return "dead-letters" }
 
 // HandOver implements lifecycle.Feature. Dead letters are replicated like any log.
-func (Lifecycle) HandOver(context.Context) error { return nil }
+func (st *Store) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature. Dead letters are always read from their log.
-func (Lifecycle) Recovery(*logs.Log) string { return "" }
+func (st *Store) Recovery(*logs.Log) string { return "" }
 
 // Assess implements lifecycle.Feature.
-func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+func (st *Store) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
 	if name := op.Log.DeadLetterLog(); slices.Contains(op.Stored, name) {
 		return append(all, lifecycle.Noticef("%s stays; to delete it: geomq log remove %[1]s --region %s", name, op.Region)), nil
 	}
 	if !op.Abandons() && op.Kind != lifecycle.LogRetire && op.Kind != lifecycle.RegionDrain {
 		return nil, nil
 	}
-	for _, log := range l.Workers.Logs() {
+	for _, log := range st.Workers.Logs() {
 		if !IsLog(&log.Config) {
 			continue
 		}
@@ -54,7 +51,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 			all = append(all, lifecycle.Noticef("%s of %s cannot be republished while %s refuses producers", geo.Entries(count), log.ID, op.Region))
 		}
 	}
-	for _, dead := range slices.Concat(l.Logs.All(), op.Remote) {
+	for _, dead := range slices.Concat(st.Logs.All(), op.Remote) {
 		for _, log := range op.Remote {
 			if IsLog(&dead) && (dead.Name == log.Name || dead.Name == log.Name.DeadLetterLog()) {
 				return all, lifecycle.NoReplica(log)
