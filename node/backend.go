@@ -61,7 +61,7 @@ func newBackend(n *Node) backend {
 	return backend{
 		Collector:           n.status,
 		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
-		groupOperations:     groupNode{n}.adopter(),
+		groupOperations:     groups.Operations{Coordinator: n.groups},
 		BucketService:       n.buckets,
 		DelayedService:      n.delayed,
 		QueueOperator:       n.queues,
@@ -106,10 +106,9 @@ func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage,
 	if err != nil {
 		return page, err
 	}
-	traces := groups.Traces{Coordinator: t.node.groups}
 	for i := range page.Entries {
 		e := &page.Entries[i]
-		if e.Groups, err = traces.Of(ctx, e); err != nil {
+		if e.Groups, err = t.node.groups.Trace(ctx, e); err != nil {
 			return page, err
 		}
 	}

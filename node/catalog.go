@@ -117,8 +117,8 @@ func (c *catalog) Declaration(stream string) []byte { return c.node.declarations
 
 // The remaining methods take a group or follow a call of Parts or Leader, so the components exist.
 
-func (c *catalog) groups() groups.Applications {
-	return groups.Applications{Coordinator: c.node.groups}
+func (c *catalog) groups() *groups.Applications {
+	return c.node.groups.Applications
 }
 
 func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.groups().Clients(g) }
@@ -207,17 +207,16 @@ func (c *catalog) Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{}) {
 	return c.node.confirmations.Deliverable(id)
 }
 
-// copies is valid once Group has returned a definition.
-func (c *catalog) copies() groups.Copies { return groups.Copies{Coordinator: c.node.groups} }
-
 func (c *catalog) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
-	return c.copies().Skip(ctx, name, life, message, candidates)
+	return c.node.groups.SkipCopy(ctx, name, life, message, candidates)
 }
 
-func (c *catalog) WarnOfCopies(log geo.LogName, reason string) { c.copies().Warn(log, reason) }
+func (c *catalog) WarnOfCopies(log geo.LogName, reason string) {
+	c.node.groups.WarnOfCopies(log, reason)
+}
 
 func (c *catalog) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
-	return c.copies().OffsetsOf(ctx, id)
+	return c.node.groups.OffsetsOf(ctx, id)
 }
 
 func (c *catalog) EntriesOf(ctx context.Context, id geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {

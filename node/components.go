@@ -76,7 +76,7 @@ func (n *Node) newReplicas() *replication.Manager {
 	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.decisions})
 	return replication.New(replication.Deps{
 		Shared: &n.shared, Workers: &n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.logAdmin,
-		Master: n.master, Groups: groups.DamageReporter{Coordinator: n.groups},
+		Master: n.master, Groups: n.groups,
 	})
 }
 

@@ -6,13 +6,12 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/feature/controllog"
-	"geomq/internal/feature/groups"
 	"geomq/internal/service/logs"
 )
 
 // newFollower creates a reader that dispatches a region's control log to the components.
 func newFollower(n *Node, region geo.Region) *controllog.Follower {
-	tombstones := groups.Tombstones{Coordinator: n.groups}
+	tombstones := n.groups.Tombstones
 	return &controllog.Follower{
 		Region: region, Store: n.shared.Store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
 		HasRead: func(at geo.Offset) {
@@ -62,7 +61,7 @@ func newFollower(n *Node, region geo.Region) *controllog.Follower {
 		OnRelease: func(r control.Record) {
 			switch {
 			case r.Kind == control.GroupAdopted:
-				groupNode{n}.adopter().NoteAdopted(r)
+				n.groups.NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
 				n.groups.NotePurge(r)
 			case r.Kind == control.AlertSent:

@@ -9,7 +9,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
-	"geomq/internal/feature/groups"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/logs"
 )
@@ -47,7 +46,7 @@ func (s supervisor) runWorkers(ctx context.Context) {
 		group.Go(func() { s.replicas.ReportEvents(workCtx) })
 		group.Go(func() { s.replicas.WatchBlocks(workCtx) })
 		group.Go(func() { s.groups.Run(workCtx) })
-		group.Go(func() { groups.Tombstones{Coordinator: s.groups}.Run(workCtx) })
+		group.Go(func() { s.groups.Tombstones.Run(workCtx) })
 		group.Go(func() { s.balancer.Run(workCtx) })
 		group.Go(func() { s.placement.Run(workCtx) })
 		group.Go(func() { s.buckets.Run(workCtx) })

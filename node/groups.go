@@ -36,10 +36,6 @@ func (n groupNode) groupNames() (names []string) {
 	return names
 }
 
-func (n groupNode) adopter() groups.Adopter {
-	return groups.Adopter{Operations: groups.Operations{Coordinator: n.groups}}
-}
-
 // GroupsOf implements groups.Node.
 func (n groupNode) GroupsOf(team string) []string {
 	t, _ := n.users.Now().Team(team)

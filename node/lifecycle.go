@@ -8,7 +8,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/feature/delayed"
-	"geomq/internal/feature/groups"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/settings"
 	"geomq/internal/service/lifecycle"
@@ -18,7 +17,7 @@ import (
 // missing.
 func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
-		groups.Lifecycle{Coordinator: n.groups},
+		n.groups,
 		n.groups.Dead,
 		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers},
 		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers, Transactions: true},

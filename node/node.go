@@ -291,7 +291,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	serving.Go(func() { report(failed, n.ownListener().Run(serveCtx)) })
 	serving.Go(func() { n.stall.Run(serveCtx) })
-	serving.Go(func() { n.confirmations.RunCatchUps(serveCtx, n.catalog.copies()) })
+	serving.Go(func() { n.confirmations.RunCatchUps(serveCtx, n.groups) })
 	serving.Go(func() { report(failed, n.confirmations.Run(serveCtx, n.shared.Broker.Conn())) })
 	serving.Go(func() { report(failed, n.admin.Run(serveCtx)) })
 	if n.monitor != nil {

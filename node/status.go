@@ -34,7 +34,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	if n.users != nil {
 		to.Unlisted = status.Unlisted(n.cfg, n.shared.Broker, n.users.Now())
 	}
-	to.Leafs, to.Durables = n.leafs.Show(), groupNode{n}.adopter().DurableNames()
+	to.Leafs, to.Durables = n.leafs.Show(), n.groups.DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	to.Buckets = n.buckets.Show(ctx)

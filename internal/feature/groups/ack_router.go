@@ -186,7 +186,7 @@ func (r *ackRouter) forward(ctx context.Context, name string) error {
 	err := r.drain(name, &share.Progress, func(batch []queuedAck) error {
 		forwarded := &ForwardedAcks{PositionKey: share.PositionKey, Life: share.Life, Turn: share.Turn, Acks: acksOf(batch), MarksUnprocessed: true}
 		update := encode(Update{From: r.log.Region, Acks: forwarded})
-		if err := coord.sendAll(ctx, to, [][]byte{update}); err != nil {
+		if err := coord.sync.sendAll(ctx, to, [][]byte{update}); err != nil {
 			return err
 		}
 		for _, ack := range batch {

@@ -24,14 +24,11 @@ type adoptionState struct {
 	pausedAt time.Time // when this node paused the client's consumer
 }
 
-// conversion is the part of a log's work loop that adopts clients' consumers.
-type conversion struct{ *logWorker }
-
 // adopt takes the next step in converting a client's durable consumer, and reports whether the conversion is still in
 // progress. exists says whether the group's consumer does. Each step can be repeated after a crash.
-func (c conversion) adopt(ctx context.Context, g *group.Definition, state *consumer, exists bool) (busy bool, err error) {
+func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consumer, exists bool) (busy bool, err error) {
 	a := g.Adopt
-	if a == nil || a.Log != c.ID.Log {
+	if a == nil || a.Log != w.ID.Log {
 		return false, nil
 	}
 	// A consumer without a team has the same name as the group's, so it is gone once that exists. A team's consumer is
@@ -39,7 +36,7 @@ func (c conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 	if exists && (a.Team == "" || state.adoption.finished == g.Revision) {
 		return false, nil
 	}
-	old, err := c.held.Durable(ctx, a.Team, g.Name)
+	old, err := w.held.Durable(ctx, a.Team, g.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoConsumer), err == nil && a.Team != "" && old.Created.UnixNano() > a.Before:
 		state.adoption = adoptionState{finished: g.Revision}
@@ -48,14 +45,14 @@ func (c conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 		return true, err
 	}
 	// The operation has checked this, except for consumers on a slave and those changed since.
-	if why := incompatible(g, c.Log, old.Unsupported, topicsOf(c.Log, old.Settings.Topics)); why != "" {
-		return true, fmt.Errorf("the consumer %s of %s cannot be adopted: %s; change or delete it", old.Settings.Name, c.ID, why)
+	if why := incompatible(g, w.Log, old.Unsupported, topicsOf(w.Log, old.Settings.Topics)); why != "" {
+		return true, fmt.Errorf("the consumer %s of %s cannot be adopted: %s; change or delete it", old.Settings.Name, w.ID, why)
 	}
 	if !old.Paused || state.adoption.pausedAt.IsZero() {
 		state.adoption.pausedAt = time.Now()
-		return true, c.held.PauseConsumer(ctx, old.Settings.Name)
+		return true, w.held.PauseConsumer(ctx, old.Settings.Name)
 	}
-	acked, current, err := c.held.DurableAcked(&old)
+	acked, current, err := w.held.DurableAcked(&old)
 	if err != nil {
 		return true, err
 	}
@@ -70,21 +67,21 @@ func (c conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 	if !current || acked.Deliveries == 0 {
 		done = done.Union(group.UpTo(old.Floor))
 	}
-	if err := c.recordAdopted(ctx, g, done); err != nil {
+	if err := w.recordAdopted(ctx, g, done); err != nil {
 		return true, err
 	}
 	state.moved, state.members = true, time.Now()
 	if !old.InPlace {
 		state.needsSkip = exists // the group's consumer must be given the new position
-		return true, c.held.RemoveConsumer(ctx, old.Settings.Name)
+		return true, w.held.RemoveConsumer(ctx, old.Settings.Name)
 	}
-	progress := c.share(g).Progress
+	progress := w.share(g).Progress
 	marks := broker.Marks{Life: progress.Life, Turn: noTurn}
-	if progress.Turn.Region == c.Region && done.Covers(progress.Done) {
+	if progress.Turn.Region == w.Region && done.Covers(progress.Done) {
 		marks.Turn = progress.Turn.Number // it only needs to be resumed
 	}
 	state.paused = state.adoption.pausedAt
-	return true, c.held.ConvertDurable(ctx, consumerConfig(g), marks)
+	return true, w.held.ConvertDurable(ctx, consumerConfig(g), marks)
 }
 
 // topicsOf returns the topics of log that a consumer with this filter receives.
@@ -116,16 +113,16 @@ type adoptedPosition struct {
 
 // recordAdopted adds done to the group's position and writes it to the control log. The positions file is not enough:
 // it is neither flushed nor replicated, and the client's consumer is about to be deleted.
-func (c conversion) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
-	share := c.share(g)
+func (w *logWorker) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
+	share := w.share(g)
 	adopted := adoptedPosition{share.PositionKey, group.Progress{Life: share.Life, Turn: share.Turn, Done: share.Done.Union(done)}}
 	payload, err := json.Marshal(adopted)
 	if err != nil {
 		return err
 	}
 	r := control.Record{
-		Kind: control.GroupAdopted, Key: fmt.Sprintf("%s/%s/%s", control.GroupAdopted, c.ID.Stream(), g.Name), Region: c.Region, Payload: control.Payload(payload),
-		Text: fmt.Sprintf("group %s adopted the consumer of %s in %s, which had acknowledged everything through offset %d and %d more", g.Name, c.ID, c.Region, done.Floor(), done.Above()),
+		Kind: control.GroupAdopted, Key: fmt.Sprintf("%s/%s/%s", control.GroupAdopted, w.ID.Stream(), g.Name), Region: w.Region, Payload: control.Payload(payload),
+		Text: fmt.Sprintf("group %s adopted the consumer of %s in %s, which had acknowledged everything through offset %d and %d more", g.Name, w.ID, w.Region, done.Floor(), done.Above()),
 	}
 	if _, err := r.Encode(); err != nil {
 		return err
@@ -133,23 +130,23 @@ func (c conversion) recordAdopted(ctx context.Context, g *group.Definition, done
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	select {
-	case <-c.coord.Events.Record(r):
+	case <-w.coord.Events.Record(r):
 	case <-ctx.Done():
 		return fmt.Errorf("record the position of the adopted consumer: %w", context.Cause(ctx))
 	}
 	// The consumer's clients count as members at once, or the work would move to a region that converted earlier.
-	c.coord.Positions.Report(adopted.PositionKey, share.Merge(adopted.Progress), true, share.Backlog)
-	c.coord.saveOnce(c.coord.Positions.Save)
-	c.Logger.Info(r.Text)
+	w.coord.Positions.Report(adopted.PositionKey, share.Merge(adopted.Progress), true, share.Backlog)
+	w.coord.sync.saveOnce(w.coord.Positions.Save)
+	w.Logger.Info(r.Text)
 	return nil
 }
 
 // NoteAdopted merges the position in a control.GroupAdopted record.
-func (ad Adopter) NoteAdopted(r control.Record) {
+func (c *Coordinator) NoteAdopted(r control.Record) {
 	var adopted adoptedPosition
 	if err := json.Unmarshal([]byte(r.Payload), &adopted); err != nil {
-		ad.Log.Warn("ignored the position of an adopted consumer", "key", r.Key, "error", err)
+		c.Log.Warn("ignored the position of an adopted consumer", "key", r.Key, "error", err)
 		return
 	}
-	ad.Positions.AddProgress(adopted.PositionKey, adopted.Progress)
+	c.Positions.AddProgress(adopted.PositionKey, adopted.Progress)
 }

@@ -26,17 +26,14 @@ const (
 	adoptTimeout = 30 * time.Second
 )
 
-// Adopter converts clients' durable consumers to groups.
-type Adopter struct{ Operations }
-
-var _ api.GroupAdopter = Adopter{}
+var _ api.GroupAdopter = Operations{}
 
 // Durables implements api.GroupAdopter.
-func (ad Adopter) Durables(ctx context.Context, q api.DurableQuery) (found []api.Durable, err error) {
-	if err := ad.CheckMayDefine(); err != nil {
+func (o Operations) Durables(ctx context.Context, q api.DurableQuery) (found []api.Durable, err error) {
+	if err := o.CheckMayDefine(); err != nil {
 		return nil, err
 	}
-	for _, log := range ad.Workers.Logs() {
+	for _, log := range o.Workers.Logs() {
 		selected := q.Log == "" || log.ID.Log == q.Log
 		if !selected || log.ID.Log.Internal() || log.ID.Compacted() {
 			continue
@@ -54,7 +51,7 @@ func (ad Adopter) Durables(ctx context.Context, q api.DurableQuery) (found []api
 		}
 		s := d.Settings
 		found = append(found, api.Durable{
-			Region: ad.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
+			Region: o.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
 			MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending, Config: d.JSON, Created: d.Created, DeliverSubject: d.DeliverSubject,
 			Floor: d.Floor, Unsupported: d.Unsupported, InPlace: d.InPlace, Paused: d.Paused, InFlight: d.InFlight,
 		})
@@ -63,13 +60,13 @@ func (ad Adopter) Durables(ctx context.Context, q api.DurableQuery) (found []api
 }
 
 // survey returns the matching consumers of regions, in their order, and the errors of the regions that did not answer.
-func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q api.DurableQuery) ([]api.Durable, map[geo.Region]error) {
+func (o Operations) survey(ctx context.Context, regions []geo.Region, q api.DurableQuery) ([]api.Durable, map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	found, errs := make([][]api.Durable, len(regions)), make([]error, len(regions))
 	var asking sync.WaitGroup
 	for i, region := range regions {
-		asking.Go(func() { found[i], errs[i] = ad.durablesIn(ctx, region, q) })
+		asking.Go(func() { found[i], errs[i] = o.durablesIn(ctx, region, q) })
 	}
 	asking.Wait()
 	failed := map[geo.Region]error{}
@@ -81,11 +78,11 @@ func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q api.Durabl
 	return slices.Concat(found...), failed
 }
 
-func (ad Adopter) durablesIn(ctx context.Context, region geo.Region, q api.DurableQuery) ([]api.Durable, error) {
-	if region == ad.Config.Region {
-		return ad.Durables(ctx, q)
+func (o Operations) durablesIn(ctx context.Context, region geo.Region, q api.DurableQuery) ([]api.Durable, error) {
+	if region == o.Config.Region {
+		return o.Durables(ctx, q)
 	}
-	client, err := ad.Peers.Holder(ctx, region)
+	client, err := o.Peers.Holder(ctx, region)
 	if err != nil {
 		return nil, err
 	}
@@ -99,8 +96,8 @@ func logOf(d api.Durable) geo.CommitLog {
 }
 
 // findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
-func (ad Adopter) findDurables(ctx context.Context, op api.AdoptGroupRequest) (found []api.Durable, log *logs.Log, err error) {
-	found, failed := ad.survey(ctx, ad.Settings.Current().Regions, api.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
+func (o Operations) findDurables(ctx context.Context, op api.AdoptGroupRequest) (found []api.Durable, log *logs.Log, err error) {
+	found, failed := o.survey(ctx, o.Settings.Current().Regions, api.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
 	var names []string
 	for _, d := range found {
 		names = append(names, string(logOf(d).Log))
@@ -109,12 +106,12 @@ func (ad Adopter) findDurables(ctx context.Context, op api.AdoptGroupRequest) (f
 	if names = slices.Compact(names); len(names) > 1 {
 		return nil, nil, fmt.Errorf("%w: the logs %s each have a consumer %s; choose one with --log", api.ErrBadRequest, strings.Join(names, ", "), op.Name)
 	}
-	holders := ad.Settings.Current().Regions
+	holders := o.Settings.Current().Regions
 	if len(found) > 0 {
-		all := ad.Workers.Logs()
+		all := o.Workers.Logs()
 		at := slices.IndexFunc(all, func(l *logs.Log) bool { return l.ID.Log == logOf(found[0]).Log })
 		if at < 0 {
-			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", api.ErrRefused, ad.Config.Region, names[0], found[0].Region)
+			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", api.ErrRefused, o.Config.Region, names[0], found[0].Region)
 		}
 		log, holders = all[at], all[at].Regions()
 	}
@@ -128,60 +125,60 @@ func (ad Adopter) findDurables(ctx context.Context, op api.AdoptGroupRequest) (f
 }
 
 // AdoptGroup implements api.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
-func (ad Adopter) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := ad.CheckMayDefine(); err != nil {
+func (o Operations) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
+	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
 	}
-	found, log, err := ad.findDurables(ctx, op)
+	found, log, err := o.findDurables(ctx, op)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	known := ad.Positions.Definition(op.Name)
+	known := o.Positions.Definition(op.Name)
 	exists := known != nil && !known.Deleted
 	switch {
 	case len(found) == 0 && exists && known.Adopt != nil:
 		return api.Outcome{Text: fmt.Sprintf("group %s has adopted its consumers already", op.Name)}, nil
 	case len(found) == 0:
 		return api.Outcome{}, fmt.Errorf("%w: no region has a client's durable consumer %s; check --log, and name a team's consumer with --team", api.ErrNotFound, op.Name)
-	case op.Team != "" && !slices.Contains(ad.Node.GroupsOf(op.Team), op.Name):
+	case op.Team != "" && !slices.Contains(o.Node.GroupsOf(op.Team), op.Name):
 		return api.Outcome{}, fmt.Errorf("%w: team %s could not use the group; first add %s to the team's groups in the users file of every node", api.ErrRefused, op.Team, op.Name)
 	}
-	g, err := ad.adoptingDefinition(ctx, op, known, log, found)
+	g, err := o.adoptingDefinition(ctx, op, known, log, found)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	on := ad.logsOf(g)
-	if err := ad.Dead.Check(g, on); err != nil {
+	on := o.logsOf(g)
+	if err := o.Dead.Check(g, on); err != nil {
 		return api.Outcome{}, err
 	}
-	g.GaveUp = ad.Dead.FormerSources(known, g)
+	g.GaveUp = o.Dead.FormerSources(known, g)
 
 	outcome := api.Outcome{Text: adoptionText(op, g, exists, on, found)}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	err = ad.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
+	err = o.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
 	if err == nil && exists && !op.DryRun {
-		ad.carryProgress(known, g)
+		o.carryProgress(known, g)
 	}
 	if err == nil {
-		err = ad.Dead.Await(ctx, s, g, on)
+		err = o.Dead.Await(ctx, s, g, on)
 	}
 	if err == nil {
-		err = ad.awaitAdoption(ctx, s, g, found)
+		err = o.awaitAdoption(ctx, s, g, found)
 	}
 	if err != nil || op.DryRun {
 		return outcome, err
 	}
-	return outcome, ad.awaitConsumers(ctx, s, g, on)
+	return outcome, o.awaitConsumers(ctx, s, g, on)
 }
 
 // adoptingDefinition returns the group that replaces found. An existing group keeps its settings; a new one takes those of
 // the newest consumer.
-func (ad Adopter) adoptingDefinition(ctx context.Context, op api.AdoptGroupRequest, known *group.Definition, log *logs.Log, found []api.Durable) (*group.Definition, error) {
+func (o Operations) adoptingDefinition(ctx context.Context, op api.AdoptGroupRequest, known *group.Definition, log *logs.Log, found []api.Durable) (*group.Definition, error) {
 	clientOf := func(d api.Durable) *group.Client {
 		return &group.Client{Stream: string(log.ID.Log), Consumer: op.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
 	newest := slices.MaxFunc(found, func(a, b api.Durable) int { return a.Created.Compare(b.Created) })
-	g := &group.Definition{Name: op.Name, Scope: group.Once, Life: ad.Positions.nextRevision(known), Client: clientOf(newest)}
+	g := &group.Definition{Name: op.Name, Scope: group.Once, Life: o.Positions.nextRevision(known), Client: clientOf(newest)}
 	exists := known != nil && !known.Deleted
 	if exists {
 		*g = *known
@@ -219,7 +216,7 @@ func (ad Adopter) adoptingDefinition(ctx context.Context, op api.AdoptGroupReque
 	}
 	g.Starts = map[group.Part]group.Start{}
 	if op.New {
-		startNow(ctx, g, ad.logsOf(g), ad.Regions.Silent())
+		startNow(ctx, g, o.logsOf(g), o.Regions.Silent())
 	}
 	// The committed offsets bound redelivery if a region fails before it has recorded its exact position.
 	for part, floor := range floorsOf(g, found) {
@@ -241,11 +238,11 @@ func rewindStarts(g *group.Definition, found []api.Durable) {
 }
 
 // carryProgress keeps what the group has processed itself on the parts that rewindStarts restarted.
-func (ad Adopter) carryProgress(known, g *group.Definition) {
-	for _, share := range ad.Positions.Shares(g.Name) {
+func (o Operations) carryProgress(known, g *group.Definition) {
+	for _, share := range o.Positions.Shares(g.Name) {
 		if before, now := known.Start(share.Part), g.Start(share.Part); share.Life == before.Life && now.Life > before.Life {
 			done := share.Done.Without(group.UpTo(share.Began(before).Offset)).Union(group.UpTo(now.Floor))
-			ad.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
+			o.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
 		}
 	}
 }
@@ -282,12 +279,12 @@ func adoptionText(op api.AdoptGroupRequest, g *group.Definition, exists bool, on
 }
 
 // awaitAdoption returns when none of found is left in its region.
-func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []api.Durable) error {
+func (o Operations) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []api.Durable) error {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
 	q := api.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}
 	converted := func(d api.Durable) bool {
-		left, err := ad.durablesIn(ctx, d.Region, q)
+		left, err := o.durablesIn(ctx, d.Region, q)
 		return err == nil && !slices.ContainsFunc(left, func(l api.Durable) bool { return l.Stream == d.Stream })
 	}
 	for _, d := range found {

@@ -28,7 +28,7 @@ const (
 )
 
 // CatchUp blocks until this node has the other regions' positions, and the messages of some logs that groups have processed there.
-func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
+func (c *Coordinator) CatchUp(ctx context.Context, names []geo.LogName) {
 	definitions, _ := c.Positions.Definitions()
 	var holders []geo.Region
 	consumers := map[*logs.Log][]*group.Definition{}
@@ -59,7 +59,7 @@ func (c Copies) CatchUp(ctx context.Context, names []geo.LogName) {
 	sys.Sleep(ctx, 2*roundInterval)
 }
 
-func (c Copies) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
+func (c *Coordinator) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
 	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
 	defer cancel()
 	table, _ := c.Regions.States()
@@ -67,7 +67,7 @@ func (c Copies) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
 	for _, region := range c.Settings.Current().Regions {
 		stopped := table.Of(region).StandIn != region && slices.Contains(c.Regions.Silent(), region)
 		if region != c.Config.Region && slices.Contains(regions, region) && !stopped {
-			fetching.Go(func() { c.fetchPositions(ctx, region) })
+			fetching.Go(func() { c.sync.fetchPositions(ctx, region) })
 		}
 	}
 	fetching.Wait()
@@ -77,7 +77,7 @@ func (c Copies) fetchPositionsOf(ctx context.Context, regions []geo.Region) {
 type partEnds map[geo.CommitLog]geo.Offset
 
 // awaitsReplicas reports whether a wait for local parts to reach these offsets must continue.
-func (c Copies) awaitsReplicas(ctx context.Context, logger *slog.Logger, goals map[geo.CommitLog]geo.Offset, ends partEnds, began time.Time) bool {
+func (c *Coordinator) awaitsReplicas(ctx context.Context, logger *slog.Logger, goals map[geo.CommitLog]geo.Offset, ends partEnds, began time.Time) bool {
 	var missing []geo.CommitLog
 	for id, goal := range goals {
 		if _, known := ends[id]; !known && goal > 0 {
@@ -100,10 +100,10 @@ func (c Copies) awaitsReplicas(ctx context.Context, logger *slog.Logger, goals m
 }
 
 // OffsetsOf returns the offsets of a part in this region.
-func (c Copies) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
+func (c *Coordinator) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	held, err := c.lookup(ctx, id)
+	held, err := c.lookupPart(ctx, id)
 	if err != nil {
 		return geo.Range{}, err
 	}
@@ -112,7 +112,7 @@ func (c Copies) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, err
 }
 
 // mayGrow reports whether the local copy of a log can be expected to receive more entries.
-func (c Copies) mayGrow(id geo.CommitLog) bool {
+func (c *Coordinator) mayGrow(id geo.CommitLog) bool {
 	log := c.Workers.Find(id)
 	noOrigin := log != nil && log.NoOrigin()
 	if table, _ := c.Regions.States(); !noOrigin && table.Of(id.Origin).State != states.Down {
@@ -153,7 +153,7 @@ func (w *logWorker) prepareSkips(ctx context.Context, g *group.Definition, state
 	if state.awaitedAt.IsZero() {
 		state.awaitedAt = time.Now()
 	}
-	if (Copies{w.coord}).awaitsReplicas(ctx, w.Logger.With("group", g.Name), goals, w.ends, state.awaitedAt) {
+	if w.coord.awaitsReplicas(ctx, w.Logger.With("group", g.Name), goals, w.ends, state.awaitedAt) {
 		return false, false, nil
 	}
 	ready = true

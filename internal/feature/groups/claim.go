@@ -21,13 +21,13 @@ const claimTimeout = 800 * time.Millisecond
 //
 // Two regions may create the group at once. Each learns of the other's claim from the answer, before it delivers
 // anything, and both then agree on one. A region that does not answer in time may process the first messages too.
-func (a Applications) claim(ctx context.Context, g *group.Definition) {
+func (a *Applications) claim(ctx context.Context, g *group.Definition) {
 	var parts []group.Part
 	for _, log := range a.logsOf(g) {
 		parts = append(parts, g.PartOf(log.ID, a.Config.Region))
 	}
 	request := a.Positions.claim(g, parts)
-	targets, _ := a.syncTargets()
+	targets, _ := a.sync.targets()
 	ctx, cancel := wan.WithTimeout(ctx, claimTimeout, a.Network, targets...)
 	defer cancel()
 	silent := a.Regions.Silent()
@@ -40,7 +40,7 @@ func (a Applications) claim(ctx context.Context, g *group.Definition) {
 	asking.Wait()
 }
 
-func (a Applications) sendClaim(ctx context.Context, target geo.Region, request []byte) {
+func (a *Applications) sendClaim(ctx context.Context, target geo.Region, request []byte) {
 	answer, err := a.Node.SendUpdate(ctx, target, request)
 	if err == nil {
 		_, err = a.Positions.Apply(answer)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"geomq/broker"
@@ -18,34 +19,46 @@ import (
 )
 
 // Applications manages the groups that applications use as consumers of virtual streams.
-type Applications struct{ *Coordinator }
+type Applications struct {
+	Operations // with forClient set
+
+	mu sync.Mutex // guards clients
+	// clients holds each region's latest definition with client settings, by group.
+	clients map[string]map[geo.Region]*group.Definition
+}
+
+func newApplications(c *Coordinator) *Applications {
+	return &Applications{
+		Operations: Operations{Coordinator: c, forClient: true},
+		clients:    map[string]map[geo.Region]*group.Definition{},
+	}
+}
 
 // Delete deletes an application's group.
-func (a Applications) Delete(ctx context.Context, name string) error {
-	_, err := Operations{Coordinator: a.Coordinator, ForClient: true}.DeleteGroup(ctx, api.DeleteGroupRequest{Name: name}, func(api.Step) {})
+func (a *Applications) Delete(ctx context.Context, name string) error {
+	_, err := a.DeleteGroup(ctx, api.DeleteGroupRequest{Name: name}, func(api.Step) {})
 	return err
 }
 
 // Put creates or updates a group for an application, and returns when its consumers exist in this region. A new
 // group begins at start. Of a group that an operator manages, only the delivery settings in g.Client change.
 // It returns group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
-func (a Applications) Put(ctx context.Context, old, g *group.Definition, start geo.Moment) error {
-	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.CheckMayDefine(); err != nil {
+func (a *Applications) Put(ctx context.Context, old, g *group.Definition, start geo.Moment) error {
+	if err := a.CheckMayDefine(); err != nil {
 		return err
 	}
-	if err := a.awaitKnown(ctx); err != nil { // another region may have a group of this name
+	if err := a.sync.awaitKnown(ctx); err != nil { // another region may have a group of this name
 		return err
 	}
-	known := o.Positions.Definition(g.Name)
+	known := a.Positions.Definition(g.Name)
 	switch absent := known == nil || known.Deleted; {
 	case absent && old != nil: // deleted meanwhile
 		return group.ErrChanged
 	case !absent && known != old: // created or updated meanwhile
 		return group.ErrChanged
 	case absent:
-		g.Life = o.Positions.nextRevision(known)
-		g.StartAt(start, []geo.Region{o.Config.Region})
+		g.Life = a.Positions.nextRevision(known)
+		g.StartAt(start, []geo.Region{a.Config.Region})
 	case known.Managed():
 		client := *g.Client
 		client.Managed = true
@@ -57,19 +70,19 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, start g
 		g.Client.Created = known.Client.Created
 		g.PausedUntil = known.PausedUntil
 	}
-	on := o.logsOf(g)
-	if err := errors.Join(g.Validate(), o.Dead.Check(g, on)); err != nil {
+	on := a.logsOf(g)
+	if err := errors.Join(g.Validate(), a.Dead.Check(g, on)); err != nil {
 		return err
 	}
-	g.GaveUp = o.Dead.FormerSources(known, g)
+	g.GaveUp = a.Dead.FormerSources(known, g)
 	if old == nil && g.Ephemeral() {
 		a.claim(ctx, g)
-		if o.Positions.Definition(g.Name) != known { // another region's definition has arrived meanwhile
+		if a.Positions.Definition(g.Name) != known { // another region's definition has arrived meanwhile
 			return group.ErrChanged
 		}
 	}
 	s := lifecycle.NewSteps(func(api.Step) {}, false)
-	if err := o.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
+	if err := a.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
 		return err
 	}
 	// A replica that does not exist yet gets its consumer later.
@@ -78,32 +91,23 @@ func (a Applications) Put(ctx context.Context, old, g *group.Definition, start g
 		return err != nil
 	})
 	if !g.Ephemeral() {
-		return o.awaitConsumers(ctx, s, g, stored)
+		return a.awaitConsumers(ctx, s, g, stored)
 	}
 	// Subscribers often start many ephemeral consumers at once, and do not retry. The group is recorded, and their
 	// requests wait for its consumers, so a busy broker need not fail them.
 	short, cancel := context.WithTimeout(ctx, ephemeralCreateTimeout)
 	defer cancel()
-	_ = o.awaitConsumers(short, s, g, stored)
+	_ = a.awaitConsumers(short, s, g, stored)
 	return nil
 }
 
 // ephemeralCreateTimeout limits the wait for the consumers of an ephemeral group.
 const ephemeralCreateTimeout = time.Second
 
-func (a Applications) awaitKnown(ctx context.Context) error {
-	select {
-	case <-a.known:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", api.ErrNotReady, a.Config.Region)
-	}
-}
-
 // AwaitServing blocks until this node knows the other regions' assignments. It returns an error if ctx ends first, or if
 // no work is assigned to this region in its current state.
-func (a Applications) AwaitServing(ctx context.Context) error {
-	if err := a.awaitKnown(ctx); err != nil {
+func (a *Applications) AwaitServing(ctx context.Context) error {
+	if err := a.sync.awaitKnown(ctx); err != nil {
 		return err
 	}
 	table, _ := a.Regions.States()
@@ -115,12 +119,11 @@ func (a Applications) AwaitServing(ctx context.Context) error {
 
 // Pause stops a group's deliveries in all regions until a time, which may have passed, and returns the new definition.
 // It returns group.ErrChanged if the group's definition is no longer old.
-func (a Applications) Pause(ctx context.Context, old *group.Definition, until time.Time) (*group.Definition, error) {
-	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.CheckMayDefine(); err != nil {
+func (a *Applications) Pause(ctx context.Context, old *group.Definition, until time.Time) (*group.Definition, error) {
+	if err := a.CheckMayDefine(); err != nil {
 		return nil, err
 	}
-	if o.Positions.Definition(old.Name) != old {
+	if a.Positions.Definition(old.Name) != old {
 		return nil, group.ErrChanged
 	}
 	g := *old
@@ -129,21 +132,20 @@ func (a Applications) Pause(ctx context.Context, old *group.Definition, until ti
 	if g.Paused(time.Now()) {
 		text = fmt.Sprintf("an application paused group %s until %s", g.Name, until.Format(time.RFC3339))
 	}
-	return &g, o.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
+	return &g, a.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
 }
 
 // Reset moves a group on one log in all regions, and returns the new definition. It returns group.ErrChanged if the
 // group's definition is no longer old.
-func (a Applications) Reset(ctx context.Context, old *group.Definition, to group.Rewind) (*group.Definition, error) {
-	o := Operations{Coordinator: a.Coordinator, ForClient: true}
-	if err := o.CheckMayDefine(); err != nil {
+func (a *Applications) Reset(ctx context.Context, old *group.Definition, to group.Rewind) (*group.Definition, error) {
+	if err := a.CheckMayDefine(); err != nil {
 		return nil, err
 	}
 	g := *old
 	g.Starts = map[group.Part]group.Start{}
 	maps.Copy(g.Starts, old.Starts)
 	life := old.Revision + 1
-	for _, log := range o.logsOf(old) {
+	for _, log := range a.logsOf(old) {
 		if log.ID.Log != to.Log {
 			continue
 		}
@@ -161,15 +163,15 @@ func (a Applications) Reset(ctx context.Context, old *group.Definition, to group
 			g.Starts[part] = start
 		}
 	}
-	if o.Positions.Definition(old.Name) != old {
+	if a.Positions.Definition(old.Name) != old {
 		return nil, group.ErrChanged
 	}
 	text := fmt.Sprintf("an application reset group %s on %s", g.Name, to.Log)
-	return &g, o.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
+	return &g, a.record(ctx, lifecycle.NewSteps(func(api.Step) {}, false), old, &g, text)
 }
 
 // committedStart returns the start at a part's committed offset. local is that of the consumer in this region.
-func (a Applications) committedStart(g *group.Definition, log geo.CommitLog, part group.Part, local geo.Offset) group.Start {
+func (a *Applications) committedStart(g *group.Definition, log geo.CommitLog, part group.Part, local geo.Offset) group.Start {
 	before := g.Start(part)
 	share := a.Positions.Share(PositionKey{Group: g.Name, Part: part}, before, log.Origin)
 	start := group.Start{Floor: share.Done.Floor(), Since: share.Began(before).Since, Again: before.Again}
@@ -181,7 +183,7 @@ func (a Applications) committedStart(g *group.Definition, log geo.CommitLog, par
 
 // noteClient remembers the delivery settings of a definition, even if a newer one replaces it. Applications that create
 // the same push consumer in two regions at once subscribe to different subjects, and both must be served.
-func (a Applications) noteClient(g *group.Definition) {
+func (a *Applications) noteClient(g *group.Definition) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if g.Deleted && g == a.Positions.Definition(g.Name) {
@@ -198,8 +200,17 @@ func (a Applications) noteClient(g *group.Definition) {
 	}
 }
 
+// forgetClients drops the delivery settings of expired groups.
+func (a *Applications) forgetClients(names []string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, name := range names {
+		delete(a.clients, name)
+	}
+}
+
 // Clients returns the consumer configurations that applications have requested for g: the latest of each region.
-func (a Applications) Clients(g *group.Definition) (all []*group.Client) {
+func (a *Applications) Clients(g *group.Definition) (all []*group.Client) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if g.Client != nil {
@@ -214,7 +225,7 @@ func (a Applications) Clients(g *group.Definition) (all []*group.Client) {
 }
 
 // Progress returns g's position on the CommitLogs of a log, and on those of its dead-letter log that hold retries for g.
-func (a Applications) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
+func (a *Applications) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
 	for _, l := range a.activeLogs(g) {
 		if l.ID.Log == log || (!serves(l, g) && deadletters.Source(l.ID.Log) == log) {
 			part := g.PartOf(l.ID, a.Config.Region)
@@ -226,7 +237,7 @@ func (a Applications) Progress(g *group.Definition, log geo.LogName) (all []brok
 }
 
 // Parts returns the CommitLogs from which the members of g receive messages, whichever region works on them.
-func (a Applications) Parts(g *group.Definition) (parts []geo.CommitLog) {
+func (a *Applications) Parts(g *group.Definition) (parts []geo.CommitLog) {
 	for _, l := range a.activeLogs(g) {
 		parts = append(parts, l.ID)
 	}
@@ -237,7 +248,7 @@ func (a Applications) Parts(g *group.Definition) (parts []geo.CommitLog) {
 //
 // A region that has not been added yet learns of groups, but not of their members. Only the region that has defined the
 // group therefore decides, for as long as it is part of the deployment.
-func (a Applications) Idle(g *group.Definition) bool {
+func (a *Applications) Idle(g *group.Definition) bool {
 	if g.Region != a.Config.Region && slices.Contains(a.Settings.Current().Regions, g.Region) {
 		return false
 	}

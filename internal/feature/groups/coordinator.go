@@ -3,8 +3,6 @@ package groups
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,30 +57,32 @@ type Node interface {
 // Coordinator runs the consumer groups of a node.
 type Coordinator struct {
 	Deps
-	known     chan struct{} // closed after the initial position sync with other regions
-	knownOnce sync.Once
+	Tombstones   *Tombstones
+	Applications *Applications
 
-	downgrading atomic.Bool
+	sync        *positionSync
 	durables    durableCache
-	expiry      expiryState
-	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu.
+	downgrading atomic.Bool
+	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu, and before
+	// the lock of Applications.
 	defining sync.Mutex
 
 	mu     sync.Mutex            // guards the following fields
 	purged map[string]geo.Offset // keyed by stream: the offset through which an operator purged it
 	logs   map[geo.CommitLog]*groupLog
-	// clients holds each region's latest definition with client settings, by group.
-	clients map[string]map[geo.Region]*group.Definition
 }
 
 // New returns a Coordinator. It is called before the node's logs are opened.
 func New(deps Deps) *Coordinator {
-	return &Coordinator{
-		Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{},
-		clients: map[string]map[geo.Region]*group.Definition{},
-		expiry:  expiryState{read: group.Cut{}, reports: map[geo.Region]group.Report{}},
-	}
+	c := &Coordinator{Deps: deps, purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{}}
+	c.Tombstones = newTombstones(deps, c)
+	c.Applications = newApplications(c)
+	c.sync = newPositionSync(deps.Shared, deps.Positions, deps.Node)
+	return c
 }
+
+// Run exchanges group positions with other nodes, and saves them, until ctx is cancelled.
+func (c *Coordinator) Run(ctx context.Context) { c.sync.run(ctx) }
 
 // groupLog is a log and the local status of its groups.
 type groupLog struct {
@@ -91,15 +91,7 @@ type groupLog struct {
 	arrival arrival // replicas only
 	skips   skipCounts
 	found   atomic.Pointer[foundLog] // a cache for recentLookup
-
-	mu             sync.Mutex                  // guards the maps below, which are keyed by group
-	problems       map[string]string           // why reconciliation fails
-	stuck          map[string]string           // why a group is blocked
-	refusedLetters map[string]string           // why dead letters were refused
-	redelivered    map[string]uint64           // number of processed offsets that were redelivered
-	created        map[string]uint64           // the incarnation whose consumer is known to exist
-	waits          map[string]string           // the log that an ordered group must finish first
-	oldest         map[groupPart]oldestMessage // a cache for age
+	status  statusTable
 }
 
 func (c *Coordinator) of(log *logs.Log) *groupLog {
@@ -107,7 +99,7 @@ func (c *Coordinator) of(log *logs.Log) *groupLog {
 	defer c.mu.Unlock()
 	s := c.logs[log.ID]
 	if s == nil {
-		s = &groupLog{Log: log, coord: c, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]uint64{}, waits: map[string]string{}, oldest: map[groupPart]oldestMessage{}}
+		s = &groupLog{Log: log, coord: c}
 		c.logs[log.ID] = s
 	}
 	return s
@@ -131,6 +123,12 @@ func (l *groupLog) recentLookup(ctx context.Context) (logs.Stored, error) {
 	return held, err
 }
 
+// isCreated reports whether the current incarnation of a group is known to have a consumer.
+func (l *groupLog) isCreated(name string) bool {
+	g := l.coord.Positions.Definition(name)
+	return g != nil && l.status.isCreated(g)
+}
+
 func (l *groupLog) hasConsumer(ctx context.Context, name string) bool {
 	held, err := l.recentLookup(ctx)
 	if err == nil {
@@ -151,10 +149,7 @@ func (c *Coordinator) Replicas(log *logs.Log) mirror.Replicas { return arrivals{
 
 // RefusedDeadLetters describes the messages of a log that could not be dead-lettered, or returns "".
 func (c *Coordinator) RefusedDeadLetters(log *logs.Log) string {
-	l := c.of(log)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Join(slices.Sorted(maps.Values(l.refusedLetters)), "; ")
+	return strings.Join(c.of(log).status.refusedLetters(), "; ")
 }
 
 // define applies a definition, and starts the dead-letter logs that it needs.
@@ -165,10 +160,48 @@ func (c *Coordinator) define(g *group.Definition) {
 	c.startDeadLetterLogs(g)
 }
 
+// defineRecorded implements definer.
+func (c *Coordinator) defineRecorded(id recordID, r record) (current bool) {
+	g := r.definition
+	// A horizon between these two steps would drop the record and leave the definition.
+	c.defining.Lock()
+	current = c.Positions.note(g.Name, id, r)
+	if current {
+		c.apply(g)
+	}
+	c.defining.Unlock()
+	if current {
+		c.startDeadLetterLogs(g)
+	}
+	return current
+}
+
+// forget implements definer.
+func (c *Coordinator) forget(expire func() (forgotten []string)) {
+	c.defining.Lock()
+	defer c.defining.Unlock()
+	forgotten := expire()
+	if len(forgotten) == 0 {
+		return
+	}
+	if running := c.Workers.Logs(); len(running) > 0 {
+		running[0].Store.Broker.ForgetGroups(forgotten)
+	}
+	c.Applications.forgetClients(forgotten)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, name := range forgotten {
+		c.Dead.Forget(name)
+		for _, l := range c.logs {
+			l.status.forgetGroup(name)
+		}
+	}
+}
+
 // apply requires c.defining to be held.
 func (c *Coordinator) apply(g *group.Definition) {
 	c.Positions.Define(g)
-	Applications{c}.noteClient(g)
+	c.Applications.noteClient(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
 	if on := c.logsOf(g); len(on) > 0 && !g.Deleted {
 		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
@@ -183,6 +216,11 @@ func (c *Coordinator) startDeadLetterLogs(g *group.Definition) {
 	for _, dead := range c.Dead.Logs.Ensure([]*group.Definition{g}) {
 		c.Node.StartLog(dead)
 	}
+}
+
+// serves reports whether g consumes the log.
+func serves(log *logs.Log, g *group.Definition) bool {
+	return !log.ID.Log.Internal() && g.Consumes(log.Config.Topics)
 }
 
 // logsOf returns the CommitLogs that a group consumes in this region.

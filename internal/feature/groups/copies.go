@@ -16,12 +16,9 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Copies applies the rule of package copyrule for the broker's cursors. Any failure makes it deliver the message.
-type Copies struct{ *Coordinator }
-
-// Skip reports whether a group has processed a copy of a message among the candidates, and if so counts the message as skipped. life
-// is the incarnation of the cursor that asks.
-func (c Copies) Skip(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
+// SkipCopy reports whether a group has processed a copy of a message among the candidates, and if so counts the message as skipped.
+// life is the incarnation of the cursor that asks. It applies the rule of package copyrule, and returns false after any failure.
+func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
 	g, err := c.lookupGroup(name)
 	log := c.Workers.Find(message.Part)
 	if err != nil || g.Scope != group.Once || log == nil {
@@ -54,7 +51,7 @@ func (c Copies) Skip(ctx context.Context, name string, life uint64, message copy
 }
 
 // hasProcessed reports whether a group has processed a message of the part that share describes.
-func (c Copies) hasProcessed(ctx context.Context, share *Share, message copyrule.Location, subject string) bool {
+func (c *Coordinator) hasProcessed(ctx context.Context, share *Share, message copyrule.Location, subject string) bool {
 	if share.HasProcessed(message.Offset, subject) {
 		return true
 	}
@@ -62,7 +59,7 @@ func (c Copies) hasProcessed(ctx context.Context, share *Share, message copyrule
 		return false
 	}
 	// The part's cursor is in this region, and may have an acknowledgement that it has not reported yet.
-	held, err := c.lookup(ctx, message.Part)
+	held, err := c.lookupPart(ctx, message.Part)
 	if err != nil {
 		return false
 	}
@@ -86,7 +83,7 @@ func areCopies(a, b *entry.Entry) bool {
 	return search.Want(a) && len(search.Find(b)) > 0
 }
 
-func (c Copies) lookup(ctx context.Context, id geo.CommitLog) (logs.Stored, error) {
+func (c *Coordinator) lookupPart(ctx context.Context, id geo.CommitLog) (logs.Stored, error) {
 	log := c.Workers.Find(id)
 	if log == nil {
 		return logs.Stored{}, broker.ErrNoLog
@@ -94,16 +91,16 @@ func (c Copies) lookup(ctx context.Context, id geo.CommitLog) (logs.Stored, erro
 	return c.of(log).recentLookup(ctx)
 }
 
-func (c Copies) entryAt(ctx context.Context, at copyrule.Location) (entry.Entry, error) {
-	held, err := c.lookup(ctx, at.Part)
+func (c *Coordinator) entryAt(ctx context.Context, at copyrule.Location) (entry.Entry, error) {
+	held, err := c.lookupPart(ctx, at.Part)
 	if err != nil {
 		return entry.Entry{}, err
 	}
 	return held.Entry(ctx, at.Offset)
 }
 
-// Warn reports why the index of a log may miss copies.
-func (c Copies) Warn(log geo.LogName, reason string) {
+// WarnOfCopies reports why the index of a log may miss copies.
+func (c *Coordinator) WarnOfCopies(log geo.LogName, reason string) {
 	text := fmt.Sprintf("groups on %s in %s may process a message twice if it was retried in another region: %s", log, c.Config.Region, reason)
 	c.Log.Warn(text)
 	c.Events.Record(control.Record{Kind: control.GroupRepeats, Key: fmt.Sprintf("%s/%s@%s", control.GroupRepeats, log, c.Config.Region), Text: text})

@@ -16,19 +16,16 @@ import (
 // damageQueryTimeout limits the queries of one NoteDamage call.
 const damageQueryTimeout = 5 * time.Second
 
-// DamageReporter reports the groups that damaged files may have affected.
-type DamageReporter struct{ *Coordinator }
-
 // NoteDamage marks the groups that may have skipped offsets that were unreadable in this broker's copy of a log. A JetStream consumer
 // skips such entries without a trace, and the time of the damage is unknown, so every group that has passed them with one is marked.
 // If they are restored, groups whose topics they do not match are exempt.
-func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool) {
+func (c *Coordinator) NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool) {
 	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
 	defer cancel()
 	held, lookupErr := log.Lookup(ctx)
-	definitions, _ := r.Positions.Definitions()
+	definitions, _ := c.Positions.Definitions()
 	for _, g := range definitions {
-		if g = r.consumes(log, g); g == nil || g.Deleted {
+		if g = c.consumes(log, g); g == nil || g.Deleted {
 			continue
 		}
 		part := g.PartOf(log.ID, log.Region)
@@ -36,7 +33,7 @@ func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets g
 		if g.Scope == group.Everywhere {
 			first = log.Region
 		}
-		s := r.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, first)
+		s := c.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, first)
 		assigned := s.Turn.Region == log.Region
 		if !assigned && s.Turn.Number == 0 {
 			continue // the group has never read this region's copy
@@ -53,7 +50,7 @@ func (r DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets g
 			continue
 		}
 		s.Skipped = geo.Union(s.Skipped, skipped)
-		r.Positions.AddProgress(s.PositionKey, s.Progress)
+		c.Positions.AddProgress(s.PositionKey, s.Progress)
 		if text := skipText(g, s); text != "" {
 			log.Logger.Warn(text)
 			log.Events.Record(control.Record{Kind: control.GroupSkipped, Key: log.Key(control.GroupSkipped) + "/" + g.Name, Log: log.ID.Stream(), Text: text})

@@ -2,8 +2,9 @@
 // region, dead-lettering, and the admin operations on groups.
 //
 //	c := groups.New(groups.Deps{…})
-//	go c.Run(ctx)       // syncs group positions with other regions
-//	go c.Work(ctx, log) // for each log, while this node leads it
+//	go c.Run(ctx)            // syncs group positions with other regions
+//	go c.Tombstones.Run(ctx) // expires deleted groups
+//	go c.Work(ctx, log)      // for each log, while this node leads it
 //
 // The pure package geo/group decides the next step for a consumer, Positions holds the shared state, and a Coordinator
 // executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two run at once,
@@ -11,6 +12,8 @@
 //
 // worker.go has that goroutine's loop, and lists the consumers. reconcile.go reconciles one group in four phases: remove,
 // prepare, observe and advance. idle.go decides which groups a round skips. stall.go reports problems and stuck groups.
+//
+// Operators change groups through Operations, and the clients of virtual streams through Applications.
 //
 // A handover carries the pending messages to the next region, and members' replies are forwarded to it.
 //
@@ -55,10 +58,11 @@
 //
 // # Duplicates across origins
 //
-// A cursor asks Copies whether to skip a message for which the log's index has candidates. The answer rests on the evidence that
-// is replicated with the positions (package copyrule), and on a comparison of both entries. Before a consumer starts, its worker
-// waits up to 10 s for the messages that the group has processed in other origins' logs. It waits 2 s if their region is down and no
-// other holder is sending them. Package legacy serves the groups that still have JetStream consumers.
+// A cursor calls Coordinator.SkipCopy for a message for which the log's index has candidates. The answer rests on the
+// evidence that is replicated with the positions (package copyrule), and on a comparison of both entries. Before a consumer
+// starts, its worker waits up to 10 s for the messages that the group has processed in other origins' logs. It waits 2 s if
+// their region is down and no other holder is sending them. Package legacy serves the groups that still have JetStream
+// consumers.
 //
 // # Adopting a durable consumer
 //
@@ -77,10 +81,10 @@
 //
 // # Damaged files
 //
-// When a broker restores entries, a DamageReporter marks each group that has passed them with a JetStream consumer,
-// before its conversion to a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group is also marked if it
-// received the entries before the damage, from another broker, or just after the repair. It is not rewound
-// automatically, because an old damaged file would make it process most of the log again.
+// When a broker restores entries, Coordinator.NoteDamage marks each group that has passed them with a JetStream consumer,
+// before its conversion to a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group
+// is also marked if it received the entries before the damage, from another broker, or just after the repair. It is not
+// rewound automatically, because an old damaged file would make it process most of the log again.
 //
 // Nothing is marked if retention removes the entries before the damage is found, or if the node is killed between the
 // repair and the next save of the positions.

@@ -18,31 +18,31 @@ const downgradeTimeout = time.Minute
 
 // DowngradeGroups implements api.GroupDowngrader. The broker announces that it does not support cursors, and the leader of each
 // log then converts them, and its seals.
-func (ad Adopter) DowngradeGroups(ctx context.Context, op api.DowngradeGroupsRequest, report api.Report) (api.Outcome, error) {
-	if err := ad.Role.CheckLeader(); err != nil {
+func (o Operations) DowngradeGroups(ctx context.Context, op api.DowngradeGroupsRequest, report api.Report) (api.Outcome, error) {
+	if err := o.Role.CheckLeader(); err != nil {
 		return api.Outcome{}, err
 	}
-	total, err := countCursors(ctx, ad.Workers)
+	total, err := countCursors(ctx, o.Workers)
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	steps := lifecycle.NewSteps(report, op.DryRun)
 	const detail = "in a cluster, each becomes a Raft group"
 	err = steps.Do(ctx, "convert cursors to JetStream consumers", total, detail, func(ctx context.Context, done func(uint64)) error {
-		ad.downgrading.Store(true)
-		return awaitNone(ctx, "cursors", total, done, func() (uint64, error) { return countCursors(ctx, ad.Workers) })
+		o.downgrading.Store(true)
+		return awaitNone(ctx, "cursors", total, done, func() (uint64, error) { return countCursors(ctx, o.Workers) })
 	})
-	if err == nil && ad.Role.SharesStreams() {
-		total := uint64(len(ad.Workers.Logs()))
+	if err == nil && o.Role.SharesStreams() {
+		total := uint64(len(o.Workers.Logs()))
 		err = steps.Do(ctx, "copy the seals of each log to a stream of its own", total, detail, func(ctx context.Context, done func(uint64)) error {
-			return awaitNone(ctx, "logs", total, done, func() (uint64, error) { return countSharedSeals(ctx, ad.Broker, ad.Workers) })
+			return awaitNone(ctx, "logs", total, done, func() (uint64, error) { return countSharedSeals(ctx, o.Broker, o.Workers) })
 		})
 	}
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"
 	}
-	return api.Outcome{Text: fmt.Sprintf("the groups in %s %s ready for 0.4.0, until %s restarts with this release", op.Region, verb, ad.Config.Node)}, err
+	return api.Outcome{Text: fmt.Sprintf("the groups in %s %s ready for 0.4.0, until %s restarts with this release", op.Region, verb, o.Config.Node)}, err
 }
 
 // awaitNone waits until count returns 0, for as long as its result keeps falling.

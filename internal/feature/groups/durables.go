@@ -28,14 +28,13 @@ type durableCache struct {
 	listing  chan struct{} // closed when the running refresh ends; nil if none is running
 }
 
-// DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
-func (ad Adopter) DurableNames() []api.DurableName {
-	c := &ad.durables
+// get returns the latest listing, which the caller must not modify, and its time. It first refreshes an outdated one with list.
+func (c *durableCache) get(list func() []api.DurableName) ([]api.DurableName, time.Time) {
 	c.mu.Lock()
 	if c.listing == nil && time.Since(c.listedAt) > durablesTTL {
 		c.listing = make(chan struct{})
 		go func() {
-			names := ad.listDurables()
+			names := list()
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			close(c.listing)
@@ -54,16 +53,22 @@ func (ad Adopter) DurableNames() []api.DurableName {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.names), func(d api.DurableName) bool { // the listing may be older than the conversion
-		g := ad.Positions.Definition(d.Name)
+	return c.names, c.listedAt
+}
+
+// DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
+func (c *Coordinator) DurableNames() []api.DurableName {
+	names, listedAt := c.durables.get(c.listDurables)
+	return slices.DeleteFunc(slices.Clone(names), func(d api.DurableName) bool { // the listing may be older than the conversion
+		g := c.Positions.Definition(d.Name)
 		return g != nil && !g.Deleted && g.Adopt != nil && g.Adopt.Log == d.Log && g.Adopt.Team == d.Team &&
-			c.listedAt.Before(time.Unix(0, g.Adopt.Before).Add(adoptTimeout))
+			listedAt.Before(time.Unix(0, g.Adopt.Before).Add(adoptTimeout))
 	})
 }
 
-func (ad Adopter) listDurables() (names []api.DurableName) {
-	replicas := slices.DeleteFunc(slices.Clone(ad.Workers.Logs()), func(log *logs.Log) bool { return log.IsOwn() || log.ID.Log.Internal() || log.ID.Compacted() })
-	if len(replicas) == 0 || ad.CheckMayDefine() != nil {
+func (c *Coordinator) listDurables() (names []api.DurableName) {
+	replicas := slices.DeleteFunc(slices.Clone(c.Workers.Logs()), func(log *logs.Log) bool { return log.IsOwn() || log.ID.Log.Internal() || log.ID.Compacted() })
+	if len(replicas) == 0 || c.CheckMayDefine() != nil {
 		return nil
 	}
 	replicated := map[geo.LogName]bool{}
@@ -72,11 +77,11 @@ func (ad Adopter) listDurables() (names []api.DurableName) {
 	}
 	all, err := replicas[0].Store.Broker.LocalDurables()
 	if err != nil {
-		ad.Log.Debug("could not list durable consumers", "error", err)
+		c.Log.Debug("could not list durable consumers", "error", err)
 	}
 	seen := map[api.DurableName]bool{}
 	for _, d := range all {
-		name := api.DurableName{Region: ad.Config.Region, Node: ad.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != ad.Config.Region}
+		name := api.DurableName{Region: c.Config.Region, Node: c.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != c.Config.Region}
 		// Clients choose these names, and status prints them in a command for the operator's shell.
 		_, invalid := api.AdoptGroupRequest{Name: d.Name, Team: d.Team}.In()
 		if replicated[name.Log] && d.Log.Origin != logs.ViewRegion && invalid == nil && !seen[name] {

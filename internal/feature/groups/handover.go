@@ -94,7 +94,7 @@ func (c *Coordinator) successors() (successors []geo.Region, err error) {
 func (c *Coordinator) syncSuccessors(ctx context.Context, successors []geo.Region) error {
 	messages, _ := c.Positions.Update(Cursor{}, true)
 	for _, successor := range successors {
-		if err := c.sendAll(ctx, successor, messages); err != nil {
+		if err := c.sync.sendAll(ctx, successor, messages); err != nil {
 			return fmt.Errorf("%s has not received the consumer groups' positions: %w", successor, err)
 		}
 	}

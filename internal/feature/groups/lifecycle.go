@@ -15,19 +15,19 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// Lifecycle implements lifecycle.Feature and lifecycle.Definer for consumer groups.
-type Lifecycle struct{ *Coordinator }
-
-var _ lifecycle.Definer = Lifecycle{}
+var _ lifecycle.Definer = (*Coordinator)(nil)
 
 // Name implements lifecycle.Feature.
-func (Lifecycle) Name() string { return "groups" }
+func (c *Coordinator) Name() string { return "groups" }
 
 // RecordKind implements lifecycle.Definer.
-func (Lifecycle) RecordKind() control.Kind { return control.GroupDefined }
+func (c *Coordinator) RecordKind() control.Kind { return control.GroupDefined }
 
 // Supersedes implements lifecycle.Definer.
-func (Lifecycle) Supersedes(a, b control.Record) bool {
+func (c *Coordinator) Supersedes(a, b control.Record) bool { return supersedes(a, b) }
+
+// supersedes reports whether a holds a newer definition than b.
+func supersedes(a, b control.Record) bool {
 	next, err := group.Decode([]byte(a.Payload))
 	if err != nil {
 		return false
@@ -37,36 +37,36 @@ func (Lifecycle) Supersedes(a, b control.Record) bool {
 }
 
 // Recovery implements lifecycle.Feature.
-func (l Lifecycle) Recovery(log *logs.Log) string {
-	if !slices.ContainsFunc(l.existing(), func(g *group.Definition) bool { return serves(log, g) }) {
+func (c *Coordinator) Recovery(log *logs.Log) string {
+	if !slices.ContainsFunc(c.existing(), func(g *group.Definition) bool { return serves(log, g) }) {
 		return ""
 	}
 	return "consumers are recreated at the groups' synced positions; messages in flight are delivered again"
 }
 
 // existing returns the groups that an operation has to consider. A reader's ephemeral group must not hold up an operator.
-func (l Lifecycle) existing() []*group.Definition {
-	all, _ := l.Positions.Definitions()
+func (c *Coordinator) existing() []*group.Definition {
+	all, _ := c.Positions.Definitions()
 	return slices.DeleteFunc(slices.Clone(all), func(g *group.Definition) bool { return g.Deleted || g.Ephemeral() })
 }
 
 // Assess implements lifecycle.Feature.
-func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	for _, g := range l.existing() {
-		covered := slices.DeleteFunc(l.logsOf(g), func(log *logs.Log) bool { return !op.Covers(log.ID) })
+func (c *Coordinator) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+	for _, g := range c.existing() {
+		covered := slices.DeleteFunc(c.logsOf(g), func(log *logs.Log) bool { return !op.Covers(log.ID) })
 		switch {
 		case op.Abandons() || op.Stream != nil:
-			all = append(all, l.remoteBacklog(op, g)...)
-			for _, log := range l.Workers.Logs() {
+			all = append(all, c.remoteBacklog(op, g)...)
+			for _, log := range c.Workers.Logs() {
 				consumer := g
-				retry := l.Dead.Logs.Retries(&log.Config, g)
+				retry := c.Dead.Logs.Retries(&log.Config, g)
 				abandonsSource := op.Abandons() && op.Covers(sourceOf(log.ID))
 				if retry != nil && (op.Covers(log.ID) || abandonsSource) {
 					consumer = retry
 				} else if !slices.Contains(covered, log) {
 					continue
 				}
-				found, err := l.backlog(ctx, op, consumer, log)
+				found, err := c.backlog(ctx, op, consumer, log)
 				if err != nil {
 					return all, fmt.Errorf("read the backlog of group %s in %s: %w", g.Name, log.ID, err)
 				}
@@ -80,9 +80,9 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 		case op.Kind == lifecycle.LogQueues && g.Ordered:
 			all = append(all, lifecycle.Noticef("warning: keys move between queues, so the ordered group %s may process new messages before its backlog: stop producers until geomq group show %[1]s has nothing left", g.Name))
 		case op.Kind == lifecycle.LinkPause && g.Scope == group.Once:
-			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s; the work moves if another region has members", g.Name, l.Config.Region, op.Region))
+			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s; the work moves if another region has members", g.Name, c.Config.Region, op.Region))
 		case op.Kind == lifecycle.LinkPause:
-			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s", g.Name, l.Config.Region, op.Region))
+			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s", g.Name, c.Config.Region, op.Region))
 		}
 	}
 	return all, nil
@@ -94,7 +94,7 @@ func sourceOf(dead geo.CommitLog) geo.CommitLog {
 }
 
 // backlog returns a consequence if g has yet to process entries of log that op abandons or deletes.
-func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group.Definition, log *logs.Log) ([]lifecycle.Consequence, error) {
+func (c *Coordinator) backlog(ctx context.Context, op lifecycle.Operation, g *group.Definition, log *logs.Log) ([]lifecycle.Consequence, error) {
 	regions := []geo.Region{log.ID.Origin}
 	if g.Scope == group.Everywhere {
 		regions = slices.DeleteFunc(slices.Clone(log.ConsumerRegions()), func(r geo.Region) bool {
@@ -104,7 +104,7 @@ func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group
 	}
 	for _, region := range regions {
 		part := g.PartOf(log.ID, region)
-		share := l.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), region)
+		share := c.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), region)
 		// Share.Left may be several seconds old, so zero does not prove that the group has finished.
 		first, err := firstUnprocessed(ctx, op, g, log, share)
 		switch {
@@ -143,8 +143,8 @@ func firstUnprocessed(ctx context.Context, op lifecycle.Operation, g *group.Defi
 }
 
 // remoteBacklog relies on the counts of other regions for the logs that have no replica here.
-func (l Lifecycle) remoteBacklog(op lifecycle.Operation, g *group.Definition) (all []lifecycle.Consequence) {
-	for _, share := range l.shares(g.Name) {
+func (c *Coordinator) remoteBacklog(op lifecycle.Operation, g *group.Definition) (all []lifecycle.Consequence) {
+	for _, share := range c.shares(g.Name) {
 		stream, region, _ := strings.Cut(string(share.Part), "/")
 		id, err := geo.ParseCommitLog(stream)
 		remote := slices.ContainsFunc(op.Remote, func(log configs.Log) bool { return log.Name == id.Log || log.Name == sourceOf(id).Log })

@@ -31,8 +31,8 @@ const createPollInterval = 50 * time.Millisecond
 // Operations implements api.GroupService.
 type Operations struct {
 	*Coordinator
-	// ForClient is set if an application, not an operator, makes the changes.
-	ForClient bool
+	// forClient is set if an application, not an operator, makes the changes.
+	forClient bool
 }
 
 var _ api.GroupService = Operations{}
@@ -156,7 +156,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *gro
 	if known != nil && known.Life == g.Life && g.Adopt == nil {
 		g.Adopt = known.Adopt // a region may not have acted on it yet
 	}
-	if !o.ForClient {
+	if !o.forClient {
 		g.Revision += operatorRevisions
 	}
 	same := known != nil && sameSettings(known, g)

@@ -98,7 +98,7 @@ func (s strict) enforce(ctx context.Context, v *group.View) error {
 		stream = first.Stream()
 		v.Waits = true
 	}
-	s.setWaitsFor(s.group.Name, stream)
+	s.status.setWaitsFor(s.group.Name, stream)
 	return s.limit(ctx, lines, v)
 }
 

@@ -41,9 +41,9 @@ func (r reconciler) update(ctx context.Context) error {
 		err = r.reconcile(ctx)
 	}
 	if _, exists := r.consumers[r.g.Name]; exists && !r.g.Deleted {
-		r.setCreated(r.g)
+		r.status.setCreated(r.g)
 	} else {
-		r.setRemoved(r.g.Name)
+		r.status.setRemoved(r.g.Name)
 	}
 	return err
 }
@@ -69,7 +69,7 @@ func (r reconciler) reconcile(ctx context.Context) error {
 
 // remove removes the consumer of a deleted group. The deletion counts as applied once the consumer is seen to be gone.
 func (r reconciler) remove(ctx context.Context, exists bool) error {
-	r.setStuck(r.g.Name, "", "")
+	r.status.setStuck(r.g.Name, "", "")
 	r.acks.observer.Unwatch(r.g.Name)
 	if exists {
 		r.state.moved = true
@@ -90,7 +90,7 @@ func (r reconciler) prepare(ctx context.Context, c broker.Consumer, exists bool)
 		}
 		return false, r.ensureConsumer(ctx, g, state)
 	}
-	if busy, err := (conversion{r.logWorker}).adopt(ctx, g, state, exists); busy {
+	if busy, err := r.adopt(ctx, g, state, exists); busy {
 		return false, err
 	}
 	if exists && c.Shut && !c.Paused {

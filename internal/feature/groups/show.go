@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ func (c *Coordinator) Problems() (all []api.Problem) {
 		all = append(all, api.Problem{Kind: api.ProblemGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
 	}
 	for _, l := range c.Workers.Logs() {
-		for _, text := range c.of(l).stuckGroups() {
+		for _, text := range c.of(l).status.stuckGroups() {
 			add(l.ID.Stream(), text)
 		}
 	}
@@ -123,7 +122,7 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 		id, _ := geo.ParseCommitLog(log) // an invalid name matches no log
 		d := c.Workers.Find(id)
 		if d != nil && (own == "" || own == string(c.Config.Region)) {
-			c.of(d).annotate(g.Name, &part)
+			c.of(d).status.annotate(g.Name, &part)
 		}
 		if d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
 			continue // no retries are waiting
@@ -136,24 +135,10 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 	return shown
 }
 
-// groupPart identifies a group's position in a log. With scope everywhere, each region has its own.
-type groupPart struct {
-	group string
-	part  group.Part
-}
-
-// oldestMessage is when the first of a group's messages after an offset was stored.
-type oldestMessage struct {
-	after geo.Offset
-	time  time.Time
-}
-
 // age returns the age of the first of g's messages after floor, or 0 if it is unknown. Reading it may load a block.
 func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part, floor geo.Offset) time.Duration {
 	key := groupPart{g.Name, part}
-	l.mu.Lock()
-	oldest, known := l.oldest[key]
-	l.mu.Unlock()
+	oldest, known := l.status.oldestOf(key)
 	if !known || oldest.after != floor {
 		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
@@ -168,112 +153,7 @@ func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part
 		if oldest.time, err = held.OriginTime(ctx, found[0].First); err != nil {
 			return 0
 		}
-		l.mu.Lock()
-		l.oldest[key] = oldestMessage{floor, oldest.time}
-		l.mu.Unlock()
+		l.status.setOldest(key, oldestMessage{floor, oldest.time})
 	}
 	return max(time.Since(oldest.time), 0)
-}
-
-// setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
-func (l *groupLog) setProblem(group, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	setOrDelete(l.problems, group, text)
-}
-
-// setOrDelete stores text under key, or deletes the key if text is empty.
-func setOrDelete(texts map[string]string, key, text string) {
-	if text == "" {
-		delete(texts, key)
-		return
-	}
-	texts[key] = text
-}
-
-// setStuck stores why a group is blocked and which of its dead letters were refused. It reports whether either was set
-// before.
-func (l *groupLog) setStuck(group, stuck, refused string) (was bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	was = l.stuck[group] != "" || l.refusedLetters[group] != ""
-	setOrDelete(l.stuck, group, stuck)
-	setOrDelete(l.refusedLetters, group, refused)
-	return was
-}
-
-func (l *groupLog) stuckGroups() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Sorted(maps.Values(l.stuck))
-}
-
-// clearReports drops the reports of a node that no longer leads the log and cannot update them.
-func (l *groupLog) clearReports() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	clear(l.problems)
-	clear(l.stuck)
-	clear(l.refusedLetters)
-	clear(l.waits)
-}
-
-// forgetGroup drops the status of a group that no longer consumes the log.
-func (l *groupLog) forgetGroup(group string) {
-	l.setRemoved(group)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.problems, group)
-	delete(l.stuck, group)
-	delete(l.refusedLetters, group)
-	delete(l.redelivered, group)
-	delete(l.waits, group)
-}
-
-// setCreated records that the current incarnation of a group has a consumer.
-func (l *groupLog) setCreated(g *group.Definition) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.created[g.Name] = g.Life
-}
-
-// setRemoved records that a group has no consumer.
-func (l *groupLog) setRemoved(group string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.created, group)
-	maps.DeleteFunc(l.oldest, func(key groupPart, _ oldestMessage) bool { return key.group == group })
-}
-
-// isCreated reports whether the current incarnation of a group is known to have a consumer.
-func (l *groupLog) isCreated(name string) bool {
-	g := l.coord.Positions.Definition(name)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	life, created := l.created[name]
-	return created && g != nil && life == g.Life
-}
-
-// setWaitsFor stores the log that a group must finish first. An empty name clears it.
-func (l *groupLog) setWaitsFor(group, first string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	setOrDelete(l.waits, group, first)
-}
-
-// annotate adds this node's status of the group to part.
-func (l *groupLog) annotate(group string, part *api.GroupPart) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	part.Problem = l.problems[group]
-	part.Again = l.redelivered[group]
-	part.WaitsFor = l.waits[group]
-	part.Stuck = cmp.Or(part.Stuck, l.stuck[group], l.refusedLetters[group])
-}
-
-// addRedelivered counts processed offsets that are delivered again.
-func (l *groupLog) addRedelivered(group string, offsets uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.redelivered[group] += offsets
 }

@@ -122,7 +122,7 @@ func (r reconciler) reportProblem(ctx context.Context, err error) {
 		return
 	}
 	if err == nil {
-		r.setProblem(r.g.Name, "")
+		r.status.setProblem(r.g.Name, "")
 		r.state.refused = ""
 		return
 	}
@@ -139,7 +139,7 @@ func (r reconciler) reportProblem(ctx context.Context, err error) {
 	}
 	if text := err.Error(); text != r.state.refused {
 		r.state.refused = text
-		r.setProblem(r.g.Name, text)
+		r.status.setProblem(r.g.Name, text)
 		r.Logger.Warn("could not reconcile a consumer group, retrying", "group", r.g.Name, "error", err)
 	}
 }
@@ -158,7 +158,7 @@ func (r reconciler) reportStuck(blocked string) string {
 		return stuck
 	}
 	refused := r.state.storeFailures.text(r.g.Name, r.ID)
-	was := r.setStuck(r.g.Name, stuck, refused)
+	was := r.status.setStuck(r.g.Name, stuck, refused)
 	stuck = cmp.Or(stuck, refused)
 	switch {
 	case stuck != "" && !was:

@@ -214,7 +214,7 @@ func (w *logWorker) hasSynced(g *group.Definition) bool {
 		return true
 	}
 	select {
-	case <-w.coord.known:
+	case <-w.coord.sync.known:
 		return true
 	default:
 		return false
@@ -238,7 +238,7 @@ func (w *logWorker) serve(ctx context.Context, g *group.Definition, state *consu
 	if err := w.resume(ctx, w.held, g.Name); err != nil {
 		return err
 	}
-	w.addRedelivered(g.Name, again)
+	w.status.addRedelivered(g.Name, again)
 	w.Logger.Info("a consumer group is active in this region", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
 	return nil
 }

@@ -2,17 +2,17 @@ package groups
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/wan"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -30,132 +30,46 @@ const (
 	initialSyncTimeout = 5 * time.Second
 )
 
-// ScopeOnce returns the names of the groups with scope once, which consume each log in one region at a time.
-func ScopeOnce(known []*group.Definition) (names []string) {
-	for _, g := range known {
-		if !g.Deleted && g.Scope == group.Once {
-			names = append(names, g.Name)
-		}
-	}
-	return names
+// positionSync exchanges a node's Positions with other nodes, and saves them.
+type positionSync struct {
+	*service.Shared
+	positions *Positions
+	node      Node
+
+	known     chan struct{} // closed after the initial exchange with other regions
+	knownOnce sync.Once
 }
 
-// PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
-// region while the node was down. The node has started at that time.
-func (c *Coordinator) PauseAll(ctx context.Context, started time.Time) {
-	known, _ := c.Positions.Definitions()
-	for _, log := range c.Workers.Logs() {
-		if len(known) == 0 || c.ledElsewhereSince(ctx, log, started) {
-			continue
-		}
-		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return c.consumes(log, g) == nil })))
-	}
+func newPositionSync(shared *service.Shared, positions *Positions, node Node) *positionSync {
+	return &positionSync{Shared: shared, positions: positions, node: node, known: make(chan struct{})}
 }
 
-// ledElsewhereSince reports whether another broker of the cluster has led a log since before t. That broker has followed
-// the assignments, and its members must not be interrupted.
-func (c *Coordinator) ledElsewhereSince(ctx context.Context, log *logs.Log, t time.Time) bool {
-	if !c.Role.SharesStreams() {
-		return false
-	}
-	held, err := log.Lookup(ctx)
-	if err != nil {
-		return false
-	}
-	leader, leaderErr := held.Leader(ctx)
-	ledFor, err := held.LedFor(ctx)
-	return leaderErr == nil && err == nil && leader != c.Config.Node && ledFor > time.Since(t)
-}
-
-// Pause pauses the existing consumers of the named groups on a log.
-func Pause(ctx context.Context, log *logs.Log, groups []string) {
-	if len(groups) == 0 {
-		return
-	}
-	held, err := log.Lookup(ctx)
-	if err != nil {
-		if !errors.Is(err, broker.ErrNoLog) && ctx.Err() == nil {
-			log.Logger.Warn(notPaused, "groups", len(groups), "error", err)
-		}
-		return
-	}
-	consumers, _ := held.Consumers(ctx) // unlisted consumers are paused unconditionally
-	var running []string
-	for _, group := range groups {
-		c, listed := consumers[group]
-		if c.Paused {
-			continue
-		}
-		if !listed {
-			if _, err := held.Durable(ctx, "", group); err == nil { // a client's consumer, which nothing would resume
-				continue
-			}
-		}
-		running = append(running, group)
-	}
-	pauseConsumers(ctx, log, held, running)
-}
-
-const notPaused = "could not pause consumer groups; their members here may receive messages that are also processed elsewhere"
-
-// pauseConsumers pauses those of the named consumers that exist. Its callers are starting or giving up the log and cannot
-// wait long, so it retries for pauseTimeout and then logs a warning.
-func pauseConsumers(ctx context.Context, log *logs.Log, held logs.Stored, names []string) {
-	retrying, cancel := context.WithTimeout(ctx, pauseTimeout)
-	defer cancel()
-	var failure error
-	paused := sys.Poll(retrying, pauseTimeout/10, func() bool {
-		names, failure = pauseConcurrently(ctx, held, names)
-		return len(names) == 0
-	})
-	if !paused {
-		log.Logger.Warn(notPaused, "groups", len(names), "error", failure)
+// awaitKnown blocks until the initial exchange has ended.
+func (s *positionSync) awaitKnown(ctx context.Context) error {
+	select {
+	case <-s.known:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", api.ErrNotReady, s.Config.Region)
 	}
 }
 
-// concurrentPauses is the number of pauses that can share one write in a cluster.
-const concurrentPauses = 64
-
-// pauseConcurrently returns the consumers that it could not pause, and one of their errors.
-func pauseConcurrently(ctx context.Context, held logs.Stored, names []string) (failed []string, failure error) {
-	for batch := range slices.Chunk(names, concurrentPauses) {
-		errs := make([]error, len(batch))
-		var pausing sync.WaitGroup
-		for i, name := range batch {
-			pausing.Go(func() { errs[i] = held.PauseConsumer(ctx, name) })
-		}
-		pausing.Wait()
-		for i, err := range errs {
-			if err != nil && !errors.Is(err, broker.ErrNoConsumer) {
-				failed = append(failed, batch[i])
-				failure = err
-			}
-		}
-	}
-	return failed, failure
-}
-
-// serves reports whether g consumes the log.
-func serves(log *logs.Log, g *group.Definition) bool {
-	return !log.ID.Log.Internal() && g.Consumes(log.Config.Topics)
-}
-
-// syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
+// targets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
 // master's slaves by name. The channel is closed when they may have changed.
-func (c *Coordinator) syncTargets() (targets []geo.Region, changed <-chan struct{}) {
-	now, changed := c.Settings.Now()
+func (s *positionSync) targets() (targets []geo.Region, changed <-chan struct{}) {
+	now, changed := s.Settings.Now()
 	for _, region := range now.Regions {
-		if region != c.Config.Region || c.Role.SharesStreams() {
+		if region != s.Config.Region || s.Role.SharesStreams() {
 			targets = append(targets, region)
 		}
 	}
-	return append(targets, logs.Siblings(c.Config)...), changed
+	return append(targets, logs.Siblings(s.Config)...), changed
 }
 
-// Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
+// run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
 // positions are stale.
-func (c *Coordinator) Run(ctx context.Context) {
-	initial, _ := c.syncTargets()
+func (s *positionSync) run(ctx context.Context) {
+	initial, _ := s.targets()
 	answered := map[geo.Region]sys.Signal{}
 	for _, target := range initial {
 		answered[target] = sys.NewSignal()
@@ -164,11 +78,11 @@ func (c *Coordinator) Run(ctx context.Context) {
 	var syncing sync.WaitGroup
 	defer syncing.Wait()
 	syncing.Go(func() {
-		sys.Supervise(ctx, c.syncTargets, func(ctx context.Context, target geo.Region) {
+		sys.Supervise(ctx, s.targets, func(ctx context.Context, target geo.Region) {
 			wake := sys.NewSignal()
 			wakers.Store(target, wake)
 			defer wakers.Delete(target)
-			c.syncWith(ctx, target, answered[target], wake)
+			s.syncWith(ctx, target, answered[target], wake)
 		})
 	})
 
@@ -180,26 +94,26 @@ func (c *Coordinator) Run(ctx context.Context) {
 		}
 	}
 	cancel()
-	c.knownOnce.Do(func() { close(c.known) })
-	retry := c.save(ctx)
+	s.knownOnce.Do(func() { close(s.known) })
+	retry := s.save(ctx)
 	for {
 		select {
 		case <-ctx.Done():
-			c.saveOnce(c.Positions.SaveSnapshot) // an older version does not read the journal
+			s.saveOnce(s.positions.SaveSnapshot) // an older version does not read the journal
 			return
-		case <-c.Positions.Dirty():
+		case <-s.positions.Dirty():
 		case <-retry:
 		}
-		c.wakeSenders(ctx, &wakers)
+		s.wakeSenders(ctx, &wakers)
 		if ctx.Err() == nil {
-			retry = c.save(ctx)
+			retry = s.save(ctx)
 		}
 	}
 }
 
 // wakeSenders has the changes sent, and returns after syncInterval. Urgent changes do not wait for that: a new assignment,
 // because members receive nothing during a handover, and the acknowledgements of fewGroups.
-func (c *Coordinator) wakeSenders(ctx context.Context, wakers *sync.Map) {
+func (s *positionSync) wakeSenders(ctx context.Context, wakers *sync.Map) {
 	ctx, cancel := context.WithTimeout(ctx, syncInterval)
 	defer cancel()
 	for ctx.Err() == nil {
@@ -208,26 +122,26 @@ func (c *Coordinator) wakeSenders(ctx context.Context, wakers *sync.Map) {
 		}
 		sys.Sleep(ctx, quickInterval)
 		select {
-		case <-c.Positions.urgent:
+		case <-s.positions.urgent:
 		case <-ctx.Done():
 		}
 	}
 }
 
 // syncWith exchanges positions with one target until ctx is cancelled. It signals answered once it has fetched them.
-func (c *Coordinator) syncWith(ctx context.Context, target geo.Region, answered sys.Signal, wake <-chan struct{}) {
+func (s *positionSync) syncWith(ctx context.Context, target geo.Region, answered sys.Signal, wake <-chan struct{}) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	sending.Go(func() {
-		c.Role.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
+		s.Role.WhileLeader(ctx, func(ctx context.Context) { s.sendUpdates(ctx, target, wake) })
 	})
-	c.fetchPositions(ctx, target)
+	s.fetchPositions(ctx, target)
 	answered.Notify()
 }
 
 // save stores the positions. If that fails, the channel signals when to retry.
-func (c *Coordinator) save(ctx context.Context) (retry <-chan time.Time) {
-	err := c.saveWith(c.Positions.Save)
+func (s *positionSync) save(ctx context.Context) (retry <-chan time.Time) {
+	err := s.saveWith(s.positions.Save)
 	sys.Task{Name: "save consumer group positions"}.Report(ctx, err)
 	if err != nil {
 		return time.After(time.Second)
@@ -236,29 +150,29 @@ func (c *Coordinator) save(ctx context.Context) (retry <-chan time.Time) {
 }
 
 // saveOnce stores the positions for a caller that cannot retry.
-func (c *Coordinator) saveOnce(save func(file string) error) {
-	if err := c.saveWith(save); err != nil {
-		c.Log.Warn("could not save consumer group positions", "error", err)
+func (s *positionSync) saveOnce(save func(file string) error) {
+	if err := s.saveWith(save); err != nil {
+		s.Log.Warn("could not save consumer group positions", "error", err)
 	}
 }
 
-func (c *Coordinator) saveWith(save func(file string) error) error {
-	if c.Positions.isUnused() {
+func (s *positionSync) saveWith(save func(file string) error) error {
+	if s.positions.isUnused() {
 		return nil
 	}
-	return save(filepath.Join(c.Config.Data, File))
+	return save(filepath.Join(s.Config.Data, File))
 }
 
 // fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
 // region sends only the positions that change.
-func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
+func (s *positionSync) fetchPositions(ctx context.Context, region geo.Region) {
 	for after := (*PositionKey)(nil); ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
-		answer, err := c.Node.SendUpdate(attempt, region, c.Positions.Request(after))
+		answer, err := s.node.SendUpdate(attempt, region, s.positions.Request(after))
 		cancel()
 		var known Update
 		if err == nil {
-			known, err = c.Positions.Apply(answer)
+			known, err = s.positions.Apply(answer)
 		}
 		sys.Task{Name: "fetch consumer group positions", Peer: string(region)}.Report(ctx, err)
 		if err != nil {
@@ -274,17 +188,17 @@ func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 
 // sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
 // because it may become master.
-func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
+func (s *positionSync) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
 	var cursor Cursor
 	task := sys.Task{Name: "send consumer group positions", Peer: string(region)}
-	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(c.Config), region)
+	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(s.Config), region)
 	for ctx.Err() == nil {
 		all := sibling || time.Since(relayed) >= relayInterval
-		messages, next := c.Positions.Update(cursor, all)
-		err := c.sendAll(ctx, region, messages)
+		messages, next := s.positions.Update(cursor, all)
+		err := s.sendAll(ctx, region, messages)
 		task.Report(ctx, err)
 		if err != nil {
-			c.awaitAnswer(ctx, region, task)
+			s.awaitAnswer(ctx, region, task)
 			continue
 		}
 		cursor = next
@@ -305,10 +219,10 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 
 // awaitAnswer sends empty updates until a region answers. During an outage the changes of all groups accumulate, and they must not
 // be encoded for each attempt.
-func (c *Coordinator) awaitAnswer(ctx context.Context, region geo.Region, task sys.Task) {
-	empty := [][]byte{encode(Update{From: c.Config.Region})}
+func (s *positionSync) awaitAnswer(ctx context.Context, region geo.Region, task sys.Task) {
+	empty := [][]byte{encode(Update{From: s.Config.Region})}
 	for sys.Sleep(ctx, syncInterval) {
-		err := c.sendAll(ctx, region, empty)
+		err := s.sendAll(ctx, region, empty)
 		if err == nil {
 			return
 		}
@@ -316,10 +230,10 @@ func (c *Coordinator) awaitAnswer(ctx context.Context, region geo.Region, task s
 	}
 }
 
-func (c *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
+func (s *positionSync) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
 	for _, m := range messages {
-		short, cancel := wan.WithTimeout(ctx, sendTimeout, c.Network, region)
-		_, err := c.Node.SendUpdate(short, region, m)
+		short, cancel := wan.WithTimeout(ctx, sendTimeout, s.Network, region)
+		_, err := s.node.SendUpdate(short, region, m)
 		cancel()
 		if err != nil {
 			return err

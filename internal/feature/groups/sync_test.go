@@ -25,15 +25,13 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	asked := make(chan geo.Region, 1000)
-	coord := New(Deps{
-		Shared: &service.Shared{
-			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{},
-			Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
-		},
-		Positions: NewPositions("r0"), Node: echoNode{recipients: asked},
-	})
+	shared := &service.Shared{
+		Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{},
+		Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
+	}
+	s := newPositionSync(shared, NewPositions("r0"), echoNode{recipients: asked})
 	ended := make(chan struct{})
-	go func() { coord.Run(ctx); close(ended) }()
+	go func() { s.run(ctx); close(ended) }()
 	all := map[geo.Region]bool{}
 	for len(all) < len(cfg.Regions)-1 {
 		select {
@@ -76,15 +74,13 @@ func (n recordingNode) SendUpdate(_ context.Context, to geo.Region, update []byt
 func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sender, relay, receiver := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
-		coord := New(Deps{
-			Shared: &service.Shared{
-				Config:   &configs.Config{Region: "eu-west", Data: t.TempDir()},
-				Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
-				Role:     logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
-			},
-			Positions: relay, Node: recordingNode{to: receiver},
-		})
-		go coord.Run(t.Context())
+		shared := &service.Shared{
+			Config:   &configs.Config{Region: "eu-west", Data: t.TempDir()},
+			Settings: testkit.FixedSettings{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
+			Role:     logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Membership: testkit.FixedMembership{},
+		}
+		s := newPositionSync(shared, relay, recordingNode{to: receiver})
+		go s.run(t.Context())
 		synctest.Wait()
 
 		turn := group.Turn{Number: 1, Region: "ap-south"}
@@ -96,4 +92,28 @@ func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
 			t.Errorf("ap-south has %+v, want the assignment %v", got, turn)
 		}
 	})
+}
+
+// silentNode reaches no other region.
+type silentNode struct{ Node }
+
+func (silentNode) SendUpdate(ctx context.Context, _ geo.Region, _ []byte) ([]byte, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestInitialSyncWaitsOnlyForASilentRegion(t *testing.T) {
+	for want, node := range map[time.Duration]Node{0: recordingNode{to: NewPositions("eu-west")}, initialSyncTimeout: silentNode{}} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east", "eu-west"}, Data: t.TempDir()}
+			shared := &service.Shared{Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{}}
+			s := newPositionSync(shared, NewPositions("us-east"), node)
+			began := time.Now()
+			go s.run(t.Context())
+			err := s.awaitKnown(t.Context())
+			if waited := time.Since(began); err != nil || waited != want {
+				t.Errorf("%T: waited %v with error %v, want %v", node, waited, err, want)
+			}
+		})
+	}
 }

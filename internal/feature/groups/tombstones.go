@@ -56,8 +56,20 @@ var groupKinds = []control.Kind{
 // roundKinds are the kinds of records by which regions agree on a horizon.
 var roundKinds = []control.Kind{control.GroupSurvey, control.GroupReport, control.GroupHorizon}
 
-// expiryState is what a node has read about the rounds of expiry.
-type expiryState struct {
+// definer changes the set of groups. Each change is atomic with its effects on the broker. Coordinator implements it.
+type definer interface {
+	// defineRecorded applies the definition in a control record. It returns false if the record is expired.
+	defineRecorded(recordID, record) (current bool)
+	// forget calls expire, and releases the state of the groups that it returns.
+	forget(expire func() (forgotten []string))
+}
+
+// Tombstones expires deleted groups. The first region by name starts a round with a group.Survey, every other region
+// answers with a group.Report, and the first region then publishes a group.Horizon. All of these are control records.
+type Tombstones struct {
+	Deps
+	groups definer
+
 	// dirty is set while the node may have expired records or consumers.
 	dirty atomic.Bool
 
@@ -69,18 +81,21 @@ type expiryState struct {
 	published  uint64                      // the round of the horizon in this region's control log
 }
 
-// Tombstones expires deleted groups. The first region by name starts a round with a group.Survey, every other region
-// answers with a group.Report, and the first region then publishes a group.Horizon. All of these are control records.
-type Tombstones struct{ *Coordinator }
+func newTombstones(deps Deps, groups definer) *Tombstones {
+	return &Tombstones{Deps: deps, groups: groups, read: group.Cut{}, reports: map[geo.Region]group.Report{}}
+}
+
+// requestCleanUp makes the next step look for expired records and consumers.
+func (t *Tombstones) requestCleanUp() { t.dirty.Store(true) }
 
 // Read applies the next record of a region's control log, whose First must be set. It returns false if the record is
 // expired or internal to this package.
-func (t Tombstones) Read(from geo.Region, r control.Record) (relevant bool) {
-	t.expiry.mu.Lock()
-	if mark := t.expiry.read[from]; r.At.After(mark.At) {
-		t.expiry.read[from] = group.Mark{Offset: mark.Offset, At: r.At}
+func (t *Tombstones) Read(from geo.Region, r control.Record) (relevant bool) {
+	t.mu.Lock()
+	if mark := t.read[from]; r.At.After(mark.At) {
+		t.read[from] = group.Mark{Offset: mark.Offset, At: r.At}
 	}
-	t.expiry.mu.Unlock()
+	t.mu.Unlock()
 
 	switch {
 	case slices.Contains(roundKinds, r.Kind):
@@ -89,25 +104,25 @@ func (t Tombstones) Read(from geo.Region, r control.Record) (relevant bool) {
 		}
 		return false
 	case slices.Contains(groupKinds, r.Kind) && !t.readGroup(from, r):
-		t.expiry.dirty.Store(true)
+		t.requestCleanUp()
 		return false
 	}
 	return true
 }
 
 // HasRead records the last offset read from a region's control log. Zero means that the log was recreated.
-func (t Tombstones) HasRead(region geo.Region, at geo.Offset) {
-	t.expiry.mu.Lock()
-	defer t.expiry.mu.Unlock()
+func (t *Tombstones) HasRead(region geo.Region, at geo.Offset) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	mark := group.Mark{Offset: at}
 	if at > 0 {
-		mark.At = t.expiry.read[region].At
+		mark.At = t.read[region].At
 	}
-	t.expiry.read[region] = mark
+	t.read[region] = mark
 }
 
 // readGroup applies a record about one group. It returns false if the record is expired.
-func (t Tombstones) readGroup(from geo.Region, r control.Record) (current bool) {
+func (t *Tombstones) readGroup(from geo.Region, r control.Record) (current bool) {
 	id := recordID{from, r.Key}
 	if r.Kind != control.GroupDefined {
 		return t.Positions.note(path.Base(r.Key), id, record{source: r.First})
@@ -117,20 +132,10 @@ func (t Tombstones) readGroup(from geo.Region, r control.Record) (current bool) 
 		t.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
 		return true
 	}
-	// A horizon between these two steps would drop the record and leave the definition.
-	t.defining.Lock()
-	current = t.Positions.note(d.Name, id, record{r.First, d})
-	if current {
-		t.apply(d)
-	}
-	t.defining.Unlock()
-	if current {
-		t.startDeadLetterLogs(d)
-	}
-	return current
+	return t.groups.defineRecorded(id, record{r.First, d})
 }
 
-func (t Tombstones) readRound(from geo.Region, r control.Record) error {
+func (t *Tombstones) readRound(from geo.Region, r control.Record) error {
 	payload := []byte(r.Payload)
 	if r.Kind == control.GroupHorizon {
 		var h group.Horizon
@@ -144,57 +149,45 @@ func (t Tombstones) readRound(from geo.Region, r control.Record) error {
 	if err := json.Unmarshal(payload, &report); err != nil {
 		return err
 	}
-	t.expiry.mu.Lock()
-	defer t.expiry.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if r.Kind == control.GroupReport {
-		t.expiry.reports[from] = report
+		t.reports[from] = report
 		return nil
 	}
 	// The surveyor may have lost its records and started over. The survey of a former surveyor counts only if it is newer.
-	if from == t.surveyor() || report.Round > t.expiry.surveyed {
-		t.expiry.surveyed, t.expiry.surveyedAt = report.Round, time.Now()
+	if from == t.surveyor() || report.Round > t.surveyed {
+		t.surveyed, t.surveyedAt = report.Round, time.Now()
 		t.Positions.resetDeletions()
 	}
 	return nil
 }
 
-func (t Tombstones) readHorizon(from geo.Region, h group.Horizon) {
+func (t *Tombstones) readHorizon(from geo.Region, h group.Horizon) {
 	if h.Round > t.Positions.Horizon().Round {
 		t.forget(func() []string { return t.Positions.advance(h) })
-		t.expiry.dirty.Store(true)
+		t.requestCleanUp()
 	}
 	if from == t.Config.Region {
-		t.expiry.mu.Lock()
-		defer t.expiry.mu.Unlock()
-		t.expiry.published = h.Round
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.published = h.Round
 	}
 }
 
-// forget calls expire, and releases the state of the groups that it returns.
-func (t Tombstones) forget(expire func() (forgotten []string)) {
-	t.defining.Lock()
-	defer t.defining.Unlock()
-	forgotten := expire()
-	if len(forgotten) == 0 {
-		return
-	}
-	t.expiry.dirty.Store(true)
-	if running := t.Workers.Logs(); len(running) > 0 {
-		running[0].Store.Broker.ForgetGroups(forgotten)
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, name := range forgotten {
-		delete(t.clients, name)
-		t.Dead.Forget(name)
-		for _, l := range t.logs {
-			l.forgetGroup(name)
+// forget is like definer.forget, and requests a cleanup if any group has expired.
+func (t *Tombstones) forget(expire func() (forgotten []string)) {
+	t.groups.forget(func() []string {
+		forgotten := expire()
+		if len(forgotten) > 0 {
+			t.requestCleanUp()
 		}
-	}
+		return forgotten
+	})
 }
 
 // Run takes this node's steps until ctx is cancelled.
-func (t Tombstones) Run(ctx context.Context) {
+func (t *Tombstones) Run(ctx context.Context) {
 	var warned time.Time
 	for sys.Tick(ctx, expiryInterval) {
 		stepCtx, cancel := context.WithTimeout(ctx, expiryTimeout)
@@ -214,12 +207,12 @@ func (t Tombstones) Run(ctx context.Context) {
 }
 
 // step cleans up after the latest horizon, and writes the record that is due from this region.
-func (t Tombstones) step(ctx context.Context) error {
+func (t *Tombstones) step(ctx context.Context) error {
 	var unrecorded []*group.Definition
 	dirty := false
 	if t.Positions.Horizon().Round > 0 {
 		unrecorded = t.Positions.unrecorded()
-		dirty = t.expiry.dirty.Load()
+		dirty = t.dirty.Load()
 	}
 	writes := t.dueRecord() != "" && t.writesControlLog(ctx)
 	if !writes && len(unrecorded) == 0 && !dirty {
@@ -233,9 +226,9 @@ func (t Tombstones) step(ctx context.Context) error {
 	if writes {
 		err = t.writeDueRecord(ctx)
 	}
-	if t.expiry.dirty.Swap(false) {
+	if t.dirty.Swap(false) {
 		if cleanErr := t.cleanUp(ctx); cleanErr != nil {
-			t.expiry.dirty.Store(true)
+			t.requestCleanUp()
 			err = errors.Join(err, cleanErr)
 		}
 	}
@@ -243,13 +236,13 @@ func (t Tombstones) step(ctx context.Context) error {
 }
 
 // writesControlLog reports whether this node acts for its region.
-func (t Tombstones) writesControlLog(ctx context.Context) bool {
+func (t *Tombstones) writesControlLog(ctx context.Context) bool {
 	own := t.Workers.Find(geo.ControlLog(t.Config.Region))
 	return own != nil && t.CheckMayDefine() == nil && t.Role.Writes(ctx, own)
 }
 
 // awaitControlLogs blocks until this node has read the records that its copies of the control logs hold now.
-func (t Tombstones) awaitControlLogs(ctx context.Context) error {
+func (t *Tombstones) awaitControlLogs(ctx context.Context) error {
 	ends, err := t.Control.Ends(ctx)
 	if err != nil {
 		return err
@@ -263,19 +256,19 @@ func (t Tombstones) awaitControlLogs(ctx context.Context) error {
 	return nil
 }
 
-func (t Tombstones) readCut() group.Cut {
-	t.expiry.mu.Lock()
-	defer t.expiry.mu.Unlock()
-	return maps.Clone(t.expiry.read)
+func (t *Tombstones) readCut() group.Cut {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.read)
 }
 
 // answers returns the other regions' reports for a round, and the regions whose report is missing.
-func (t Tombstones) answers(round uint64) (reports map[geo.Region]group.Report, missing []geo.Region) {
-	t.expiry.mu.Lock()
-	defer t.expiry.mu.Unlock()
+func (t *Tombstones) answers(round uint64) (reports map[geo.Region]group.Report, missing []geo.Region) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	reports = map[geo.Region]group.Report{}
 	for _, region := range t.Settings.Current().Sites() {
-		switch report := t.expiry.reports[region]; {
+		switch report := t.reports[region]; {
 		case region == t.surveyor(): // it adds its own report last
 		case report.Round == round:
 			reports[region] = report
@@ -287,11 +280,11 @@ func (t Tombstones) answers(round uint64) (reports map[geo.Region]group.Report, 
 }
 
 // overdueReports returns the regions that a round has long been waiting for.
-func (t Tombstones) overdueReports() []geo.Region {
+func (t *Tombstones) overdueReports() []geo.Region {
 	round := t.Positions.Horizon().Round + 1
-	t.expiry.mu.Lock()
-	overdue := t.expiry.surveyed == round && time.Since(t.expiry.surveyedAt) > leftoverInterval
-	t.expiry.mu.Unlock()
+	t.mu.Lock()
+	overdue := t.surveyed == round && time.Since(t.surveyedAt) > leftoverInterval
+	t.mu.Unlock()
 	if !overdue {
 		return nil
 	}
@@ -303,21 +296,21 @@ func (t Tombstones) overdueReports() []geo.Region {
 }
 
 // surveyor returns the region that starts and ends the rounds. It needs no failover, because a round needs all regions.
-func (t Tombstones) surveyor() geo.Region { return slices.Min(t.Settings.Current().Regions) }
+func (t *Tombstones) surveyor() geo.Region { return slices.Min(t.Settings.Current().Regions) }
 
 // dueRecord returns the kind of record that this region has to write next, or "".
-func (t Tombstones) dueRecord() control.Kind {
+func (t *Tombstones) dueRecord() control.Kind {
 	round := t.Positions.Horizon().Round + 1
 	held, recent := t.Positions.tombstones()
 	_, missing := t.answers(round)
 	self := t.Config.Region
 
-	t.expiry.mu.Lock()
-	defer t.expiry.mu.Unlock()
-	open := t.expiry.surveyed == round
-	leftover := held >= expiryBatch && time.Since(t.expiry.surveyedAt) > leftoverInterval
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	open := t.surveyed == round
+	leftover := held >= expiryBatch && time.Since(t.surveyedAt) > leftoverInterval
 	switch {
-	case t.expiry.published+1 < round:
+	case t.published+1 < round:
 		return control.GroupHorizon
 	case self != t.surveyor():
 		if open && slices.Contains(missing, self) {
@@ -333,12 +326,12 @@ func (t Tombstones) dueRecord() control.Kind {
 	return ""
 }
 
-func (t Tombstones) writeDueRecord(ctx context.Context) error {
+func (t *Tombstones) writeDueRecord(ctx context.Context) error {
 	last := t.Positions.Horizon()
 	round := last.Round + 1
-	t.expiry.mu.Lock()
-	published := t.expiry.published
-	t.expiry.mu.Unlock()
+	t.mu.Lock()
+	published := t.published
+	t.mu.Unlock()
 	kind := t.dueRecord()
 	switch {
 	case kind == "":
@@ -367,7 +360,7 @@ func (t Tombstones) writeDueRecord(ctx context.Context) error {
 // report returns this region's report. It first repeats the tombstones that replace a definition in this region's control
 // log, and keeps them for another round. Each log then ends with the deletion, so that an older version, which ignores the
 // horizon and rewrites the records of its own log, cannot bring the group back.
-func (t Tombstones) report(ctx context.Context, round uint64) (group.Report, error) {
+func (t *Tombstones) report(ctx context.Context, round uint64) (group.Report, error) {
 	read := t.readCut() // first, so that the definitions include all of it
 	definitions, _ := t.Positions.Definitions()
 	needed := t.deadLetterOwners(definitions)
@@ -386,7 +379,7 @@ func (t Tombstones) report(ctx context.Context, round uint64) (group.Report, err
 
 // deadLetterOwners returns one deleted group for each log from which any has dead-lettered. Nodes derive the dead-letter
 // logs from the definitions, and those logs outlive their groups.
-func (t Tombstones) deadLetterOwners(definitions []*group.Definition) (names []string) {
+func (t *Tombstones) deadLetterOwners(definitions []*group.Definition) (names []string) {
 	for _, log := range t.Dead.Logs.Sources() {
 		at := slices.IndexFunc(definitions, func(g *group.Definition) bool { return g.Deleted && g.MayDeadLetter(log.Name, log.Topics) })
 		if at >= 0 {
@@ -396,16 +389,16 @@ func (t Tombstones) deadLetterOwners(definitions []*group.Definition) (names []s
 	return names
 }
 
-func (t Tombstones) repeatTombstone(g *group.Definition) (written <-chan struct{}) {
+func (t *Tombstones) repeatTombstone(g *group.Definition) (written <-chan struct{}) {
 	r := t.newRecord(control.GroupDefined, g)
 	r.Key = definitionKey(g.Name)
 	r.Text = fmt.Sprintf("group %s was deleted in %s", g.Name, g.Region)
 	return t.Control.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
-		return last.Key == "" || Lifecycle{}.Supersedes(r, last)
+		return last.Key == "" || supersedes(r, last)
 	})
 }
 
-func (t Tombstones) newRecord(kind control.Kind, value any) control.Record {
+func (t *Tombstones) newRecord(kind control.Kind, value any) control.Record {
 	payload, _ := json.Marshal(value) // cannot fail: value was decoded from JSON, or is plain data
 	return control.Record{
 		Kind: kind, Key: string(kind), Region: t.Config.Region, Node: t.Config.Node, At: time.Now().UTC(),
@@ -413,7 +406,7 @@ func (t Tombstones) newRecord(kind control.Kind, value any) control.Record {
 	}
 }
 
-func (t Tombstones) write(ctx context.Context, kind control.Kind, value any) error {
+func (t *Tombstones) write(ctx context.Context, kind control.Kind, value any) error {
 	r := t.newRecord(kind, value)
 	if _, err := r.Encode(); err != nil {
 		return fmt.Errorf("there are too many consumer groups for a %s record: %w", kind, err)
@@ -433,7 +426,7 @@ func awaitWrites(ctx context.Context, writes ...<-chan struct{}) error {
 }
 
 // cleanUp removes the expired records and the consumers of expired groups.
-func (t Tombstones) cleanUp(ctx context.Context) error {
+func (t *Tombstones) cleanUp(ctx context.Context) error {
 	h := t.Positions.Horizon()
 	if h.Round == 0 {
 		return nil
@@ -447,7 +440,7 @@ func (t Tombstones) cleanUp(ctx context.Context) error {
 }
 
 // removeConsumers removes the consumers of expired groups, which a node has if it never acted on their tombstones.
-func (t Tombstones) removeConsumers(ctx context.Context) (err error) {
+func (t *Tombstones) removeConsumers(ctx context.Context) (err error) {
 	for _, log := range t.Workers.Logs() {
 		if log.ID.Log.Internal() {
 			continue
@@ -459,7 +452,7 @@ func (t Tombstones) removeConsumers(ctx context.Context) (err error) {
 	return err
 }
 
-func (t Tombstones) removeConsumersOf(ctx context.Context, log *logs.Log) error {
+func (t *Tombstones) removeConsumersOf(ctx context.Context, log *logs.Log) error {
 	held, err := log.Lookup(ctx)
 	if err != nil {
 		return err
@@ -487,6 +480,6 @@ func (t Tombstones) removeConsumersOf(ctx context.Context, log *logs.Log) error 
 	return nil
 }
 
-func (t Tombstones) isForgotten(name string) bool {
+func (t *Tombstones) isForgotten(name string) bool {
 	return t.Positions.Definition(name) == nil && !t.Positions.Horizon().Kept.Contains(name)
 }

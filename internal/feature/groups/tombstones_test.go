@@ -39,9 +39,10 @@ type simDisk struct {
 // simNode runs Tombstones on control logs in memory, so that a test decides when each record arrives.
 type simNode struct {
 	Workers
-	Tombstones
-	t    *testing.T
-	logs map[geo.Region]*simLog
+	*Tombstones
+	coord *Coordinator
+	t     *testing.T
+	logs  map[geo.Region]*simLog
 }
 
 func newSimNodes(t *testing.T) (nodes []*simNode) {
@@ -59,13 +60,14 @@ func startSimNode(t *testing.T, region geo.Region, disk simDisk) *simNode {
 	n := &simNode{t: t, logs: cloneLogs(disk.logs)}
 	cfg := &configs.Config{Region: region, Regions: simRegions}
 	log := slog.New(slog.DiscardHandler)
-	n.Coordinator = New(Deps{
+	n.coord = New(Deps{
 		Shared: &service.Shared{
 			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{},
 			Log: log, Membership: testkit.FixedMembership{},
 		},
 		Positions: NewPositions(region), Workers: n, Control: n, Dead: &deadletters.Store{Logs: deadletters.NewLogs(func() *configs.Config { return cfg }, log)},
 	})
+	n.Tombstones = n.coord.Tombstones
 	if saved, err := decodeStored(disk.file); err == nil {
 		n.Positions.restore(saved)
 	}
@@ -153,7 +155,7 @@ func (n *simNode) mustStep() {
 }
 
 func (n *simNode) existing() (names []string) {
-	for _, g := range (Lifecycle{n.Coordinator}).existing() {
+	for _, g := range n.coord.existing() {
 		names = append(names, g.Name)
 	}
 	return names

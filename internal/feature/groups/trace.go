@@ -10,23 +10,20 @@ import (
 	"geomq/internal/feature/groups/deadletters"
 )
 
-// Traces reports the groups' state of individual messages, as known in this region.
-type Traces struct{ *Coordinator }
-
-// Of returns the state of e in each group that consumes it.
-func (t Traces) Of(ctx context.Context, e *api.TracedEntry) ([]api.TracedGroup, error) {
+// Trace returns the state of e in each group that consumes it, as known in this region.
+func (c *Coordinator) Trace(ctx context.Context, e *api.TracedEntry) ([]api.TracedGroup, error) {
 	log, err := geo.ParseCommitLog(e.Log)
 	if err != nil {
 		return nil, nil
 	}
-	all := t.positionsOf(log, e)
+	all := c.positionsOf(log, e)
 	if !slices.ContainsFunc(all, func(g api.TracedGroup) bool { return g.State == api.TracedDone }) {
 		return all, nil
 	}
 	// A position does not tell a processed message from one that became a dead letter.
-	failures, err := t.Dead.FailuresOf(ctx, log, e.Offset)
+	failures, err := c.Dead.FailuresOf(ctx, log, e.Offset)
 	for i, g := range all {
-		definition, _ := t.lookupGroup(g.Name)
+		definition, _ := c.lookupGroup(g.Name)
 		ownPosition := definition != nil && definition.Scope == group.Everywhere
 		all[i].DeadLettered = g.State == api.TracedDone && slices.ContainsFunc(failures, func(f deadletters.Failure) bool {
 			return f.Group == g.Name && (!ownPosition || f.Region == g.Region)
@@ -36,20 +33,20 @@ func (t Traces) Of(ctx context.Context, e *api.TracedEntry) ([]api.TracedGroup, 
 }
 
 // positionsOf returns the state of e according to the groups' positions.
-func (t Traces) positionsOf(log geo.CommitLog, e *api.TracedEntry) (all []api.TracedGroup) {
-	definitions, _ := t.Positions.Definitions()
+func (c *Coordinator) positionsOf(log geo.CommitLog, e *api.TracedEntry) (all []api.TracedGroup) {
+	definitions, _ := c.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted || !g.Filter().Matches(e.Subject) {
 			continue
 		}
 		regions := []geo.Region{log.Origin}
 		if g.Scope == group.Everywhere {
-			regions = t.Settings.Current().Regions
+			regions = c.Settings.Current().Regions
 		}
 		for _, region := range regions {
 			part := g.PartOf(log, region)
 			start := g.Start(part)
-			share := t.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
+			share := c.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
 			state := api.TracedOpen
 			if e.Offset <= share.Began(start).Offset {
 				state = api.TracedPassed

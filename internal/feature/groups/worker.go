@@ -73,9 +73,9 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		return
 	}
 	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}, ends: partEnds{}}
-	c.expiry.dirty.Store(true) // the log may have been unavailable when the consumers of expired groups were removed
+	c.Tombstones.requestCleanUp() // the log may have been unavailable when the consumers of expired groups were removed
 	defer w.pauseOnExit()
-	defer l.clearReports()
+	defer l.status.clearReports()
 	defer w.stopWatching()
 	w.watchdog = newAckWatchdog(c.Positions)
 	w.acks = newAckRouter(l)
@@ -298,11 +298,11 @@ func (w *logWorker) forgetOthers() {
 		state.watchdog.stop()
 		w.acks.observer.Unwatch(name)
 		if _, exists := w.consumers[name]; exists { // the previous round may have created it after the group expired
-			w.coord.expiry.dirty.Store(true)
+			w.coord.Tombstones.requestCleanUp()
 		}
 		delete(w.known, name)
 		delete(w.consumers, name)
-		w.forgetGroup(name)
+		w.status.forgetGroup(name)
 	}
 }
 
