@@ -18,7 +18,9 @@ import (
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/rocketmq"
+	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
+	"geomq/internal/service"
 	"geomq/internal/service/peers"
 )
 
@@ -41,10 +43,12 @@ type backend struct {
 	replication.LagLimits
 	admin.Migrator
 	admin.BackupSource
-	admin.ConnectivityChecker
-	tracer tracer
-	admin.ConnectionLister
-	admin.MemberLister
+
+	shared      *service.Shared
+	groups      *groups.Coordinator
+	endpoints   *endpoints
+	credentials *peers.Credentials
+	users       *settings.Users // may be nil
 }
 
 // regionOperations is the part of admin.Operator that changes regions.
@@ -58,68 +62,64 @@ type regionOperations interface {
 }
 
 func newBackend(n *Node) backend {
+	c := n.components
 	return backend{
-		Collector:           n.status,
-		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
-		groupOperations:     groups.Operations{Coordinator: n.groups},
-		BucketService:       n.buckets,
-		DelayedService:      n.delayed,
-		QueueOperator:       n.queues,
-		ReplicaOperator:     replicaOperations{n.replicas, n},
-		Retirer:             n.retired,
-		Promoter:            n.shared.Role,
-		Drainer:             n.balancer,
-		BrokerRemover:       &placement.Remover{Shared: &n.shared, Drainer: n.balancer},
-		regionOperations:    n.failover,
-		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
-		Service:             n.logAdmin,
-		LagLimits:           replication.LagLimits{Manager: n.replicas, Confirmations: n.confirmations},
-		Migrator:            n.migration,
-		BackupSource:        export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.positions.Snapshot},
-		ConnectivityChecker: connectivityChecker{n},
-		tracer:              tracer{n},
-		ConnectionLister:    connectionLister{n.shared.Broker},
-		MemberLister:        memberLister{n},
+		Collector:        c.status,
+		Archive:          n.newArchive(),
+		groupOperations:  groups.Operations{Coordinator: c.groups},
+		BucketService:    c.buckets,
+		DelayedService:   c.delayed,
+		QueueOperator:    c.queues,
+		ReplicaOperator:  replicaOperations{c.replicas, n.workers, n.shared.Features},
+		Retirer:          c.retired,
+		Promoter:         n.shared.Role,
+		Drainer:          c.balancer,
+		BrokerRemover:    &placement.Remover{Shared: &n.shared, Drainer: c.balancer},
+		regionOperations: c.failover,
+		BacklogCounter:   delayed.Lifecycle{Scheduler: c.delayed},
+		Service:          c.logAdmin,
+		LagLimits:        replication.LagLimits{Manager: c.replicas, Confirmations: c.confirmations},
+		Migrator:         c.migration,
+		BackupSource:     export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.metadata.positions.Snapshot},
+
+		shared: &n.shared, groups: c.groups, endpoints: &n.endpoints, credentials: n.credentials, users: n.users,
 	}
 }
 
-// connectivityChecker probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
-type connectivityChecker struct{ *Node }
-
-// Reach implements admin.ConnectivityChecker.
-func (n connectivityChecker) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
-	now := n.config()
+// Reach implements admin.ConnectivityChecker. It requires the node's own ports to be bound.
+func (b backend) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
+	cfg := b.shared.Config
+	now := b.shared.Settings.Current()
 	key, _ := now.Gossip.Key.Bytes() // validated
-	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
-	if members := n.members.Members; own.Gossip == "" && members != nil {
+	own := admin.Ports{
+		Region: cfg.Region, Node: cfg.Node, Boot: b.shared.Boot,
+		NATS: natsURL(cfg, b.shared.Broker), Admin: adminURL(cfg, b.endpoints.admin.Addr()), Gossip: cfg.Advertise.Gossip,
+	}
+	if members := b.shared.Gossip.Members; own.Gossip == "" && members != nil {
 		own.Gossip = members.Addr()
 	}
-	return (&peers.Prober{Own: own, TLS: n.credentials.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
+	prober := &peers.Prober{Own: own, TLS: b.credentials.ClientTLS(), Key: key, Secret: validSecrets(now)[0], Via: now.Link.Via}
+	return prober.Reach(ctx, to)
 }
 
-// tracer finds messages and adds their state in each consumer group.
-type tracer struct{ node *Node }
-
-// Trace implements admin.Tracer.
-func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
-	page, err := t.node.logAdmin.Trace(ctx, q)
+// Trace implements admin.Tracer. It finds messages, and adds their state in each consumer group.
+func (b backend) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	page, err := b.Service.Trace(ctx, q)
 	if err != nil {
 		return page, err
 	}
 	for i := range page.Entries {
 		e := &page.Entries[i]
-		if e.Groups, err = t.node.groups.Trace(ctx, e); err != nil {
+		if e.Groups, err = b.groups.Trace(ctx, e); err != nil {
 			return page, err
 		}
 	}
 	return page, nil
 }
 
-type connectionLister struct{ broker *broker.Broker }
-
 // Connections implements admin.ConnectionLister.
-func (l connectionLister) Connections() (all []admin.Connection, err error) {
-	connections, err := l.broker.Connections()
+func (b backend) Connections() (all []admin.Connection, err error) {
+	connections, err := b.shared.Broker.Connections()
 	for _, c := range connections {
 		all = append(all, describeConnection(c))
 	}
@@ -137,11 +137,9 @@ func describeConnection(c broker.Connection) admin.Connection {
 	return shown
 }
 
-type memberLister struct{ node *Node }
-
 // Members implements admin.MemberLister. The RocketMQ listener's clients replace its own connection.
-func (l memberLister) Members(group string) (all []admin.Member, err error) {
-	connections, err := l.node.shared.Broker.GroupMembers(group)
+func (b backend) Members(group string) (all []admin.Member, err error) {
+	connections, err := b.shared.Broker.GroupMembers(group)
 	if err != nil {
 		return nil, err
 	}
@@ -152,11 +150,11 @@ func (l memberLister) Members(group string) (all []admin.Member, err error) {
 			})
 		}
 	}
-	if l.node.rocketMQ == nil {
+	if b.endpoints.rocketMQ == nil {
 		return all, nil
 	}
-	for _, m := range l.node.rocketMQ.Members(group) {
-		user, _ := l.node.users.Now().User(m.User) // without a users file, it has no team
+	for _, m := range b.endpoints.rocketMQ.Members(group) {
+		user, _ := b.users.Now().User(m.User) // without a users file, it has no team
 		m.Team = user.Team
 		all = append(all, m)
 	}
@@ -166,9 +164,4 @@ func (l memberLister) Members(group string) (all []admin.Member, err error) {
 // Report implements api.LogReporter.
 func (b backend) Report(ready bool) (*serving.Report, gateway.Isolation) {
 	return b.Availability.Report(ready)
-}
-
-// Trace implements admin.Tracer. It replaces the method of logadmin.Service, which knows no groups.
-func (b backend) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
-	return b.tracer.Trace(ctx, q)
 }

@@ -10,37 +10,35 @@ import (
 	"geomq/mirror"
 )
 
-// bucketNode adapts a Node for package kv.
-type bucketNode struct{ node *Node }
+// bucketNode implements kv.Node.
+type bucketNode struct{ *planner }
 
 func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
-	n := b.node
-	for _, w := range n.workers.all() {
+	for _, w := range b.workers.all() {
 		if of, _, is := w.ID.Log.Bucket(); is && of == bucket && w.ID != id {
-			n.workers.drop(w.ID)
+			b.workers.drop(w.ID)
 		}
 	}
-	if _, named := n.logs.Named(id.Log); !named || len(n.workers.all()) == 0 {
+	if _, named := b.shared.Configured.Named(id.Log); !named || len(b.workers.all()) == 0 {
 		return // deleted, or started later by plan
 	}
-	if id.Origin == n.cfg.Region {
-		if err := n.shared.Broker.Block(log.Topics); err != nil { // until it is open
-			n.log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
+	if id.Origin == b.shared.Config.Region {
+		if err := b.shared.Broker.Block(log.Topics); err != nil { // until it is open
+			b.shared.Log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
 		}
 	}
-	n.queues.StartGeneration(id.Origin, logs.Generation{Log: log.Name})
+	b.components.queues.StartGeneration(id.Origin, logs.Generation{Log: log.Name})
 }
 
 func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
-	n := b.node
-	n.dropWorker(id)
-	held, err := n.shared.Store.Lookup(ctx, id)
+	b.dropWorker(id)
+	held, err := b.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return err
 	}
 	last, err := held.Fence(ctx)
 	if err == nil && last > through {
-		_, _, err = n.shared.Records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
+		_, _, err = b.shared.Records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
 	}
 	if err != nil {
 		return err
@@ -49,7 +47,7 @@ func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Of
 }
 
 func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) error {
-	log := b.node.workers.Find(id)
+	log := b.workers.Find(id)
 	if log == nil {
 		return nil
 	}
@@ -57,20 +55,20 @@ func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) err
 }
 
 func (b bucketNode) Create(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {
-	cfg := b.node.workerWithoutLink(id, log).originConfig()
+	cfg := b.workerWithoutLink(id, log).originConfig()
 	cfg.Fenced = true
 	cfg.First = like.First
 	cfg.Epochs = like.Epochs
-	created, err := b.node.shared.Broker.OpenOrigin(ctx, cfg)
-	return b.node.shared.Store.Of(created), err
+	created, err := b.shared.Broker.OpenOrigin(ctx, cfg)
+	return b.shared.Store.Of(created), err
 }
 
 func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
-	return b.node.shared.DataDir.Settle(id, end)
+	return b.shared.DataDir.Settle(id, end)
 }
 
 func (b bucketNode) Blocked(id geo.CommitLog) string {
-	w := b.node.workers.of(id)
+	w := b.workers.of(id)
 	if w == nil || w.Link == nil {
 		return ""
 	}

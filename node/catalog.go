@@ -7,7 +7,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"geomq/admin"
@@ -17,18 +16,22 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/copyrule"
 	"geomq/internal/feature/groups"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
-// catalog implements broker.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the node's components exist.
+// catalog implements broker.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the
+// node's components exist.
 type catalog struct {
-	node  *Node
-	ready atomic.Bool // set once the node's components exist
+	shared     *service.Shared
+	metadata   *metadata
+	components *components
+	workers    *workerSet
 }
 
 func (c *catalog) Streams() (streams []broker.VirtualStream) {
-	for _, log := range slices.Concat(c.node.config().Logs, c.node.deadLetterLogs.All()) {
-		if !slices.Contains(log.Regions, c.node.cfg.Region) {
+	for _, log := range slices.Concat(c.shared.Settings.Current().Logs, c.metadata.deadLetterLogs.All()) {
+		if !slices.Contains(log.Regions, c.shared.Config.Region) {
 			continue
 		}
 		whole := broker.VirtualStream{
@@ -49,16 +52,16 @@ func (c *catalog) Streams() (streams []broker.VirtualStream) {
 }
 
 func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
-	if !c.ready.Load() {
+	if !c.components.ready.Load() {
 		return nil
 	}
-	for _, w := range c.node.workers.all() {
+	for _, w := range c.workers.all() {
 		if w.ID.Log == log {
 			parts = append(parts, w.ID)
 		}
 	}
 	origin := func(id geo.CommitLog) geo.Region {
-		if id.Origin == c.node.cfg.Region {
+		if id.Origin == c.shared.Config.Region {
 			return "" // sorts first
 		}
 		return id.Origin
@@ -70,37 +73,39 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 }
 
 func (c *catalog) Leader() string {
-	if !c.ready.Load() || c.node.shared.Role.CheckLeader() != nil {
+	if !c.components.ready.Load() || c.shared.Role.CheckLeader() != nil {
 		return ""
 	}
-	if name, known := c.node.shared.Role.StreamLeader(c.node.shared.Broker, geo.ControlLog(c.node.cfg.Region)); known {
+	if name, known := c.shared.Role.StreamLeader(c.shared.Broker, geo.ControlLog(c.shared.Config.Region)); known {
 		return name
 	}
 	return ""
 }
 
 func (c *catalog) Groups() []*group.Definition {
-	if !c.ready.Load() {
+	if !c.components.ready.Load() {
 		return nil
 	}
-	all, _ := c.node.positions.Definitions()
+	all, _ := c.metadata.positions.Definitions()
 	return all
 }
 
 func (c *catalog) Group(name string) *group.Definition {
-	if g := c.node.positions.Definition(name); g != nil && !g.Deleted && c.ready.Load() {
+	if g := c.metadata.positions.Definition(name); g != nil && !g.Deleted && c.components.ready.Load() {
 		return g
 	}
 	return nil
 }
 
-func (c *catalog) Downgrading() bool { return c.ready.Load() && c.node.groups.Downgrading() }
+func (c *catalog) Downgrading() bool {
+	return c.components.ready.Load() && c.components.groups.Downgrading()
+}
 
 func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error) {
-	if !c.ready.Load() {
+	if !c.components.ready.Load() {
 		return nil, admin.ErrNotReady
 	}
-	held, err := c.node.shared.Store.Lookup(ctx, id)
+	held, err := c.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -111,32 +116,32 @@ func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, 
 	return held.Explained(ctx, extent.Epochs)
 }
 
-func (c *catalog) Sequences() broker.Sequences { return c.node.sequences }
+func (c *catalog) Sequences() broker.Sequences { return c.metadata.sequences }
 
-func (c *catalog) Declaration(stream string) []byte { return c.node.declarations.Of(stream) }
+func (c *catalog) Declaration(stream string) []byte { return c.metadata.declarations.Of(stream) }
 
 // The remaining methods take a group or follow a call of Parts or Leader, so the components exist.
 
 func (c *catalog) groups() *groups.Applications {
-	return c.node.groups.Applications
+	return c.components.groups.Applications
 }
 
 func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.groups().Clients(g) }
-func (c *catalog) Silent() []geo.Region                        { return c.node.failover.Silent() }
+func (c *catalog) Silent() []geo.Region                        { return c.components.failover.Silent() }
 
 // Idle always returns false at a witness. Regions do not send it their members, so every group would seem unused.
 func (c *catalog) Idle(g *group.Definition) bool {
-	cfg := c.node.config()
+	cfg := c.shared.Settings.Current()
 	return slices.Contains(cfg.Regions, cfg.Region) && c.groups().Idle(g)
 }
 
 func (c *catalog) Spread(name geo.LogName) geo.Spread {
-	log, _ := c.node.logs.Named(name)
-	return c.node.queues.SpreadOf(log, c.node.cfg.Region)
+	log, _ := c.shared.Configured.Named(name)
+	return c.components.queues.SpreadOf(log, c.shared.Config.Region)
 }
 
 func (c *catalog) Declare(ctx context.Context, stream string, declaration []byte) error {
-	err := c.node.declarations.Declare(ctx, c.node.events, c.node.cfg.Region, stream, declaration)
+	err := c.metadata.declarations.Declare(ctx, c.shared.Events, c.shared.Config.Region, stream, declaration)
 	if errors.Is(err, admin.ErrRefused) {
 		return broker.Refusal(err)
 	}
@@ -158,7 +163,7 @@ func (c *catalog) At(ctx context.Context, log geo.LogName, t time.Time, older ma
 }
 
 func (c *catalog) Locate(ctx context.Context, part geo.CommitLog, floor geo.Floor, requested time.Time) (geo.Floor, error) {
-	w := c.node.workers.of(part)
+	w := c.workers.of(part)
 	if w == nil {
 		return floor, nil
 	}
@@ -166,7 +171,7 @@ func (c *catalog) Locate(ctx context.Context, part geo.CommitLog, floor geo.Floo
 }
 
 func (c *catalog) logsOf(log geo.LogName) (on []*logs.Log) {
-	for _, w := range c.node.workers.all() {
+	for _, w := range c.workers.all() {
 		if w.ID.Log == log {
 			on = append(on, w.Log)
 		}
@@ -204,23 +209,23 @@ func permanent(err error) error {
 }
 
 func (c *catalog) Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{}) {
-	return c.node.confirmations.Deliverable(id)
+	return c.components.confirmations.Deliverable(id)
 }
 
 func (c *catalog) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
-	return c.node.groups.SkipCopy(ctx, name, life, message, candidates)
+	return c.components.groups.SkipCopy(ctx, name, life, message, candidates)
 }
 
 func (c *catalog) WarnOfCopies(log geo.LogName, reason string) {
-	c.node.groups.WarnOfCopies(log, reason)
+	c.components.groups.WarnOfCopies(log, reason)
 }
 
 func (c *catalog) OffsetsOf(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
-	return c.node.groups.OffsetsOf(ctx, id)
+	return c.components.groups.OffsetsOf(ctx, id)
 }
 
 func (c *catalog) EntriesOf(ctx context.Context, id geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	held, err := c.node.shared.Store.Lookup(ctx, id)
+	held, err := c.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return func(yield func(*entry.Entry, error) bool) { yield(nil, err) }
 	}

@@ -5,15 +5,20 @@
 // node in a service.Shared, and declares interfaces for what it needs from other features. It imports neither this
 // package nor another feature. This package connects them:
 //
-//   - node.go: the Node and the tasks that Run starts
-//   - open.go: startup and shutdown order
-//   - components.go: the dependencies of each component
-//   - engine.go: tasks that restart with the broker's storage engine
-//   - plan.go, workers.go: the set of running logs, which follows the running configuration
+//   - node.go, open.go: the Node, and its startup and shutdown order
+//   - components.go: the features, and the dependencies of each
+//   - tasks.go: the goroutines that Run starts
+//   - metadata.go, control.go: the state from the control logs, and the dispatcher that updates it
+//   - engine.go: the supervisor, which restarts a failed broker
+//   - plan.go, workers.go: the planner, which keeps the set of running logs in step with the configuration
 //   - worker.go: the tasks for one CommitLog, on the node that leads its stream
-//   - control.go, reload.go: dispatching control records and configuration changes
-//   - links.go: requests to and from other regions
+//   - reload.go: the reloader, which applies configuration changes
+//   - links.go, responder.go: requests to and from other regions
+//   - catalog.go: the logs and groups, as the broker needs them
 //   - backend.go, status.go: the components behind the admin API
+//
+// The Node creates these parts, and passes each its dependencies. Several features declare an interface named Node. Their
+// method names conflict, so each has an adapter, such as bucketNode.
 //
 // In a multi-broker region, a log's worker follows the leader of its stream. Two workers may overlap safely, because
 // every append has an expected sequence and seals are write-once.

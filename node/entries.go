@@ -7,20 +7,16 @@ import (
 	"geomq/internal/service/logs"
 )
 
-// entryNode adapts a Node for package logadmin.
-type entryNode struct{ node *Node }
+// entryNode implements logadmin.Node.
+type entryNode struct{ *planner }
 
 func (e entryNode) Retired(id geo.CommitLog) *logs.Log {
-	if !e.node.retired.Retired(id) {
+	if !e.components.retired.Retired(id) {
 		return nil
 	}
-	return e.node.retiredWorkers.of(e.node, id).Log
-}
-
-func (e entryNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
-	return e.node.workerOf(log).origin.BeginDeletion(ctx)
+	return e.retiredWorker(id).Log
 }
 
 func (e entryNode) Removed(ctx context.Context, log *logs.Log) {
-	e.node.retired.DropView(ctx, log.ID)
+	e.components.retired.DropView(ctx, log.ID)
 }

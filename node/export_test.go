@@ -46,7 +46,7 @@ func SetFree(dataDir string, percent uint64) {
 func (n *Node) Broker() *broker.Broker { return n.shared.Broker }
 
 // Routes returns the patterns of the admin API.
-func (n *Node) Routes() []string { return n.admin.Routes() }
+func (n *Node) Routes() []string { return n.endpoints.admin.Routes() }
 
 // Backend returns the implementation of the node's admin API.
 func (n *Node) Backend() Backend { return newBackend(n) }
@@ -55,11 +55,11 @@ func (n *Node) Backend() Backend { return newBackend(n) }
 type Backend = backend
 
 // Decide injects a decision about a region.
-func (n *Node) Decide(s states.Decision) { n.decisions.Apply(s) }
+func (n *Node) Decide(s states.Decision) { n.metadata.decisions.Apply(s) }
 
 // RecordQueues records a new queue layout without applying it, as if the node had crashed.
 func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {
-	now, _ := n.queues.Known(log, n.cfg.Region)
+	now, _ := n.components.queues.Known(log, n.cfg.Region)
 	next := now.Next(s)
 	_, err := n.shared.Records.Generations.Put(ctx, next.Key(), next.Encode())
 	return err
@@ -118,11 +118,11 @@ func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, 
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	log, err := n.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
+	log, err := n.components.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	return n.logAdmin.PublishAgain(ctx, log, &record)
+	return n.components.logAdmin.PublishAgain(ctx, log, &record)
 }
 
 // Held returns the entries of a log without their local storage times.
@@ -187,7 +187,7 @@ func (n *Node) HalfPause(id geo.CommitLog, group string) error {
 }
 
 // Master returns the region's master as known to this node.
-func (n *Node) Master() geo.Region { return geo.Region(n.master.Master()) }
+func (n *Node) Master() geo.Region { return geo.Region(n.components.master.Master()) }
 
 // LinkPassword returns the password of the deployment's links.
 func (n *Node) LinkPassword() string { return broker.LinkPassword(n.secret()) }
@@ -203,12 +203,14 @@ func LinkPasswordOf(key configs.GossipKey) string {
 
 // Definitions returns all groups, including tombstones.
 func (n *Node) Definitions() []*group.Definition {
-	all, _ := n.positions.Definitions()
+	all, _ := n.metadata.positions.Definitions()
 	return all
 }
 
 // Definition returns the group of that name, or nil.
-func (n *Node) Definition(name string) *group.Definition { return n.positions.Definition(name) }
+func (n *Node) Definition(name string) *group.Definition {
+	return n.metadata.positions.Definition(name)
+}
 
 // GroupIdle reports whether the node counts the current time towards a group's inactive threshold.
 func (n *Node) GroupIdle(name string) bool { return n.catalog.Idle(n.Definition(name)) }

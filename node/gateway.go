@@ -16,7 +16,7 @@ func newGateway(n *Node) (*gateway.Gateway, error) {
 	secure := n.credentials.Gateway()
 	secure.Secret = n.secret
 	g, err := gateway.New(gateway.Config{
-		Listen: n.cfg.Listen.Gateway, Directory: newDirectory(n), Terms: gatewayOptions(n.config()),
+		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.config()),
 		TLS: secure, Log: n.log,
 	})
 	if err != nil {
@@ -26,13 +26,14 @@ func newGateway(n *Node) (*gateway.Gateway, error) {
 }
 
 // newDirectory creates the gateway's source of broker addresses.
-func newDirectory(n *Node) *peers.Directory {
+func (n *Node) newDirectory() *peers.Directory {
 	host := ""
 	if n.credentials.Identity != nil {
 		host = n.credentials.Host()
 	}
 	return &peers.Directory{
-		Config: n.config(), Lead: n.shared.Role, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.shared.Broker, Host: host,
+		Config: n.config(), Lead: n.shared.Role, Log: n.log, Gossip: n.shared.Gossip,
+		Decisions: &n.metadata.decisions, Broker: n.shared.Broker, Host: host,
 	}
 }
 

@@ -3,13 +3,13 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"path/filepath"
 
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/feature/failover"
-	"geomq/internal/feature/groups"
+	"geomq/internal/feature/logadmin"
+	"geomq/internal/feature/settings"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -22,18 +22,10 @@ type groupOperations interface {
 	admin.GroupDowngrader
 }
 
-// groupNode implements groups.Node, and tells the broker which consumers belong to groups.
-type groupNode struct{ *Node }
-
-// groupNames returns the names of the known consumer groups.
-func (n groupNode) groupNames() (names []string) {
-	known, _ := n.positions.Definitions()
-	for _, g := range known {
-		if !g.Deleted {
-			names = append(names, g.Name)
-		}
-	}
-	return names
+// groupNode implements groups.Node.
+type groupNode struct {
+	*planner
+	users *settings.Users
 }
 
 // GroupsOf implements groups.Node.
@@ -42,32 +34,21 @@ func (n groupNode) GroupsOf(team string) []string {
 	return t.Groups
 }
 
-// isGroup reports whether a consumer group of that name consumes the stream.
-func (n groupNode) isGroup(stream, name string) bool {
-	id, err := geo.ParseCommitLog(stream)
-	g := n.positions.Definition(name)
-	if err != nil || id.Origin == logs.ViewRegion || g == nil || g.Deleted {
-		return false
-	}
-	log, _ := n.logs.Named(id.Log)
-	return g.Consumes(log.Topics) || n.deadLetterLogs.Retries(&log, g) != nil
-}
-
 // groupWriter provides the log operations that consumer groups need.
-type groupWriter struct{ node *Node }
+type groupWriter struct{ logAdmin *logadmin.Service }
 
 func (w groupWriter) Open(log *logs.Log) error {
-	_, err := w.node.logAdmin.OriginLog(log.ID.Stream())
+	_, err := w.logAdmin.OriginLog(log.ID.Stream())
 	return err
 }
 
 func (w groupWriter) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error {
-	_, err := w.node.logAdmin.Publish(ctx, log, subject, header, body)
+	_, err := w.logAdmin.Publish(ctx, log, subject, header, body)
 	return err
 }
 
 func (w groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
-	return w.node.logAdmin.Erase(ctx, s, log, reason, gone)
+	return w.logAdmin.Erase(ctx, s, log, reason, gone)
 }
 
 // StartLog starts the workers of a dead-letter log. It does nothing before plan has run.
@@ -76,33 +57,28 @@ func (n groupNode) StartLog(dead configs.Log) {
 		return
 	}
 	if err := n.startLog(dead); err != nil {
-		n.log.Error("could not start a dead-letter log", "log", dead.Name, "error", err)
+		n.shared.Log.Error("could not start a dead-letter log", "log", dead.Name, "error", err)
 	}
-	n.sequences.Wake()
+	n.metadata.sequences.Wake()
 }
 
 // SendUpdate sends an update to all nodes of a region and returns one reply.
 func (n groupNode) SendUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
-	text, err := json.Marshal(n.groupMessage(update))
+	text, err := json.Marshal(groupMessage(n.components.failover, update))
 	if err != nil {
 		return nil, err
 	}
-	reply, err := n.dialer.Notify(ctx, region, text)
+	reply, err := n.shared.Network.Notify(ctx, region, text)
 	var m failover.Message
 	if err == nil {
 		err = json.Unmarshal(reply, &m)
 	}
-	n.failover.Adopt(m)
+	n.components.failover.Adopt(m)
 	return m.Groups, err
 }
 
-// loadGroups loads the saved group state. It returns the groups that are assigned to one region at a time, whose
-// members must wait from the moment the broker starts.
-func loadGroups(n *Node) (assigned []string) {
-	if err := n.positions.Load(filepath.Join(n.cfg.Data, groups.File)); err != nil {
-		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
-	}
-	known, _ := n.positions.Definitions()
-	n.deadLetterLogs.Ensure(known)
-	return groups.ScopeOnce(known)
+func groupMessage(regions *failover.Controller, update []byte) failover.Message {
+	m := regions.NewMessage()
+	m.Groups = update
+	return m
 }

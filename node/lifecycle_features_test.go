@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/configs"
 	"geomq/internal/feature/groups"
 )
 
@@ -23,18 +22,21 @@ func TestEveryFeatureIsRegistered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: &configs.Config{}, groups: &groups.Coordinator{}}
-	registerFeatures(n)
+	c := &components{groups: &groups.Coordinator{}}
 	known := slices.Clone(infrastructure)
-	for _, f := range n.features.Features {
-		known = append(known, strings.TrimPrefix(reflect.TypeOf(f).PkgPath(), "geomq/internal/feature/"))
+	for _, f := range c.features(nil, nil) {
+		typ := reflect.TypeOf(f)
+		if typ.Kind() == reflect.Pointer {
+			typ = typ.Elem()
+		}
+		known = append(known, strings.TrimPrefix(typ.PkgPath(), "geomq/internal/feature/"))
 		if !strings.Contains(string(matrix), `"`+f.Name()+`"`) {
 			t.Errorf("internal/service/lifecycle/doc.go does not cover %s", f.Name())
 		}
 	}
 	err = fs.WalkDir(os.DirFS("../internal/feature"), ".", func(path string, _ os.DirEntry, err error) error {
 		if dir := filepath.ToSlash(filepath.Dir(path)); filepath.Ext(path) == ".go" && dir != "." && !slices.Contains(known, dir) {
-			t.Errorf("internal/feature/%s: implement lifecycle.Feature and add it to registerFeatures, or list the package as infrastructure", dir)
+			t.Errorf("internal/feature/%s: implement lifecycle.Feature and add it to components.features, or list it as infrastructure", dir)
 			known = append(known, dir)
 		}
 		return err

@@ -5,7 +5,9 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/feature/settings"
+	"geomq/internal/feature/replication"
+	"geomq/internal/service"
+	"geomq/internal/testkit"
 )
 
 // TestDataLinksShareTheNodesAdmission: admission limits concurrent connection attempts only if all
@@ -13,23 +15,18 @@ import (
 func TestDataLinksShareTheNodesAdmission(t *testing.T) {
 	cfg := configs.Defaults()
 	cfg.Region = "us-east"
-	n := &Node{cfg: &cfg, settings: settings.New(settings.Deps{Membership: fixedMembership{}}, &cfg)}
-	n.shared.Config = &cfg
-	n.replicas = n.newReplicas()
+	shared := &service.Shared{Config: &cfg, Settings: testkit.FixedSettings{Config: &cfg}}
+	f := &linkFactory{shared: shared, tuning: replication.NewTuning(replication.TuningDeps{Shared: shared})}
 	for _, id := range []geo.CommitLog{
 		{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"},
 		{Log: "PAYMENTS", Queue: geo.SoleQueue, Origin: "ap-south"},
 		{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}, // as a slave replicates it
 	} {
-		if n.linkConfig(id, []geo.Region{id.Origin}).Admission != &n.admission {
+		if f.linkConfig(id, []geo.Region{id.Origin}).Admission != &f.admission {
 			t.Errorf("the link of %s does not use the node's admission", id)
 		}
 	}
-	if id := geo.ControlLog("eu-west"); n.linkConfig(id, []geo.Region{id.Origin}).Admission != nil {
+	if id := geo.ControlLog("eu-west"); f.linkConfig(id, []geo.Region{id.Origin}).Admission != nil {
 		t.Errorf("the link of the control log %s has to wait for admission", id)
 	}
 }
-
-type fixedMembership struct{}
-
-func (fixedMembership) With(c *configs.Config) *configs.Config { return c }

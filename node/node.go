@@ -14,43 +14,25 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/geo/gateway"
-	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/wan"
-	"geomq/internal/feature/alerts"
-	"geomq/internal/feature/broadcast"
 	"geomq/internal/feature/confirmations"
 	"geomq/internal/feature/controllog"
-	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/failover"
-	"geomq/internal/feature/groups"
-	"geomq/internal/feature/groups/deadletters"
-	"geomq/internal/feature/ha/master"
-	"geomq/internal/feature/ha/placement"
-	"geomq/internal/feature/kv"
-	"geomq/internal/feature/logadmin"
-	"geomq/internal/feature/migrate"
 	"geomq/internal/feature/natslink"
-	"geomq/internal/feature/queues"
-	"geomq/internal/feature/recovery"
-	"geomq/internal/feature/replication"
-	"geomq/internal/feature/rocketmq"
 	"geomq/internal/feature/sequences"
 	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
-	"geomq/internal/feature/view"
 	"geomq/internal/service"
-	"geomq/internal/service/diskspace"
 	"geomq/internal/service/diskstall"
 	"geomq/internal/service/integrity"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
+	"geomq/internal/service/memory"
 	"geomq/internal/service/peers"
 	"geomq/internal/service/scrub"
-	"geomq/mirror"
 )
 
 // Node is one node of a region.
@@ -58,83 +40,35 @@ type Node struct {
 	// cfg is the configuration at the start. Its Regions are nil, because they change: use config.
 	cfg         *configs.Config
 	initial     *configs.Config // the first result of config
-	logs        logs.Configured
 	opts        Options
 	log         *slog.Logger
+	settings    *settings.File
+	users       *settings.Users // nil without a users file
 	credentials *peers.Credentials
-	boot        string
-	started     time.Time
 
 	// shared is passed to the features. It also holds the broker, and the other services that open creates.
-	shared service.Shared
+	shared       service.Shared
+	events       controllog.Recorder
+	dialer       *natslink.Dialer
+	linkSockets  wan.Sockets
+	clients      gateway.Clients // of all gateways
+	latency      admin.PublishLatency
+	scrubLimiter *scrub.RateLimiter // nil if scrubbing is disabled
+	failures     *sys.FailureMonitor
 
-	members        peers.Gossip
-	admin          *admin.Server
-	monitor        *admin.Server // serves NATS monitoring; may be nil
-	latency        admin.PublishLatency
-	gateway        *gateway.Gateway // may be nil
-	clients        gateway.Clients  // of all gateways
-	rocketMQ       *rocketmq.Server // may be nil
-	commits        *rocketmq.Commits
-	ready          chan struct{}
-	restart        restartSignal
-	dialer         *natslink.Dialer
-	linkSockets    wan.Sockets
-	admission      mirror.Admission
-	control        *controllog.Writer
-	recent         *controllog.Recent
-	events         controllog.Recorder
-	peers          peers.Peers
-	disk           *diskspace.Monitor
-	stall          *diskstall.Detector
-	unloaded       recovery.Unloaded
-	integrity      *integrity.Checker
-	recovery       *recovery.Manager
-	retired        *logadmin.RetiredLogs
-	retiredWorkers retiredWorkers
-	formerOrigins  *logadmin.FormerOrigins
-	pendingPurges  logadmin.PendingPurges
-	declarations   logadmin.Declarations
-	scrubLimiter   *scrub.RateLimiter // nil if scrubbing is disabled
-	master         *master.Member     // nil unless the region uses master/slave replication
-	witness        *master.Witness
-	workers        workerSet
-	starting       sync.Mutex // serialises startLog; locked before configuring
-	configuring    sync.Mutex // serialises the creation and reconfiguration of workers
-	queues         *queues.Manager
-	replicas       *replication.Manager
-	confirmations  *confirmations.Service
-	views          *view.Manager
-	broadcast      *broadcast.Service
-	migration      *migrate.Migrator
-	logAdmin       *logadmin.Service
-	status         *status.Collector
-	decisions      failover.Decisions
-	failover       *failover.Controller
-	membership     *failover.Registry
-	settings       *settings.File
-	users          *settings.Users // nil without a users file
-	balancer       *placement.Balancer
-	placement      *placement.Reconciler
-	gate           *logs.Gate
-	duplicates     *recovery.DuplicateGuard
-	alerts         *alerts.Watcher
-	clientStreams  *status.ClientStreams
-	bucketDefs     *kv.Definitions
-	buckets        *kv.Manager
-	leafs          *status.LeafMonitor
-	tasks          sync.WaitGroup
+	metadata   *metadata
+	components *components
+	workers    *workerSet
+	planner    *planner
+	catalog    *catalog
 
-	positions      *groups.Positions // consumer group positions
-	deadLetterLogs *deadletters.Logs
-	groups         *groups.Coordinator
-	catalog        catalog
-	sequences      *sequences.Registry
-	delayed        *delayed.Scheduler
+	// open creates these.
+	integrity *integrity.Checker
+	endpoints endpoints
+	responder *responder
 
-	failures    *sys.FailureMonitor
-	features    lifecycle.Registry
-	definitions *lifecycle.DefinitionCopier
+	ready   chan struct{}
+	restart restartSignal
 }
 
 // New creates a node without starting it. The error lists all problems in cfg. Recorded operations that added or
@@ -151,27 +85,18 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
-	if opts.Log == nil {
-		opts.Log = slog.New(slog.DiscardHandler)
-	}
-	if opts.BrokerLog == nil {
-		opts.BrokerLog = opts.Log
-	}
-	if opts.Timing == (gossip.Timing{}) {
-		opts.Timing = gossip.WAN()
-		if onLoopback(cfg) {
-			opts.Timing = gossip.Loopback()
-		}
-	}
+	opts = opts.withDefaults(cfg)
 	fixed := *cfg
 	fixed.Regions = nil
 	n := &Node{
-		cfg: &fixed, opts: opts, boot: uuid.NewString(), started: time.Now(),
-		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		ready: make(chan struct{}), restart: restartSignal{done: make(chan struct{})}, recent: controllog.NewRecent(controllog.MaxRecent),
-		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(),
-		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
-		membership: membership,
+		cfg:        &fixed,
+		opts:       opts,
+		log:        opts.Log.With("region", cfg.Region, "node", cfg.Node),
+		latency:    admin.NewPublishLatency(),
+		components: &components{},
+		workers:    &workerSet{},
+		ready:      make(chan struct{}),
+		restart:    restartSignal{done: make(chan struct{})},
 	}
 	if n.credentials, err = peers.NewCredentials(cfg, n.log); err != nil {
 		return nil, err
@@ -179,34 +104,70 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if n.users, err = settings.OpenUsers(cfg.UsersFile, n.log); err != nil {
 		return nil, err
 	}
-	n.events = controllog.Recorder{Region: cfg.Region, Node: cfg.Node, Writer: n.control}
-	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Gossip: &n.members, Credentials: n.credentials, Secret: n.secret}
 	if file := membership.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
-	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
-	n.bucketDefs = kv.NewDefinitions(n.config, n.log)
-	n.sequences = sequences.NewRegistry(&n.shared, sequenceNode{n})
-	n.workers.sequences = n.sequences
-	n.control.Transient = func(r control.Record) bool { return isTransient(n, r) }
-	n.logs = logs.Configured{Config: n.cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
-		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs(), n.sequences.OrderLogs())
-	}}
-	n.formerOrigins = &logadmin.FormerOrigins{Region: cfg.Region, Configured: n.logs}
-	n.disk = n.newDiskMonitor()
-	n.stall = diskstall.New(diskstall.Config{Node: cfg.Node, Dir: cfg.Data, Log: n.log, Changed: n.recordDiskState})
+	budget, err := planMemory(cfg, n.log)
+	if err != nil {
+		return nil, err
+	}
+	n.initServices(membership, budget)
+	n.initParts(membership)
+	return n, nil
+}
+
+// initServices creates the shared services that need neither the data directory nor the broker.
+func (n *Node) initServices(membership *failover.Registry, budget memory.Plan) {
+	n.components.control = controllog.NewWriter(n.log)
+	n.events = controllog.Recorder{Region: n.cfg.Region, Node: n.cfg.Node, Writer: n.components.control}
+	disk := n.newDiskMonitor()
 	if n.cfg.Scrub.Rate > 0 {
 		n.scrubLimiter = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
-	n.settings = settings.New(settings.Deps{Disk: n.disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}, membership.File())
-	n.failures = sys.NewFailureMonitor(n.log, statusNode{n}.explains)
+	deps := settings.Deps{Disk: disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}
+	n.settings = settings.New(deps, membership.File())
 	n.initial = n.config()
-	n.shared = n.newShared()
-	if n.shared.Memory, err = planMemory(cfg, n.log); err != nil {
-		return nil, err
+	boot := uuid.NewString()
+	members := &peers.Gossip{}
+	n.dialer = n.newDialer(members)
+	n.shared = service.Shared{
+		Config:     n.cfg,
+		Settings:   n.settings,
+		Membership: membership,
+		Log:        n.log,
+		Boot:       boot,
+		Started:    time.Now(),
+		Tasks:      &sync.WaitGroup{},
+		Workers:    n.workers,
+		Gate:       logs.NewGate(),
+		Events:     n.events,
+		ControlLog: n.components.control,
+		Features:   &lifecycle.Registry{Events: n.events},
+		Disk:       disk,
+		Memory:     budget,
+		Stall:      diskstall.New(diskstall.Config{Node: n.cfg.Node, Dir: n.cfg.Data, Log: n.log, Changed: n.recordDiskState}),
+		Gossip:     members,
+		Peers:      &peers.Peers{Region: n.cfg.Region, Boot: boot, Gossip: members, Credentials: n.credentials, Secret: n.secret},
+		Network:    n.dialer,
 	}
-	n.confirmations = confirmations.New(&n.shared)
-	return n, nil
+	n.shared.Role = n.newRole()
+}
+
+// initParts creates the parts of the node that must exist before its broker starts.
+func (n *Node) initParts(membership *failover.Registry) {
+	c := n.components
+	// The registry of order logs is part of the metadata, which the planner reads, and it starts those logs through the planner.
+	n.planner = &planner{shared: &n.shared, components: c, workers: n.workers, latency: n.latency}
+	n.metadata = newMetadata(&n.shared, membership, sequences.NewRegistry(&n.shared, sequenceNode{n.planner}))
+	n.planner.metadata = n.metadata
+	n.workers.sequences = n.metadata.sequences
+	n.shared.Configured = n.metadata.logs
+
+	c.control.Transient = n.metadata.isTransient
+	c.confirmations = confirmations.New(&n.shared)
+	c.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: c.control, Members: membership}
+	n.catalog = &catalog{shared: &n.shared, metadata: n.metadata, components: c, workers: n.workers}
+	n.failures = sys.NewFailureMonitor(n.log, func(task sys.Task) bool { return c.explains(&n.shared, task) })
 }
 
 // Name returns the node's name, which is unique in its region.
@@ -219,31 +180,28 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 func (n *Node) NATS() string { return natsURL(n.cfg, n.shared.Broker) }
 
 // Admin returns the URL of the admin API. It is valid once Ready is closed.
-func (n *Node) Admin() string { return adminURL(n.cfg, n.admin.Addr()) }
+func (n *Node) Admin() string { return adminURL(n.cfg, n.endpoints.admin.Addr()) }
 
 // Links describes the links that this node runs.
 func (n *Node) Links() []admin.Link { return status.Links(n.workers.StatusLogs(), n.cfg.Node) }
 
 // States returns the region states known to this node. The table is immutable.
-func (n *Node) States() states.Table {
-	table, _ := n.decisions.Now()
-	return table
-}
+func (n *Node) States() states.Table { return n.metadata.states() }
 
 // Gateway returns the host:port of the embedded gateway, or "" if there is none. It is valid once Ready is closed.
 func (n *Node) Gateway() string {
-	if n.gateway == nil {
+	if n.endpoints.gateway == nil {
 		return ""
 	}
-	return n.gateway.Addr()
+	return n.endpoints.gateway.Addr()
 }
 
 // RocketMQ returns the host:port for RocketMQ clients, or "" if there is none. It is valid once Ready is closed.
 func (n *Node) RocketMQ() string {
-	if n.rocketMQ == nil {
+	if n.endpoints.rocketMQ == nil {
 		return ""
 	}
-	return n.rocketMQ.Addr()
+	return n.endpoints.rocketMQ.Addr()
 }
 
 // Reload applies cfg, the current contents of the configuration file. If loading it failed, the caller passes err and
@@ -251,14 +209,16 @@ func (n *Node) RocketMQ() string {
 // reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
+// Ask implements mirror.Querier. Requests for the local region are handled in process.
+func (n *Node) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+	return n.responder.Ask(ctx, to, request)
+}
+
 // config returns the running configuration, including reloads and membership changes.
 func (n *Node) config() *configs.Config { return n.settings.Current() }
 
 // secrets returns all currently accepted secrets.
-func (n *Node) secrets() [][]byte {
-	all, _ := secrets(n.config()) // validated
-	return all
-}
+func (n *Node) secrets() [][]byte { return validSecrets(n.config()) }
 
 // secret returns the primary secret.
 func (n *Node) secret() []byte { return n.secrets()[0] }
@@ -273,98 +233,61 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, n.close())
 	}
-	n.catalog.ready.Store(true)
+	n.components.ready.Store(true)
 	n.shared.Records.Added = n.events.LedgerAdded
 	n.events.Started(n.opts.Version, n.shared.DataDir.Marker.Previous(), sequences.Supported)
-	n.queues.AnnounceAll()
-	workCtx, stopWork := context.WithCancel(context.WithoutCancel(ctx))
-	serveCtx, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopServing()
-	defer stopWork()
-	failed := make(chan error, 9) // one slot for each caller of report
-	var serving sync.WaitGroup
-	// A broker with a stalled disk leaves links and client requests to the other brokers of its region.
-	if n.master == nil {
-		serving.Go(func() { report(failed, n.stall.WhileWorking(serveCtx, n.listener().Run)) })
-	} else {
-		serving.Go(func() { n.master.Elect(serveCtx) })
-	}
-	serving.Go(func() { report(failed, n.ownListener().Run(serveCtx)) })
-	serving.Go(func() { n.stall.Run(serveCtx) })
-	serving.Go(func() { n.confirmations.RunCatchUps(serveCtx, n.groups) })
-	serving.Go(func() { report(failed, n.confirmations.Run(serveCtx, n.shared.Broker.Conn())) })
-	serving.Go(func() { report(failed, n.admin.Run(serveCtx)) })
-	if n.monitor != nil {
-		serving.Go(func() { report(failed, n.monitor.Run(serveCtx)) })
-	}
-	if n.gateway != nil {
-		n.tasks.Go(func() { report(failed, n.gateway.Run(workCtx)) })
-	}
-	if n.rocketMQ != nil {
-		n.tasks.Go(func() { n.rocketMQ.Run(workCtx) })
-	}
-	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.serveConfirms)) })
-	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.serveFetches)) })
-	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.status.ServeFailbackChecks)) })
-	n.tasks.Go(func() { supervisor{n}.runWorkers(workCtx) })
-	n.tasks.Go(func() { n.failover.Run(workCtx) })
-	n.tasks.Go(func() { report(failed, n.status.Availability.Run(workCtx)) })
-	n.tasks.Go(func() { n.signalReady(workCtx) })
-	n.tasks.Go(func() { n.logAdmin.RunLedgerRetention(workCtx) })
-	n.tasks.Go(func() { n.replicas.WatchLag(workCtx) })
-	n.tasks.Go(func() { sys.Supervise(workCtx, n.otherSites, n.dialer.Monitor) })
-	n.tasks.Go(func() { n.linkSockets.Run(workCtx) })
-	n.tasks.Go(func() { n.duplicates.Watch(workCtx) })
-	n.tasks.Go(func() { n.credentials.Watch(workCtx, n.members.Members, n.events) })
-	n.tasks.Go(func() { n.alerts.Run(workCtx) })
-	n.tasks.Go(func() { n.definitions.Run(workCtx) })
-	n.tasks.Go(func() { n.sequences.Run(workCtx) })
-	n.tasks.Go(func() { n.commits.Run(workCtx) })
-	n.tasks.Go(func() { n.clientStreams.Run(workCtx) })
-	n.tasks.Go(func() { n.users.Watch(workCtx, reloader{n}.setUsers) })
-	n.tasks.Go(func() { n.broadcast.Run(workCtx) })
-	n.tasks.Go(func() { n.leafs.Run(workCtx) })
-	n.tasks.Go(func() { n.integrity.Run(workCtx, n.restart.Request) })
-	n.tasks.Go(func() { reloader{n}.follow(workCtx) })
-	var err error
+	n.components.queues.AnnounceAll()
+
+	failed := make(chan error, 1)
+	servers := newTaskGroup(ctx, &sync.WaitGroup{}, failed)
+	work := newTaskGroup(ctx, n.shared.Tasks, failed)
+	n.startServers(servers)
+	n.startWork(work)
+
+	err := n.awaitStop(ctx, failed)
+	n.handOver(servers.ctx, err)
+	work.stop()
+	servers.stop()
+	return errors.Join(err, n.close())
+}
+
+// awaitStop blocks until the node must stop. It returns the reason, or nil if ctx was cancelled.
+func (n *Node) awaitStop(ctx context.Context, failed <-chan error) error {
 	select {
 	case <-ctx.Done():
-	case err = <-failed:
+		return nil
+	case err := <-failed:
+		return err
 	case <-n.restart.done:
-		err = errRestart
-	case <-n.members.Moved():
-		err = errRestart
+		return errRestart
+	case <-n.shared.Gossip.Moved():
+		return errRestart
 	}
-	if n.master != nil {
-		n.master.PrepareSuccessor(serveCtx)
+}
+
+// handOver moves the node's clients and leaderships to other nodes, while all tasks still run. cause is why it stops, or nil.
+func (n *Node) handOver(ctx context.Context, cause error) {
+	c := n.components
+	if c.master != nil {
+		c.master.PrepareSuccessor(ctx)
 	}
-	n.releaseClients(serveCtx, err)
-	if own := n.workers.Find(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
-		flushCommits(n.commits)
+	n.releaseClients(ctx, cause)
+	own := n.workers.Find(geo.ControlLog(n.cfg.Region))
+	if own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
+		flushCommits(c.commits)
 		n.events.Stopped()
 	}
-	n.balancer.Leave()
-	n.confirmations.Flush()
-	stopWork()
-	n.tasks.Wait()
-	stopServing()
-	serving.Wait()
-	return errors.Join(err, n.close())
+	c.balancer.Leave()
+	c.confirmations.Flush()
 }
 
 // releaseClients waits until the node's clients have moved to other nodes. cause is why it stops, or nil.
 func (n *Node) releaseClients(ctx context.Context, cause error) {
 	var rocketMQ sync.WaitGroup
 	defer rocketMQ.Wait()
-	rocketMQ.Go(func() { shutDownRocketMQ(n.rocketMQ, cause) })
+	rocketMQ.Go(func() { shutDownRocketMQ(n.endpoints.rocketMQ, cause) })
 	if remaining := n.clients.Leave(ctx); remaining > 0 {
 		n.log.Warn("stopping although gateways have not moved all clients; those will reconnect", "clients", remaining, "waited", gateway.MoveTimeout)
-	}
-}
-
-func report(failed chan<- error, err error) {
-	if err != nil {
-		failed <- err
 	}
 }
 
@@ -373,7 +296,7 @@ func (n *Node) signalReady(ctx context.Context) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		if n.shared.Role.Settled() && n.status.Open() {
+		if n.shared.Role.Settled() && n.components.status.Open() {
 			close(n.ready)
 			return
 		}

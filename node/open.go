@@ -11,19 +11,19 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/geo/users"
 	"geomq/internal/admin/apiserver"
 	"geomq/internal/admin/gatewayhttp"
-	"geomq/internal/base/vote"
 	"geomq/internal/base/wan"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/broadcast"
-	"geomq/internal/feature/ha/master"
 	"geomq/internal/feature/ha/placement"
 	"geomq/internal/feature/migrate"
 	"geomq/internal/feature/profiles"
 	"geomq/internal/feature/recovery"
+	"geomq/internal/feature/replication"
 	"geomq/internal/feature/rocketmq"
 	"geomq/internal/feature/status"
 	"geomq/internal/feature/view"
@@ -41,12 +41,16 @@ const leaveTimeout = time.Second
 func (n *Node) open(ctx context.Context) error {
 	// First, so that the broker does not lead streams while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
+	var unloaded recovery.Unloaded
+	if err == nil {
+		unloaded, err = n.prepareDataDir()
+	}
 	var blocked []geo.Topic
 	if err == nil {
 		blocked, err = n.openStore(ctx)
 	}
 	if err == nil {
-		err = n.openComponents(ctx, blocked)
+		err = n.openComponents(ctx, unloaded, blocked)
 	}
 	if err == nil {
 		err = n.openEndpoints(advertised)
@@ -54,31 +58,34 @@ func (n *Node) open(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("region %s: %w", n.cfg.Region, err)
 	}
-	n.log.Info("node is up", "nats", n.NATS(), "admin", n.Admin(), "gossip", n.members.Addr(), "version", n.opts.Version)
+	n.log.Info("node is up", "nats", n.NATS(), "admin", n.Admin(), "gossip", n.shared.Gossip.Addr(), "version", n.opts.Version)
 	return nil
 }
 
-// openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
-// are blocked.
-func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
+// prepareDataDir opens and repairs the data directory.
+func (n *Node) prepareDataDir() (unloaded recovery.Unloaded, err error) {
 	if err = topology.Check(n.config()); err != nil {
-		return nil, err
+		return unloaded, err
 	}
 	if n.shared.DataDir, err = n.openDataDir(); err != nil {
-		return nil, err
+		return unloaded, err
 	}
 	if err = n.repairFiles(); err != nil {
+		return unloaded, err
+	}
+	dir := n.shared.DataDir
+	return recovery.RepairStreams(n.cfg.Data, dir.UncleanReason(), dir.KilledIn(), n.cfg.Broker.Clustered(), n.log)
+}
+
+// openStore starts the broker. It returns the topics of retired logs, on which publishes are blocked.
+func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
+	c := n.components
+	assigned := n.metadata.loadGroups()
+	n.metadata.bucketDefs.Load()
+	if err = n.metadata.sequences.FindOrderLogs(n.cfg.Data); err != nil {
 		return nil, err
 	}
-	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.shared.DataDir.UncleanReason(), n.shared.DataDir.KilledIn(), n.cfg.Broker.Clustered(), n.log); err != nil {
-		return nil, err
-	}
-	assigned := loadGroups(n)
-	n.bucketDefs.Load()
-	if err = n.sequences.FindOrderLogs(n.cfg.Data); err != nil {
-		return nil, err
-	}
-	blocked, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
+	blocked, err = n.metadata.retiredRule().Topics(n.cfg.Data, n.shared.Configured.Topics())
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +93,10 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
+	shut := slices.Concat(n.shared.Configured.Topics(), blocked)
+	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, shut, n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
-	cfg.SyncAlways = n.logs.SomeFlushed()
+	cfg.SyncAlways = n.shared.Configured.SomeFlushed()
 	cfg.Groups = assigned
 	cfg.Memory = n.shared.Memory.Budget
 	n.linkSockets.WantsBBR = n.wantsBBR
@@ -98,20 +106,19 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Permit = func() error { return n.shared.Role.Permit() }
 	if n.cfg.Broker.Elects() {
 		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
-			return n.master.Reserved(id, next)
+			return c.master.Reserved(id, next)
 		}
 	}
-	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
-	n.catalog.node, cfg.Catalog = n, &n.catalog
-	cfg.Plain = func(empty bool) bool { return n.replicas.Plain(empty) }
-	cfg.Lazy = func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
-	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.logs.Compressed
-	cfg.Stalled = func() bool { return n.stall.Reason() != "" }
+	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
+	cfg.Catalog = n.catalog
+	cfg.Plain = func(empty bool) bool { return c.replicas.Plain(empty) }
+	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }
+	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
+	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
-	n.latency = admin.NewPublishLatency()
 	cfg.PublishLatency = n.latency.Observer
-	cfg.Confirmer = n.confirmations.Confirmer
+	cfg.Confirmer = c.confirmations.Confirmer
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
 	}
@@ -126,7 +133,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if err = topology.Save(n.config()); err != nil {
 		return nil, err
 	}
-	if n.shared.Records, err = logs.OpenRecords(ctx, n.shared.Broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
+	if n.shared.Records, err = logs.OpenRecords(ctx, n.shared.Broker, n.cfg.Region, n.shared.Configured.RecordCopies()); err != nil {
 		return nil, err
 	}
 	return blocked, nil
@@ -136,10 +143,11 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 	flushed := func(stream string) bool {
 		id, err := geo.ParseCommitLog(stream)
-		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
+		// With elections, another node may have accepted messages.
+		return err == nil && n.shared.Configured.Flushes(id) && !n.cfg.Broker.Elects()
 	}
 	dir, err := checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed)
-	if err != nil || !dir.Marker.Previous().Killed() || !n.logs.SomeFlushed() {
+	if err != nil || !dir.Marker.Previous().Killed() || !n.shared.Configured.SomeFlushed() {
 		return dir, err
 	}
 	return dir, checkpoint.ResyncTails(n.cfg.Data)
@@ -162,91 +170,92 @@ func (n *Node) repairFiles() error {
 
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
 // after its dependencies, except for those that closeCycles sets.
-func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
+func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, blocked []geo.Topic) (err error) {
+	c := n.components
 	n.shared.Store = n.newStore()
-	n.dialer = n.newDialer()
-	n.shared.Network = n.dialer
-	n.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.decisions})
-	n.duplicates = recovery.NewDuplicateGuard(&n.shared)
-	n.placement = placement.NewReconciler(placement.ReconcilerDeps{Shared: &n.shared, Balancer: n.balancer})
-	if n.master, err = n.newMaster(); err != nil {
+	c.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.metadata.decisions})
+	c.duplicates = recovery.NewDuplicateGuard(&n.shared)
+	c.placement = placement.NewReconciler(placement.ReconcilerDeps{Shared: &n.shared, Balancer: c.balancer})
+	if c.master, err = n.newMaster(); err != nil {
 		return err
 	}
 	n.shared.Role = n.newRole()
-	n.status = n.newStatus()
-	n.clientStreams = status.NewClientStreams(&n.shared)
-	n.leafs = status.NewLeafMonitor(&n.shared)
-	n.alerts = n.newAlerts()
-	n.failover = n.newFailover()
-	n.queues = n.newQueues()
-	n.logAdmin = n.newLogAdmin()
-	n.groups = n.newGroups()
-	n.delayed = n.newDelayed()
-	n.buckets = n.newBuckets()
-	n.recovery = n.newRecovery()
-	n.witness = &master.Witness{
-		Self: vote.PeerID(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.shared.DataDir.Marker.Previous().Restored, Log: n.log,
-	}
-	n.replicas = n.newReplicas()
-	n.retired = n.newRetired(blocked)
-	n.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.newLog})
-	n.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{&n.workers, n}})
-	n.broadcast = broadcast.New(&n.shared)
+	c.status = n.newStatus()
+	c.clientStreams = status.NewClientStreams(&n.shared)
+	c.leafs = status.NewLeafMonitor(&n.shared)
+	c.alerts = n.newAlerts()
+	c.failover = n.newFailover()
+	c.queues = n.newQueues()
+	c.logAdmin = n.newLogAdmin()
+	c.groups = n.newGroups()
+	c.delayed = n.newDelayed()
+	c.buckets = n.newBuckets()
+	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.metadata.decisions})
+	c.links = &linkFactory{shared: &n.shared, tuning: tuning, groups: c.groups, master: c.master}
+	c.recovery = n.newRecovery(unloaded, tuning)
+	c.replicas = n.newReplicas(tuning)
+	c.retired = n.newRetired(blocked)
+	c.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.planner.newLog})
+	c.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{n.workers, n.planner}})
+	c.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()
-	registerFeatures(n)
-	held, err := n.queues.Start(ctx)
+	held, err := c.queues.Start(ctx)
 	if err != nil {
 		return err
 	}
-	n.workers.add(n.plan(held)...)
-	n.groups.PauseAll(ctx, n.started)
-	if n.master != nil {
-		return n.master.Open()
+	n.workers.add(n.planner.plan(held)...)
+	c.groups.PauseAll(ctx, n.shared.Started)
+	if c.master != nil {
+		return c.master.Open()
 	}
 	return nil
 }
 
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
-	n.shared.Store.Placement, n.shared.Store.Recovery = n.queues, n.recovery
-	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
-	n.status.Controller = n.failover
-	n.recovery.Limits = n.replicas.Tuning
-	if n.master != nil {
-		n.master.Queues, n.master.Readiness = n.queues, n.status
+	c := n.components
+	n.shared.Store.Placement, n.shared.Store.Recovery = c.queues, c.recovery
+	c.balancer.Readiness, c.recovery.Blocks = c.status, c.replicas
+	c.status.Controller = c.failover
+	n.shared.Features.Features = c.features(n.shared.Peers, n.users)
+	c.definitions.Features = n.shared.Features.Features
+	if c.master != nil {
+		c.master.Queues, c.master.Readiness = c.queues, c.status
 	}
 }
 
 // openEndpoints opens the gateway, the RocketMQ listener, the admin API and gossip.
 func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
-	if n.gateway, err = newGateway(n); err != nil {
+	if n.endpoints.gateway, err = newGateway(n); err != nil {
 		return err
 	}
-	n.commits = rocketmq.NewCommits(n.cfg.Region, n.cfg.Node, newControlLogs(n), n.log)
-	if n.rocketMQ, err = newRocketMQ(n); err != nil {
+	n.components.commits = rocketmq.NewCommits(n.cfg.Region, n.cfg.Node, newControlLogs(n), n.log)
+	if n.endpoints.rocketMQ, err = newRocketMQ(n); err != nil {
 		return err
 	}
+	n.responder = n.newResponder()
 	var listed func() *users.Directory
 	if n.users != nil {
 		listed = n.users.Now
 	}
 	adminConfig := admin.Config{
-		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
+		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version,
+		Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
-		Collectors: append(gatewayhttp.Collectors(n.gateway), n.latency), Clients: &n.clients,
+		Collectors: append(gatewayhttp.Collectors(n.endpoints.gateway), n.latency), Clients: &n.clients,
 		Profiles: profiles.Handler,
 		Latency:  func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
 	adminConfig.Collectors = append(adminConfig.Collectors, apiserver.MemoryCollectors(n.shared.Memory.Budget)...)
-	if n.gateway != nil {
-		adminConfig.Gateway = n.gateway.Status
+	if n.endpoints.gateway != nil {
+		adminConfig.Gateway = n.endpoints.gateway.Status
 	}
-	if n.admin, err = admin.New(adminConfig); err != nil {
+	if n.endpoints.admin, err = admin.New(adminConfig); err != nil {
 		return err
 	}
-	n.alerts.Deployment = n.admin
+	n.components.alerts.Deployment = n.endpoints.admin
 	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
-		if n.monitor, err = admin.NewMonitor(adminConfig, n.shared.Broker.Monitoring()); err != nil {
+		if n.endpoints.monitor, err = admin.NewMonitor(adminConfig, n.shared.Broker.Monitoring()); err != nil {
 			return fmt.Errorf("listen.monitor: %w", err)
 		}
 	}
@@ -254,16 +263,42 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if err != nil {
 		return err
 	}
-	n.members.Members, err = gossip.Open(gossip.Config{
+	n.shared.Gossip.Members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
-			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
-			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version, Changes: n.membership.Changes().Count(),
+			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.shared.Boot, Started: n.shared.Started,
+			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
+			Changes: n.metadata.membership.Changes().Count(),
 		},
 		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,
 		PeersFile: filepath.Join(n.cfg.Data, "peers.json"), Log: n.log, Timing: n.opts.Timing,
 		AdvertiseIP: advertised, Resolver: n.opts.Resolver,
 	})
 	return err
+}
+
+// endpoints holds a node's listeners other than those of its broker and gossip. One that is not configured, or not open yet, is nil.
+type endpoints struct {
+	admin    *admin.Server
+	monitor  *admin.Server // serves NATS monitoring
+	gateway  *gateway.Gateway
+	rocketMQ *rocketmq.Server
+}
+
+func (e *endpoints) close() error {
+	var errs []error
+	if e.admin != nil {
+		errs = append(errs, e.admin.Close())
+	}
+	if e.monitor != nil {
+		errs = append(errs, e.monitor.Close())
+	}
+	if e.gateway != nil {
+		e.gateway.Close()
+	}
+	if e.rocketMQ != nil {
+		e.rocketMQ.Close()
+	}
+	return errors.Join(errs...)
 }
 
 // recordSyncFailure makes the next start recover as after a power cut if the broker's failure is a failed sync.
@@ -278,30 +313,17 @@ func (n *Node) recordSyncFailure(failure error) error {
 // close stops what open started, in reverse order.
 func (n *Node) close() error {
 	var errs []error
-	if n.members.Members != nil {
-		if err := n.members.Leave(leaveTimeout); err != nil {
+	if n.shared.Gossip.Members != nil {
+		if err := n.shared.Gossip.Leave(leaveTimeout); err != nil {
 			n.log.Debug("could not announce the shutdown to all nodes", "error", err)
 		}
-		errs = append(errs, n.members.Close())
+		errs = append(errs, n.shared.Gossip.Close())
 	}
-	if n.admin != nil {
-		errs = append(errs, n.admin.Close())
+	errs = append(errs, n.endpoints.close())
+	if n.components.status != nil {
+		n.components.status.Close()
 	}
-	if n.monitor != nil {
-		errs = append(errs, n.monitor.Close())
-	}
-	if n.gateway != nil {
-		n.gateway.Close()
-	}
-	if n.rocketMQ != nil {
-		n.rocketMQ.Close()
-	}
-	if n.status != nil {
-		n.status.Close()
-	}
-	if n.dialer != nil {
-		n.dialer.Close()
-	}
+	n.dialer.Close()
 	if n.shared.Broker != nil {
 		errs = append(errs, n.shared.Broker.Close())
 		errs = append(errs, n.recordSyncFailure(n.shared.Broker.Failing()))

@@ -28,6 +28,22 @@ type Options struct {
 	Resolver gossip.Resolver
 }
 
+func (o Options) withDefaults(cfg *configs.Config) Options {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.BrokerLog == nil {
+		o.BrokerLog = o.Log
+	}
+	if o.Timing == (gossip.Timing{}) {
+		o.Timing = gossip.WAN()
+		if onLoopback(cfg) {
+			o.Timing = gossip.Loopback()
+		}
+	}
+	return o
+}
+
 func brokerConfig(cfg *configs.Config, storageSecret []byte, keys [][]byte, identity *certs.Identity, blocked []geo.Topic, log *slog.Logger) broker.Config {
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,

@@ -5,16 +5,15 @@ import (
 	"geomq/geo"
 )
 
-// queueNode adapts a Node for package queues.
+// queueNode implements queues.Node.
 type queueNode struct {
 	*workerSet
-	node *Node
+	*planner
 }
 
 func (q queueNode) Start(log configs.Log, all []geo.CommitLog) {
-	n := q.node
-	n.addWorkers(log.Name, all)
-	if all[0].Origin == n.cfg.Region && n.master != nil {
-		n.master.QueuesAdded()
+	q.addWorkers(log.Name, all)
+	if all[0].Origin == q.shared.Config.Region && q.components.master != nil {
+		q.components.master.QueuesAdded()
 	}
 }

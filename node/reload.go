@@ -8,11 +8,17 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geo/gateway"
 	"geomq/geo/users"
+	"geomq/internal/feature/broadcast"
+	"geomq/internal/feature/replication"
+	"geomq/internal/feature/settings"
+	"geomq/internal/service"
+	"geomq/internal/service/lifecycle"
+	"geomq/internal/service/peers"
 	"geomq/internal/service/topology"
 )
 
@@ -20,10 +26,20 @@ import (
 const restartWarningInterval = 10 * time.Second
 
 // reloader applies configuration changes to a running node.
-type reloader struct{ *Node }
+type reloader struct {
+	initial   *configs.Config // the configuration that the node was created with
+	settings  *settings.File
+	shared    *service.Shared
+	metadata  *metadata
+	planner   *planner
+	tuning    *replication.Tuning
+	broadcast *broadcast.Service
+	gateway   *gateway.Gateway // may be nil
+	directory func() *peers.Directory
+}
 
 // follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
-func (r reloader) follow(ctx context.Context) {
+func (r *reloader) follow(ctx context.Context) {
 	for prev := r.initial; ; {
 		now, changed := r.settings.Now()
 		err := r.apply(ctx, prev, now)
@@ -50,7 +66,7 @@ func (r reloader) follow(ctx context.Context) {
 }
 
 // apply applies the differences between two configurations. It is idempotent.
-func (r reloader) apply(ctx context.Context, prev, now *configs.Config) error {
+func (r *reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	if prev == now {
 		return nil
 	}
@@ -58,68 +74,75 @@ func (r reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	if err != nil {
 		return err
 	}
-	if err := r.members.UseKeys(keys); err != nil {
+	if err := r.shared.Gossip.UseKeys(keys); err != nil {
 		return err
 	}
-	r.shared.Broker.SetKeys(r.secrets())
-	r.members.Join(now.Gossip.Join)
-	r.replicas.Tuning.Retune()
+	r.shared.Broker.SetKeys(validSecrets(r.settings.Current()))
+	r.shared.Gossip.Join(now.Gossip.Join)
+	r.tuning.Retune()
 	if r.gateway != nil {
-		r.gateway.Follow(newDirectory(r.Node), gatewayOptions(now))
+		r.gateway.Follow(r.directory(), gatewayOptions(now))
 	}
 	r.reportAbandoned(ctx, prev, now)
-	known, _ := r.positions.Definitions()
-	r.deadLetterLogs.Ensure(known)
-	errs := []error{topology.Save(now), r.syncWorkers(ctx)}
+	known, _ := r.metadata.positions.Definitions()
+	r.metadata.deadLetterLogs.Ensure(known)
+	errs := []error{topology.Save(now), r.planner.syncWorkers(ctx)}
 	before := append(prev.DelayedLogs(), prev.Logs...)
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
 		if at >= 0 && (before[at].Retention != log.Retention || before[at].DedupeWindow != log.DedupeWindow) {
-			errs = append(errs, r.changeLog(ctx, log.Name))
+			errs = append(errs, r.planner.changeLog(ctx, log.Name))
 		}
 	}
 	// These follow their source log, or a configuration that names them now.
-	for _, derived := range slices.Concat(r.deadLetterLogs.All(), r.sequences.OrderLogs()) {
-		errs = append(errs, r.changeLog(ctx, derived.Name))
+	for _, derived := range slices.Concat(r.metadata.deadLetterLogs.All(), r.metadata.sequences.OrderLogs()) {
+		errs = append(errs, r.planner.changeLog(ctx, derived.Name))
 	}
 	return errors.Join(errs...)
 }
 
 // reportAbandoned records the unfinished work in the logs that a reload takes away from the region. A reload cannot be
 // refused, but deletes nothing.
-func (r reloader) reportAbandoned(ctx context.Context, prev, now *configs.Config) {
+func (r *reloader) reportAbandoned(ctx context.Context, prev, now *configs.Config) {
 	abandoned := strings.Join(r.abandoned(ctx, prev, now), "; ")
 	if abandoned == "" {
 		return
 	}
-	text := fmt.Sprintf("node %s no longer holds some logs, and abandons %s; to resume, add %s to their regions again", r.cfg.Node, abandoned, r.cfg.Region)
-	r.log.Warn(text)
-	r.events.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + r.cfg.Node + "/abandoned", Text: text})
+	node := r.shared.Config.Node
+	text := fmt.Sprintf("node %s no longer holds some logs, and abandons %s; to resume, add %s to their regions again",
+		node, abandoned, r.shared.Config.Region)
+	r.shared.Log.Warn(text)
+	key := string(control.NodeConfiguration) + "/" + node + "/abandoned"
+	r.shared.Events.Record(control.Record{Kind: control.NodeConfiguration, Key: key, Text: text})
 }
 
 // setUsers applies a changed users file.
-func (r reloader) setUsers(directory *users.Directory) error {
+func (r *reloader) setUsers(directory *users.Directory) error {
 	return errors.Join(r.shared.Broker.SetUsers(directory), r.broadcast.SyncTeams())
 }
 
-// changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.
-func (r reloader) changeLog(ctx context.Context, log geo.LogName) error {
-	for _, w := range r.workers.all() {
-		if w.ID.Log != log || !w.IsOwn() {
+// abandoned describes what the local region abandons when its configuration changes from now to next.
+func (r *reloader) abandoned(ctx context.Context, now, next *configs.Config) (all []string) {
+	region := r.shared.Config.Region
+	kept := func(name geo.LogName) bool {
+		return slices.ContainsFunc(append(next.DelayedLogs(), next.Logs...), func(l configs.Log) bool {
+			return l.Name == name && slices.Contains(l.Regions, region)
+		})
+	}
+	for _, log := range append(now.DelayedLogs(), now.Logs...) {
+		if !slices.Contains(log.Regions, region) {
 			continue
 		}
-		_, err := r.shared.Broker.Lookup(ctx, w.ID)
-		if errors.Is(err, broker.ErrNoLog) {
-			continue // it will be created with the new limits
+		if kept(log.Name) {
+			continue
 		}
-		if err == nil {
-			cfg := w.originConfig()
-			cfg.Guarded, cfg.Fenced = cfg.Guarded || cfg.Fenced, false // a master's open log must stay open
-			_, err = r.shared.Broker.OpenOrigin(ctx, cfg)
+		// If a delayed-message log is removed together with its target, the target's warning covers both.
+		if target, delays := log.Awaited(); delays && !kept(target) {
+			continue
 		}
-		if err != nil {
-			return fmt.Errorf("change the limits of %s: %w", w.ID, err)
+		if text := r.shared.Features.Warning(ctx, lifecycle.Operation{Kind: lifecycle.Unconfigure, Region: region, Log: log.Name}); text != "" {
+			all = append(all, text)
 		}
 	}
-	return nil
+	return all
 }

@@ -18,17 +18,26 @@ import (
 	"geomq/geo/states"
 	"geomq/geo/users"
 	"geomq/internal/feature/rocketmq"
+	"geomq/internal/feature/settings"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
 // newRocketMQ opens the listener for RocketMQ clients, or returns nil if none is configured.
 func newRocketMQ(n *Node) (*rocketmq.Server, error) {
+	c := n.components
 	if n.cfg.Listen.RocketMQ == "" {
 		return nil, nil
 	}
-	cfg := rocketmq.Config{Listen: n.cfg.Listen.RocketMQ, Advertise: n.cfg.Advertise.RocketMQ, OptionalTLS: n.cfg.TLS.Optional, Node: rocketMQNode{n}, Commits: n.commits, Log: n.log}
-	cfg.Memory = n.shared.Memory.Budget
-	cfg.Admin = rocketMQAdmin{n}
+	cfg := rocketmq.Config{
+		Listen: n.cfg.Listen.RocketMQ, Advertise: n.cfg.Advertise.RocketMQ, OptionalTLS: n.cfg.TLS.Optional,
+		Commits: c.commits, Log: n.log, Memory: n.shared.Memory.Budget,
+		Node: rocketMQNode{shared: &n.shared, metadata: n.metadata, components: c, catalog: n.catalog, users: n.users},
+		Admin: rocketMQAdmin{
+			version: n.opts.Version, shared: &n.shared, catalog: n.catalog,
+			logAdmin: c.logAdmin, groups: c.groups, audit: n.newArchive(),
+		},
+	}
 	if n.credentials.Identity != nil { // access keys replace client certificates, which not all clients can present
 		cfg.TLS = n.credentials.Server(certs.ClientPolicy(n.cfg.TLS.Verify && len(n.cfg.RocketMQ.AccessKeys) == 0))
 	}
@@ -69,46 +78,54 @@ func flushCommits(commits *rocketmq.Commits) {
 }
 
 // rocketMQNode implements rocketmq.Node.
-type rocketMQNode struct{ n *Node }
+type rocketMQNode struct {
+	shared     *service.Shared
+	metadata   *metadata
+	components *components
+	catalog    *catalog
+	users      *settings.Users // may be nil
+}
 
-func (r rocketMQNode) Config() *configs.Config          { return r.n.config() }
-func (r rocketMQNode) Ready() error                     { return r.n.status.Usable() }
-func (r rocketMQNode) Announce(address string)          { r.n.members.SetRocketMQ(address) }
-func (r rocketMQNode) Nodes() []gossip.Node             { return r.n.members.Nodes() }
-func (r rocketMQNode) States() states.Table             { return r.n.States() }
-func (r rocketMQNode) Definitions() []*group.Definition { return r.n.catalog.Groups() }
+func (r rocketMQNode) Config() *configs.Config          { return r.shared.Settings.Current() }
+func (r rocketMQNode) Ready() error                     { return r.components.status.Usable() }
+func (r rocketMQNode) Announce(address string)          { r.shared.Gossip.SetRocketMQ(address) }
+func (r rocketMQNode) Nodes() []gossip.Node             { return r.shared.Gossip.Nodes() }
+func (r rocketMQNode) States() states.Table             { return r.metadata.states() }
+func (r rocketMQNode) Definitions() []*group.Definition { return r.catalog.Groups() }
 
-func (r rocketMQNode) Conn() *nats.Conn { return r.n.shared.Broker.Conn() }
+func (r rocketMQNode) Conn() *nats.Conn { return r.shared.Broker.Conn() }
 
-func (r rocketMQNode) Drained() bool { return r.n.failover.Gate.For(logs.GateDrained) != "" }
+func (r rocketMQNode) Drained() bool { return r.shared.Gate.For(logs.GateDrained) != "" }
 
 func (r rocketMQNode) Started() bool {
-	return r.n.shared.Role.Settled() && (r.n.status.Open() || r.Ready() == nil)
+	return r.shared.Role.Settled() && (r.components.status.Open() || r.Ready() == nil)
 }
 
 func (r rocketMQNode) Refusal(region geo.Region, log *configs.Log) string {
-	return r.n.status.Availability.Refusal(region, log)
+	return r.components.status.Availability.Refusal(region, log)
 }
 
-func (r rocketMQNode) Silent() []geo.Region { return r.n.failover.Silent() }
+func (r rocketMQNode) Silent() []geo.Region { return r.components.failover.Silent() }
 
-func (r rocketMQNode) Successor(region geo.Region) geo.Region { return r.n.failover.Successor(region) }
+func (r rocketMQNode) Successor(region geo.Region) geo.Region {
+	return r.components.failover.Successor(region)
+}
 
 func (r rocketMQNode) Forward(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error) {
-	return r.n.dialer.Put(ctx, to, m)
+	return r.shared.Network.Put(ctx, to, m)
 }
 
 func (r rocketMQNode) Spread(log configs.Log, origin geo.Region) geo.Spread {
-	return r.n.queues.SpreadOf(log, origin)
+	return r.components.queues.SpreadOf(log, origin)
 }
 
 func (r rocketMQNode) Queues(log configs.Log, origin geo.Region) []geo.Queue {
-	generation, known := r.n.queues.Known(log.Name, origin)
+	generation, known := r.components.queues.Known(log.Name, origin)
 	if known {
 		return generation.Queues()
 	}
 	configured := logs.Generation{Spread: log.Spread()}.Queues()
-	for _, id := range r.n.catalog.Parts(log.Name) {
+	for _, id := range r.catalog.Parts(log.Name) {
 		if id.Origin == origin && !slices.Contains(configured, id.Queue) {
 			return nil // the layout has changed, and the node has not read how
 		}
@@ -117,7 +134,7 @@ func (r rocketMQNode) Queues(log configs.Log, origin geo.Region) []geo.Queue {
 }
 
 func (r rocketMQNode) FormerOrigins(log configs.Log) (origins []geo.Region) {
-	for _, id := range r.n.catalog.Parts(log.Name) {
+	for _, id := range r.catalog.Parts(log.Name) {
 		if !slices.Contains(log.Regions, id.Origin) {
 			origins = append(origins, id.Origin)
 		}
@@ -126,17 +143,17 @@ func (r rocketMQNode) FormerOrigins(log configs.Log) (origins []geo.Region) {
 }
 
 func (r rocketMQNode) Groups(ctx context.Context) ([]admin.Group, error) {
-	return r.n.groups.Groups(ctx)
+	return r.components.groups.Groups(ctx)
 }
 
 func (r rocketMQNode) Login(user string) (string, []nats.Option) {
-	return r.n.shared.Broker.Login(user)
+	return r.shared.Broker.Login(user)
 }
 
-func (r rocketMQNode) Team(user string) *users.Team { return r.n.users.Now().TeamOf(user) }
+func (r rocketMQNode) Team(user string) *users.Team { return r.users.Now().TeamOf(user) }
 
 func (r rocketMQNode) Entry(ctx context.Context, id geo.CommitLog, offset geo.Offset) (entry.Entry, error) {
-	log, err := r.n.shared.Broker.Lookup(ctx, id)
+	log, err := r.shared.Broker.Lookup(ctx, id)
 	if err != nil {
 		return entry.Entry{}, err
 	}

@@ -10,22 +10,31 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/groups"
+	"geomq/internal/feature/logadmin"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
 // rocketMQAdmin implements rocketmq.Admin.
-type rocketMQAdmin struct{ n *Node }
+type rocketMQAdmin struct {
+	version  string
+	shared   *service.Shared
+	catalog  *catalog
+	logAdmin *logadmin.Service
+	groups   *groups.Coordinator
+	audit    controllog.Archive
+}
 
-func (r rocketMQAdmin) Version() string                       { return r.n.opts.Version }
-func (r rocketMQAdmin) Disk() admin.Disk                      { return r.n.disk.Now() }
-func (r rocketMQAdmin) Parts(log geo.LogName) []geo.CommitLog { return r.n.catalog.Parts(log) }
+func (r rocketMQAdmin) Version() string                       { return r.version }
+func (r rocketMQAdmin) Disk() admin.Disk                      { return r.shared.Disk.Now() }
+func (r rocketMQAdmin) Parts(log geo.LogName) []geo.CommitLog { return r.catalog.Parts(log) }
 
 func (r rocketMQAdmin) Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*entry.Entry, error] {
-	return r.n.logAdmin.Newest(ctx, q)
+	return r.logAdmin.Newest(ctx, q)
 }
 
 func (r rocketMQAdmin) OffsetAt(ctx context.Context, id geo.CommitLog, at time.Time) (geo.Offset, error) {
-	log, err := r.n.logAdmin.Find(ctx, id.Stream())
+	log, err := r.logAdmin.Find(ctx, id.Stream())
 	if err != nil {
 		return 0, err
 	}
@@ -39,13 +48,12 @@ func (r rocketMQAdmin) OffsetAt(ctx context.Context, id geo.CommitLog, at time.T
 
 func (r rocketMQAdmin) ResetGroup(ctx context.Context, user string, op admin.ResetGroupRequest) error {
 	began := time.Now()
-	outcome, err := groups.Operations{Coordinator: r.n.groups}.ResetGroup(ctx, op, func(admin.Step) {})
+	outcome, err := groups.Operations{Coordinator: r.groups}.ResetGroup(ctx, op, func(admin.Step) {})
 	if err != nil {
 		return err
 	}
-	audit := controllog.Archive{Recent: r.n.recent, Log: r.n.log, Recorder: r.n.events}
-	audit.KeepOrder(admin.OperationRecord{
-		Verb: op.Verb(), Region: r.n.cfg.Region, Name: op.Name, User: user, Reason: "requested at the RocketMQ listener",
+	r.audit.KeepOrder(admin.OperationRecord{
+		Verb: op.Verb(), Region: r.shared.Config.Region, Name: op.Name, User: user, Reason: "requested at the RocketMQ listener",
 		Began: began.UTC(), Seconds: time.Since(began).Seconds(), Done: true, Text: outcome.Text,
 	})
 	return nil

@@ -34,7 +34,7 @@ func Run(ctx context.Context, cfg *configs.Config, opts Options, onStart func(co
 			return nil
 		}
 		select {
-		case <-n.members.Moved():
+		case <-n.shared.Gossip.Moved():
 			n.log.Info("restarting the node to announce its new address")
 		default:
 			n.log.Info("restarting the node to apply an operation or a repair")

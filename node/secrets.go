@@ -36,6 +36,12 @@ func secrets(cfg *configs.Config) (all [][]byte, err error) {
 	return all, nil
 }
 
+// validSecrets is like secrets, for a configuration that has been validated.
+func validSecrets(cfg *configs.Config) [][]byte {
+	all, _ := secrets(cfg)
+	return all
+}
+
 // secretFile holds the storage secret in the data directory. All brokers of a cluster have the same one.
 const secretFile = "secret"
 

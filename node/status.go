@@ -10,36 +10,46 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
+	"geomq/internal/service"
 	"geomq/internal/service/peers"
 )
 
-// statusNode adapts a Node for package status.
-type statusNode struct{ node *Node }
+// statusExtension reports the state of the components that package status does not know.
+type statusExtension struct {
+	shared      *service.Shared
+	metadata    *metadata
+	components  *components
+	settings    *settings.File
+	users       *settings.Users // may be nil
+	credentials *peers.Credentials
+	failures    *sys.FailureMonitor
+}
 
 // show adds the state of the other components to a status.
-func (s statusNode) show(to *admin.Status, held []broker.Held) {
-	n := s.node
-	to.ToleranceSeconds = n.settings.Running().Status.Tolerance.Seconds()
-	to.Retired = n.retired.Show(held)
-	to.Witnesses = n.failover.Witnesses()
+func (s *statusExtension) show(to *admin.Status, held []broker.Held) {
+	cfg := s.shared.Config
+	to.ToleranceSeconds = s.settings.Running().Status.Tolerance.Seconds()
+	to.Retired = s.components.retired.Show(held)
+	to.Witnesses = s.components.failover.Witnesses()
 	to.Findings = s.findings()
-	to.LossAccepted = n.recent.Latest(control.LossAccepted)
-	to.Twins, to.Certificates = n.duplicates.Show(), n.credentials.Show()
-	to.Configurations = []admin.Configuration{n.users.AddTo(n.settings.Show())}
-	if since := n.balancer.Drained(); !since.IsZero() {
-		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
+	to.LossAccepted = s.metadata.recent.Latest(control.LossAccepted)
+	to.Twins, to.Certificates = s.components.duplicates.Show(), s.credentials.Show()
+	to.Configurations = []admin.Configuration{s.users.AddTo(s.settings.Show())}
+	if since := s.components.balancer.Drained(); !since.IsZero() {
+		to.Drains = []admin.Drain{{Region: cfg.Region, Node: cfg.Node, Since: since}}
 	}
-	to.Own = n.clientStreams.Show()
-	if n.users != nil {
-		to.Unlisted = status.Unlisted(n.cfg, n.shared.Broker, n.users.Now())
+	to.Own = s.components.clientStreams.Show()
+	if s.users != nil {
+		to.Unlisted = status.Unlisted(cfg, s.shared.Broker, s.users.Now())
 	}
-	to.Leafs, to.Durables = n.leafs.Show(), n.groups.DurableNames()
+	to.Leafs, to.Durables = s.components.leafs.Show(), s.components.groups.DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	to.Buckets = n.buckets.Show(ctx)
-	if disk := n.disk.Now(); disk.State != "" {
-		if failing := n.shared.Broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
+	to.Buckets = s.components.buckets.Show(ctx)
+	if disk := s.shared.Disk.Now(); disk.State != "" {
+		if failing := s.shared.Broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
 			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
 		}
 		to.Disks = []admin.Disk{disk}
@@ -48,43 +58,42 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 
 // findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
 // configuration that is not applied, mismatched gossip keys, a failing alert webhook, stalled groups, and failing tasks.
-func (s statusNode) findings() (all []admin.Problem) {
-	n := s.node
+func (s *statusExtension) findings() (all []admin.Problem) {
+	cfg := s.shared.Config
 	add := func(kind admin.ProblemKind, texts []string) {
 		for _, text := range texts {
-			all = append(all, admin.Problem{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+			all = append(all, admin.Problem{Kind: kind, Region: cfg.Region, Node: cfg.Node, Text: text})
 		}
 	}
-	add(admin.ProblemLog, n.placement.Problems())
-	add(admin.ProblemLog, n.logAdmin.PurgeProblems(n.formerOrigins))
-	add(admin.ProblemRegion, n.shared.Role.Problems())
-	add(admin.ProblemRegion, n.placement.MemberProblems())
-	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
-	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
-	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupNode{n}.groupNames()))
-	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
-	add(admin.ProblemMemory, n.shared.Memory.Problems(n.config(), time.Now()))
-	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
-		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+	add(admin.ProblemLog, s.components.placement.Problems())
+	add(admin.ProblemLog, s.components.logAdmin.PurgeProblems(s.metadata.formerOrigins))
+	add(admin.ProblemRegion, s.shared.Role.Problems())
+	add(admin.ProblemRegion, s.components.placement.MemberProblems())
+	add(admin.ProblemConfiguration, s.settings.Problems(cfg.Node))
+	add(admin.ProblemConfiguration, s.users.Problems(cfg.Node))
+	add(admin.ProblemConfiguration, s.users.UnknownGroups(cfg.Node, s.metadata.groupNames()))
+	add(admin.ProblemConfiguration, peers.OtherKey(cfg.Node, s.shared.Gossip.Members))
+	add(admin.ProblemMemory, s.shared.Memory.Problems(s.settings.Current(), time.Now()))
+	for _, text := range s.components.alerts.Problems(cfg.Node) { // critical, because no other problem can raise an alert
+		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})
 	}
-	tasks := status.TaskProblems(n.cfg.Region, n.cfg.Node, n.failures.Failures())
-	return slices.Concat(all, n.shared.Role.Copies(), n.groups.Problems(), tasks)
+	tasks := status.TaskProblems(cfg.Region, cfg.Node, s.failures.Failures())
+	return slices.Concat(all, s.shared.Role.Copies(), s.components.groups.Problems(), tasks)
 }
 
 // explains reports whether the status already shows why a task cannot succeed.
-func (s statusNode) explains(task sys.Task) bool {
-	n := s.node
-	if !n.catalog.ready.Load() {
+func (c *components) explains(shared *service.Shared, task sys.Task) bool {
+	if !c.ready.Load() {
 		return false // the broker's tasks start before the components below exist
 	}
-	if n.stall.Reason() != "" || n.disk.Refusal() != "" {
+	if shared.Stall.Reason() != "" || shared.Disk.Refusal() != "" {
 		return true
 	}
 	if task.Peer == "" {
 		return false
 	}
-	if n.master != nil && n.master.Unavailable(task.Peer) {
+	if c.master != nil && c.master.Unavailable(task.Peer) {
 		return true
 	}
-	return slices.Contains(n.failover.Silent(), geo.Region(task.Peer))
+	return slices.Contains(c.failover.Silent(), geo.Region(task.Peer))
 }

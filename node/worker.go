@@ -19,6 +19,7 @@ import (
 	"geomq/internal/feature/recovery"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/status"
+	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
@@ -26,7 +27,9 @@ import (
 // cluster, it is active only on the leader of the log's stream.
 type worker struct {
 	*logs.Log
-	node   *Node
+	shared     *service.Shared
+	components *components
+
 	queue  *queues.Queue
 	copy   *replication.Copy
 	origin *recovery.Origin
@@ -37,7 +40,7 @@ type worker struct {
 
 // Problem returns why the log is not open or is stalled, or "".
 func (w *worker) Problem() string {
-	if why := w.node.gate.For(logs.GateDuplicate); why != "" && w.IsOwn() {
+	if why := w.shared.Gate.For(logs.GateDuplicate); why != "" && w.IsOwn() {
 		return why
 	}
 	now := w.State()
@@ -55,26 +58,26 @@ func (w *worker) Problem() string {
 	case w.lagLimiter.Problem() != "":
 		return w.lagLimiter.Problem()
 	}
-	if why := w.node.views.Problem(w.Log); why != "" {
+	if why := w.components.views.Problem(w.Log); why != "" {
 		return why
 	}
 	return w.origin.Problem()
 }
 
 func (w *worker) StuckWork() string {
-	return cmp.Or(w.node.groups.RefusedDeadLetters(w.Log), w.node.delayed.Problem(w.Log))
+	return cmp.Or(w.components.groups.RefusedDeadLetters(w.Log), w.components.delayed.Problem(w.Log))
 }
 
-func (w *worker) Advice() string          { return w.node.queues.Outdated(w.Config) }
-func (w *worker) Delayed() *admin.Waiting { return w.node.delayed.Show(w.Log) }
+func (w *worker) Advice() string          { return w.components.queues.Outdated(w.Config) }
+func (w *worker) Delayed() *admin.Waiting { return w.components.delayed.Show(w.Log) }
 func (w *worker) AddedAtRuntime() bool    { return w.origin.AddedAtRuntime.Load() }
 
-func (w *worker) Confirmation() *admin.Confirmation { return w.node.confirmations.Show(w.Log) }
+func (w *worker) Confirmation() *admin.Confirmation { return w.components.confirmations.Show(w.Log) }
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
 func (w *worker) run(ctx context.Context) {
-	if w.node.master != nil && w.IsOwn() {
-		w.node.master.Work(ctx, w.Log)
+	if w.components.master != nil && w.IsOwn() {
+		w.components.master.Work(ctx, w.Log)
 		return
 	}
 	w.serve(ctx)
@@ -87,10 +90,10 @@ func (w *worker) serve(ctx context.Context) {
 	}
 	if w.IsOrigin() && w.ID.Control() {
 		var watching sync.WaitGroup
-		if w.node.shared.Role.SharesStreams() {
+		if w.shared.Role.SharesStreams() {
 			watching.Go(func() { w.origin.WatchFence(ctx) })
 		}
-		w.node.control.Run(ctx, controllog.Stored{Stored: w.Stored()}, w.writes)
+		w.components.control.Run(ctx, controllog.Stored{Stored: w.Stored()}, w.writes)
 		watching.Wait()
 		return
 	}
@@ -105,12 +108,13 @@ func (w *worker) serve(ctx context.Context) {
 // originConfig returns the desired configuration of the log's stream.
 func (w *worker) originConfig() broker.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
-	sharedDataLog := w.node.shared.Role.SharesStreams() && !w.ID.Control()
+	sharedDataLog := w.shared.Role.SharesStreams() && !w.ID.Control()
 	// At the start, the topics of all logs are blocked until their recovery. Those of a log that a reload has added are not.
-	reloaded := w.AddedAtRuntime() && slices.ContainsFunc(w.node.logs.Logs(), func(l configs.Log) bool { return l.Name == w.ID.Log })
+	isThisLog := func(l configs.Log) bool { return l.Name == w.ID.Log }
+	reloaded := w.AddedAtRuntime() && slices.ContainsFunc(w.shared.Configured.Logs(), isThisLog)
 	guarded := w.queue.Generation() > 0 || sharedDataLog || reloaded
 	limits := w.Config
-	if now, named := w.node.logs.Named(w.ID.Log); named { // a reload may have changed the limits
+	if now, named := w.shared.Configured.Named(w.ID.Log); named { // a reload may have changed the limits
 		limits = now
 	}
 	if _, delays := w.Config.Awaited(); delays {
@@ -118,12 +122,13 @@ func (w *worker) originConfig() broker.LogConfig {
 	}
 	largest := int32(0)
 	if deadletters.IsLog(&w.Config) {
-		largest = int32(min(deadletters.Largest(w.node.cfg), 1<<30))
+		largest = int32(min(deadletters.Largest(w.shared.Config), 1<<30))
 	}
 	return broker.LogConfig{
-		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded, Replicas: w.node.logs.CopiesOf(w.Config),
-		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
-		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.node.shared.Role.HasStandbys(),
+		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded,
+		Replicas: w.shared.Configured.CopiesOf(w.Config),
+		MaxAge:   limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
+		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.shared.Role.HasStandbys(),
 	}
 }
 
@@ -142,7 +147,7 @@ func (w *worker) whileLeading(ctx context.Context) {
 		}
 	}()
 	mustReopen := func() bool { return w.origin.MustReopen(ctx) }
-	w.node.shared.Role.WhileWriter(workCtx, w.Log, mustReopen, w.work)
+	w.shared.Role.WhileWriter(workCtx, w.Log, mustReopen, w.work)
 }
 
 // followerCheckInterval is how often a follower checks the leadership of a log although no broker has reported a change.
@@ -150,7 +155,7 @@ const followerCheckInterval = 10 * time.Second
 
 // awaitLeadership blocks until this node leads the log. It returns false if ctx is cancelled first.
 func (w *worker) awaitLeadership(ctx context.Context) bool {
-	reports := w.node.shared.Broker.Reports()
+	reports := w.shared.Broker.Reports()
 	for {
 		changed := reports.LeaderChange(w.ID)
 		if w.writes(ctx) {
@@ -174,29 +179,29 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
-	wg.Go(func() { w.node.logAdmin.ApplyPurges(ctx, w.Log) })
+	wg.Go(func() { w.components.logAdmin.ApplyPurges(ctx, w.Log) })
 	wg.Go(func() {
 		w.copy.AwaitBlocks(ctx)
-		w.node.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })
+		w.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.components.groups.Work(ctx, w.Log) })
 	})
 	wg.Go(func() {
-		w.node.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.node.broadcast.Work(ctx, w.Log) })
+		w.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.components.broadcast.Work(ctx, w.Log) })
 	})
 	if !w.IsOrigin() {
 		if w.IsOwn() {
-			wg.Go(func() { w.node.master.Settle(ctx, w.Log) })
+			wg.Go(func() { w.components.master.Settle(ctx, w.Log) })
 		}
 		w.copy.Follow(ctx)
 		return
 	}
 	wg.Go(func() { w.lagLimiter.Watch(ctx) })
-	wg.Go(func() { w.node.confirmations.Lead(ctx, w.Log) })
-	wg.Go(func() { w.node.migration.Work(ctx, w.Log) })
-	wg.Go(func() { w.node.delayed.Work(ctx, w.Log) })
+	wg.Go(func() { w.components.confirmations.Lead(ctx, w.Log) })
+	wg.Go(func() { w.components.migration.Work(ctx, w.Log) })
+	wg.Go(func() { w.components.delayed.Work(ctx, w.Log) })
 	if err := w.queue.TakeOver(ctx); err != nil {
 		w.Logger.Error("could not take over a queue that was moved here", "error", err)
 	}
-	if w.node.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
+	if w.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
 		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
 			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "error", err)
 		}
@@ -205,7 +210,7 @@ func (w *worker) work(ctx context.Context) {
 }
 
 // writes reports whether this node may write the log now.
-func (w *worker) writes(ctx context.Context) bool { return w.node.shared.Role.Writes(ctx, w.Log) }
+func (w *worker) writes(ctx context.Context) bool { return w.shared.Role.Writes(ctx, w.Log) }
 
 // interrupt marks the log as closed while its broker restarts.
 func (w *worker) interrupt(why error) {

@@ -55,13 +55,14 @@ type Shared struct {
 	Stall      *diskstall.Detector
 	Gossip     *peers.Gossip // unusable in constructors, because gossip starts last
 	Peers      *peers.Peers
+	Network    Network
 
-	// The node sets the fields below while it opens, in this order. A feature that is created earlier must not copy them.
+	// The fields below need an open data directory, so the node sets them as it starts, in this order. The broker and the Role
+	// themselves depend on features, so a feature's constructor must not copy these fields.
 	DataDir *checkpoint.DataDir
 	Broker  *broker.Broker
 	Records *logs.Records
 	Store   *logs.Store
-	Network Network
 	Role    logs.Role // never nil: a master or slave has a logs.StandaloneRole until then
 }
 
