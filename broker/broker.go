@@ -142,7 +142,7 @@ func (b *Broker) embedded() embedded.Config {
 	c.Unloadable = b.blocks.Unloadable
 	c.Leading = func(s *server.Server, account, stream string) {
 		b.isolation.Elected(s, account, stream)
-		taps{b}.installAtLeader(s, account, stream)
+		b.installTapAtLeader(s, account, stream)
 		b.consumers.Cursors().Elected(stream)
 	}
 	c.Before = func(opts *server.Options) error {
@@ -200,7 +200,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
-		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, cluster.Peers{Reports: b.reports})); err != nil {
+		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports)); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
 		}
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {

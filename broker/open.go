@@ -190,7 +190,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 		return nil, fmt.Errorf("look up %s: %w", id, err)
 	}
 	if role == Origin {
-		if err := (taps{b}).install(b.server(), id); err != nil { // first, because group commit copies the stream's queue
+		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
 			return nil, err
 		}
 		if err := b.enableGroupCommit(id); err != nil {

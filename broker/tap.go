@@ -19,67 +19,64 @@ type (
 	HeldAck = storage.HeldAck
 )
 
-// taps observes the publishes to a Broker's logs.
-type taps struct{ *Broker }
-
-// install attaches to a server's copy of a log, if it has one. It checks the expectations of producers, reports their
+// installTap attaches to a server's copy of a log, if it has one. It checks the expectations of producers, reports their
 // latency, and passes their acknowledgements to the log's Confirmer. It fails only if those could escape the Confirmer.
-func (t taps) install(s *server.Server, id geo.CommitLog) error {
+func (b *Broker) installTap(s *server.Server, id geo.CommitLog) error {
 	if id.Log.Internal() || s == nil {
 		return nil
 	}
 	var tap storage.Tap
 	err := storage.InstallTap(s, datadir.AppAccount, id.Stream(), func() storage.Tap {
-		tap = t.newTap(id)
+		tap = b.newTap(id)
 		return tap
 	})
 	if err != nil && tap.Confirmer != nil && tap.Confirmer.Enabled() {
 		return fmt.Errorf("hold back the acknowledgements of %s: %w", id, err)
 	}
 	if err != nil {
-		t.cfg.Log.Warn("could not observe the publishes of this log; their latency is not measured, and Nats-Expected headers apply to this stream only", "log", id.String(), "error", err)
+		b.cfg.Log.Warn("could not observe the publishes of this log; their latency is not measured, and Nats-Expected headers apply to this stream only", "log", id.String(), "error", err)
 	}
 	return nil
 }
 
-func (t taps) newTap(id geo.CommitLog) storage.Tap {
-	tap := storage.Tap{OwnInbox: jsapi.InboxPrefix, Clustered: t.cfg.clustered()}
+func (b *Broker) newTap(id geo.CommitLog) storage.Tap {
+	tap := storage.Tap{OwnInbox: jsapi.InboxPrefix, Clustered: b.cfg.clustered()}
 	tap.Check = func(subject string, header func(string) string) storage.Verdict {
-		if !t.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
+		if !b.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
 			return storage.Verdict{}
 		}
-		return t.virtual.CheckPublish(id, streams.PublishedSubject(subject), header)
+		return b.virtual.CheckPublish(id, streams.PublishedSubject(subject), header)
 	}
-	if t.cfg.PublishLatency != nil {
-		tap.Latency = t.cfg.PublishLatency(id)
+	if b.cfg.PublishLatency != nil {
+		tap.Latency = b.cfg.PublishLatency(id)
 	}
-	if t.cfg.Confirmer != nil {
-		tap.Confirmer = t.cfg.Confirmer(id)
+	if b.cfg.Confirmer != nil {
+		tap.Confirmer = b.cfg.Confirmer(id)
 	}
 	return tap
 }
 
-// installAtLeader is called before a server of a cluster accepts publishes as the leader of a stream. The server may have
+// installTapAtLeader is called before a server of a cluster accepts publishes as the leader of a stream. The server may have
 // recreated its copy since the last Lookup, or this broker may be starting.
-func (t taps) installAtLeader(s *server.Server, account, stream string) {
+func (b *Broker) installTapAtLeader(s *server.Server, account, stream string) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil || account != datadir.AppAccount || id.Log.Internal() {
-		t.protect(s, account, stream)
+		b.protectStream(s, account, stream)
 		return
 	}
-	if string(id.Origin) != t.cfg.Cluster {
+	if string(id.Origin) != b.cfg.Cluster {
 		return
 	}
-	if err := t.install(s, id); err != nil {
-		t.cfg.Log.Error("this broker may acknowledge messages before other regions have them; restart it", "log", id.String(), "error", err)
+	if err := b.installTap(s, id); err != nil {
+		b.cfg.Log.Error("this broker may acknowledge messages before other regions have them; restart it", "log", id.String(), "error", err)
 	}
 }
 
-// protect keeps a conditional publish from stopping a stream that is not an application's log, such as a bucket or a client's own.
-func (t taps) protect(s *server.Server, account, stream string) {
+// protectStream keeps a conditional publish from stopping a stream that is not an application's log, such as a bucket or a client's own.
+func (b *Broker) protectStream(s *server.Server, account, stream string) {
 	err := storage.InstallTap(s, account, stream, func() storage.Tap { return storage.Tap{Clustered: true} })
 	if err != nil {
-		t.cfg.Log.Error("a publish with a wrong Nats-Expected-Last-Msg-Id would stop this stream; restart this broker",
+		b.cfg.Log.Error("a publish with a wrong Nats-Expected-Last-Msg-Id would stop this stream; restart this broker",
 			"stream", stream, "error", err)
 	}
 }

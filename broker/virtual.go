@@ -12,7 +12,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/access"
-	"geomq/internal/broker/cluster"
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/datadir"
@@ -39,8 +38,7 @@ func newVirtual(b *Broker) *virtual.Server {
 }
 
 func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
-	reports := cluster.CursorReports{Reports: b.reports}
-	cfg := consumers.ManagerConfig{Cluster: reports, Config: cursors.Config{
+	cfg := consumers.ManagerConfig{Cluster: b.reports, Config: cursors.Config{
 		Name: b.cfg.Name, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload), Server: b.server, Damage: b.blocks, Log: b.cfg.Log,
 		Memory:     b.memory,
 		Token:      access.Token(b.cfg.Secret, jsapi.CursorsStream),
@@ -49,7 +47,7 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	cfg.Node, _ = b.cfg.Catalog.(consumers.Node)
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)
-	reports.Announce(manager)
+	b.reports.AnnounceCursors(manager)
 	return manager
 }
 

@@ -23,7 +23,7 @@ func TestLeaderChangeIsSignalledOnlyForThatLog(t *testing.T) {
 }
 
 func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
-	peers := Peers{NewReports("a")}
+	reports := NewReports("a")
 	for _, step := range []struct {
 		report string
 		want   bool
@@ -33,9 +33,9 @@ func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
 		{`{"broker":"c","batches":true}`, true},
 		{`{"broker":"b"}`, false},
 	} {
-		peers.Reports.receive([]byte(step.report))
-		peers.update(&message{}, 2)
-		if peers.AnswerBatches() != step.want {
+		reports.receive([]byte(step.report))
+		reports.updatePeers(&message{}, 2)
+		if reports.AnswerBatches() != step.want {
 			t.Errorf("after %s, AnswerBatches is %t", step.report, !step.want)
 		}
 	}

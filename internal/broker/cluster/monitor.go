@@ -99,7 +99,7 @@ func (m *monitor) tick(s *server.Server) {
 		report.SupportsCursors = local.SupportsCursors()
 		report.Cursors = local.CursorCounts()
 	}
-	Peers{m.reports}.update(&report, s.NumRemotes())
+	m.reports.updatePeers(&report, s.NumRemotes())
 	if !report.equal(&m.sent) {
 		m.reports.leaders.compare(m.sent.Ends, report.Ends)
 		m.sent = report

@@ -80,7 +80,7 @@ type Reports struct {
 	stop    func()
 	sending sync.WaitGroup
 
-	// The monitor updates these with each report. See Peers.
+	// The monitor updates these with each report. See updatePeers.
 	batches, catchingUp atomic.Bool
 
 	mu     sync.Mutex           // guards the fields below

@@ -8,15 +8,12 @@ type LocalCursors interface {
 	CursorCounts() map[string]int
 }
 
-// CursorReports exchanges that with the other brokers.
-type CursorReports struct{ Reports *Reports }
-
-// Announce adds local to this broker's reports. It must be called before Reports.Exchange.
-func (c CursorReports) Announce(local LocalCursors) { c.Reports.cursors = local }
+// AnnounceCursors adds local to this broker's reports. It must be called before Exchange.
+func (r *Reports) AnnounceCursors(local LocalCursors) { r.cursors = local }
 
 // CursorSupport returns how many other brokers supported cursors in their last report, and how many did not.
-func (c CursorReports) CursorSupport(others int) (with, without int) {
-	reports := c.Reports.latest()
+func (r *Reports) CursorSupport(others int) (with, without int) {
+	reports := r.latest()
 	slices.SortFunc(reports, func(a, b message) int { return b.at.Compare(a.at) })
 	for _, m := range reports[:min(others, len(reports))] { // any further ones have been replaced
 		if m.SupportsCursors {
@@ -29,9 +26,9 @@ func (c CursorReports) CursorSupport(others int) (with, without int) {
 }
 
 // Cursors returns the number of cursors on a stream in the newest report of a leader.
-func (c CursorReports) Cursors(stream string) int {
+func (r *Reports) Cursors(stream string) int {
 	var newest message
-	for _, m := range c.Reports.latest() {
+	for _, m := range r.latest() {
 		if _, leads := m.Ends[stream]; leads && m.at.After(newest.at) {
 			newest = m
 		}

@@ -2,15 +2,12 @@ package cluster
 
 import "time"
 
-// Peers implements jsapi.Peers.
-type Peers struct{ Reports *Reports }
-
-// update derives the cluster's state from the latest reports. connected is the number of brokers with a route to this one.
-func (p Peers) update(own *message, connected int) {
+// updatePeers derives the cluster's state from the latest reports. connected is the number of brokers with a route to this one.
+func (r *Reports) updatePeers(own *message, connected int) {
 	answering := 0
 	outdated := false
 	catchingUp := own.CatchingUp
-	for _, m := range p.Reports.latest() {
+	for _, m := range r.latest() {
 		if m.Batches {
 			answering++
 		}
@@ -19,22 +16,21 @@ func (p Peers) update(own *message, connected int) {
 			catchingUp = catchingUp || m.CatchingUp
 		}
 	}
-	p.Reports.batches.Store(answering >= connected && !outdated)
-	p.Reports.catchingUp.Store(catchingUp)
+	r.batches.Store(answering >= connected && !outdated)
+	r.catchingUp.Store(catchingUp)
 }
 
 // AnswerBatches implements jsapi.Peers.
-func (p Peers) AnswerBatches() bool { return p.Reports.batches.Load() }
+func (r *Reports) AnswerBatches() bool { return r.batches.Load() }
 
 // CatchingUp implements jsapi.Peers.
-func (p Peers) CatchingUp() bool { return p.Reports.catchingUp.Load() }
+func (r *Reports) CatchingUp() bool { return r.catchingUp.Load() }
 
 // Leading implements jsapi.Peers.
-func (p Peers) Leading(stream string) bool { return p.Reports.ofStream(stream).Recent() }
+func (r *Reports) Leading(stream string) bool { return r.ofStream(stream).Recent() }
 
 // NameOf implements jsapi.Peers.
-func (p Peers) NameOf(id string) string {
-	r := p.Reports
+func (r *Reports) NameOf(id string) string {
 	if id == r.id {
 		return r.name
 	}

@@ -28,7 +28,7 @@ func (m *Manager) Answer(endpoint string, body []byte) (response []byte, ok bool
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
-	part := partAPI{m.driversOf(id)}
+	part := m.driversOf(id)
 	var page server.ApiPagedRequest
 	_ = json.Unmarshal(body, &page) // the body is optional
 	var result any
@@ -58,22 +58,20 @@ func outcome(responseType string, err error) server.ApiResponse {
 	return response
 }
 
-// partAPI lists the cursors of a part together with its JetStream consumers.
-type partAPI struct{ drivers }
-
-func (p *partAPI) cursorInfos(ctx context.Context) (infos []*server.ConsumerInfo, err error) {
-	err = p.queryCursors(ctx, func() (err error) {
-		infos, err = p.cursors.Infos(ctx)
+func (d *drivers) cursorInfos(ctx context.Context) (infos []*server.ConsumerInfo, err error) {
+	err = d.queryCursors(ctx, func() (err error) {
+		infos, err = d.cursors.Infos(ctx)
 		return err
 	})
 	return infos, err
 }
 
-func (p *partAPI) listInfos(ctx context.Context, offset int) (response server.JSApiConsumerListResponse) {
-	infos, missing, err := p.legacy.Infos(ctx)
+// listInfos lists the part's cursors together with its JetStream consumers.
+func (d *drivers) listInfos(ctx context.Context, offset int) (response server.JSApiConsumerListResponse) {
+	infos, missing, err := d.legacy.Infos(ctx)
 	if err == nil {
 		var more []*server.ConsumerInfo
-		more, err = p.cursorInfos(ctx)
+		more, err = d.cursorInfos(ctx)
 		infos = append(infos, more...)
 	}
 	slices.SortFunc(infos, func(a, b *server.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -83,24 +81,24 @@ func (p *partAPI) listInfos(ctx context.Context, offset int) (response server.JS
 	return response
 }
 
-func (p *partAPI) listNames(ctx context.Context, offset int) (response server.JSApiConsumerNamesResponse) {
-	names, err := p.allNames(ctx)
+func (d *drivers) listNames(ctx context.Context, offset int) (response server.JSApiConsumerNamesResponse) {
+	names, err := d.allNames(ctx)
 	slices.Sort(names)
 	response.ApiResponse = outcome(server.JSApiConsumerNamesResponseType, err)
 	response.Consumers, response.ApiPaged = paginate(slices.Compact(names), offset, server.JSApiNamesLimit)
 	return response
 }
 
-func (p *partAPI) allNames(ctx context.Context) (names []string, err error) {
+func (d *drivers) allNames(ctx context.Context) (names []string, err error) {
 	for more := true; more; {
 		var page server.JSApiConsumerNamesResponse
-		if err := p.manager.api.Read(ctx, "CONSUMER.NAMES."+p.id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
+		if err := d.manager.api.Read(ctx, "CONSUMER.NAMES."+d.id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
 			return nil, err
 		}
 		names = append(names, page.Consumers...)
 		more = len(page.Consumers) > 0 && len(names) < page.Total
 	}
-	infos, err := p.cursorInfos(ctx)
+	infos, err := d.cursorInfos(ctx)
 	for _, info := range infos {
 		names = append(names, info.Name)
 	}
@@ -127,7 +125,7 @@ func (m *Manager) CursorInfos(ctx context.Context, stream string) ([]*server.Con
 	if err != nil || m.Count(stream) == 0 {
 		return nil, nil
 	}
-	part := partAPI{m.driversOf(id)}
+	part := m.driversOf(id)
 	return part.cursorInfos(ctx)
 }
 

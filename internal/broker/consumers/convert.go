@@ -35,67 +35,65 @@ func (m *Manager) runConversions(ctx context.Context) {
 			failed = m.service.Prepare(ctx) // its stream cannot be created later, while a broker is down
 		}
 		for _, id := range m.service.Parts() {
-			c := converter{m.driversOf(id)}
-			failed = cmp.Or(c.run(ctx), failed)
+			part := m.driversOf(id)
+			failed = cmp.Or(part.convertAll(ctx), failed)
 		}
 		sys.Task{Name: "convert the consumers of groups"}.Report(ctx, failed)
 	}
 }
 
-// converter converts the consumers of one part.
-type converter struct{ drivers }
-
-func (c *converter) run(ctx context.Context) error {
-	support := c.manager.support()
-	all, names := c.cursors.LocalNames(ctx)
-	for _, name := range c.legacy.LocalNames() {
+// convertAll converts the part's consumers to the driver that the cluster supports.
+func (d *drivers) convertAll(ctx context.Context) error {
+	support := d.manager.support()
+	all, names := d.cursors.LocalNames(ctx)
+	for _, name := range d.legacy.LocalNames() {
 		if (support == unanimous || slices.Contains(all, name)) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
-	step := c.toCursor
+	step := d.toCursor
 	if support == refused {
 		names = all
-		step = c.toJetStream
+		step = d.toJetStream
 	}
 	if len(names) == 0 {
 		return nil
 	}
 	if support == unanimous { // no consumer is paused unless its cursor can be stored
-		if err := c.prepare(ctx); err != nil {
+		if err := d.prepareCursors(ctx); err != nil {
 			return err
 		}
 	}
 	var failed error
 	for batch := range slices.Chunk(names, conversionBatch) {
-		if c.manager.support() != support || ctx.Err() != nil {
+		if d.manager.support() != support || ctx.Err() != nil {
 			break
 		}
-		failed = cmp.Or(c.convert(ctx, batch, step), failed)
+		failed = cmp.Or(d.convert(ctx, batch, step), failed)
 	}
 	if failed == nil {
-		c.manager.cfg.Log.Info("converted the consumers of groups", "log", c.id.String(), "groups", len(names), "cursors", support == unanimous)
+		d.manager.cfg.Log.Info("converted the consumers of groups", "log", d.id.String(), "groups", len(names), "cursors", support == unanimous)
 	}
 	return failed
 }
 
-func (c *converter) prepare(ctx context.Context) error {
-	if err := c.manager.service.Prepare(ctx); err != nil {
+func (d *drivers) prepareCursors(ctx context.Context) error {
+	if err := d.manager.service.Prepare(ctx); err != nil {
 		return err
 	}
-	return c.cursors.Commit(ctx)
+	return d.cursors.Commit(ctx)
 }
 
 // limitOf returns the limit that a group's worker has last set, or 0.
-func (c *converter) limitOf(name string) geo.Offset {
-	value, _ := c.converting.limits.Load(name)
+func (d *drivers) limitOf(name string) geo.Offset {
+	value, _ := d.converting.limits.Load(name)
 	limit, _ := value.(geo.Offset)
 	return limit
 }
 
-func (c *converter) convert(ctx context.Context, names []string, step func(context.Context, string) error) error {
-	c.converting.Lock()
-	defer c.converting.Unlock()
+func (d *drivers) convert(ctx context.Context, names []string, step func(context.Context, string) error) error {
+	d.converting.Lock()
+	defer d.converting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, 2*jsapi.Timeout)
 	defer cancel()
 	errs := make([]error, len(names))
@@ -103,7 +101,7 @@ func (c *converter) convert(ctx context.Context, names []string, step func(conte
 	for i, name := range names {
 		steps.Go(func() {
 			if err := step(ctx, name); err != nil {
-				errs[i] = fmt.Errorf("group %s on %s: %w", name, c.id, err)
+				errs[i] = fmt.Errorf("group %s on %s: %w", name, d.id, err)
 			}
 		})
 	}
@@ -112,42 +110,42 @@ func (c *converter) convert(ctx context.Context, names []string, step func(conte
 }
 
 // toCursor replaces a JetStream consumer with a cursor. Without unanimous support, it only ends a suspension.
-func (c *converter) toCursor(ctx context.Context, name string) error {
-	info, err := c.legacy.Info(ctx, name)
+func (d *drivers) toCursor(ctx context.Context, name string) error {
+	info, err := d.legacy.Info(ctx, name)
 	switch {
 	case errors.Is(err, ErrNoConsumer): // an earlier attempt has removed it
-		return c.cursors.Activate(ctx, name)
+		return d.cursors.Activate(ctx, name)
 	case err != nil:
 		return err
-	case c.manager.support() != unanimous || !OfGroup(info.Config):
-		return c.cursors.Discard(ctx, name)
+	case d.manager.support() != unanimous || !OfGroup(info.Config):
+		return d.cursors.Discard(ctx, name)
 	}
-	if _, _, err := c.cursors.Suspend(ctx, name, false); err != nil {
+	if _, _, err := d.cursors.Suspend(ctx, name, false); err != nil {
 		return err
 	}
-	if err := c.replaceConsumer(ctx, info); err != nil {
+	if err := d.replaceConsumer(ctx, info); err != nil {
 		return err
 	}
-	return c.cursors.Activate(ctx, name)
+	return d.cursors.Activate(ctx, name)
 }
 
 // replaceConsumer copies a JetStream consumer to a suspended cursor, and removes it. If that is interrupted, the consumer may
 // stay paused until its group's worker resumes it.
-func (c *converter) replaceConsumer(ctx context.Context, info *server.ConsumerInfo) error {
+func (d *drivers) replaceConsumer(ctx context.Context, info *server.ConsumerInfo) error {
 	if !info.Paused {
-		if err := c.legacy.SetPaused(ctx, info.Name, true); err != nil {
+		if err := d.legacy.SetPaused(ctx, info.Name, true); err != nil {
 			return err
 		}
 		sys.Sleep(ctx, commitDelay)
 	}
-	state, err := c.legacy.Snapshot(ctx, info.Name)
+	state, err := d.legacy.Snapshot(ctx, info.Name)
 	if err != nil {
 		return err
 	}
-	if err := c.cursors.Import(ctx, info, state, c.limitOf(info.Name)); err != nil {
+	if err := d.cursors.Import(ctx, info, state, d.limitOf(info.Name)); err != nil {
 		return err
 	}
-	return c.legacy.RemoveReplaced(ctx, info.Name)
+	return d.legacy.RemoveReplaced(ctx, info.Name)
 }
 
 // commitDelay lets a consumer's leader apply a pause, and send the deliveries that await their quorum. If that takes longer,
@@ -155,51 +153,51 @@ func (c *converter) replaceConsumer(ctx context.Context, info *server.ConsumerIn
 const commitDelay = 50 * time.Millisecond
 
 // toJetStream replaces a cursor with a JetStream consumer. The consumer gets its marks last.
-func (c *converter) toJetStream(ctx context.Context, name string) error {
-	existing, err := c.legacy.Info(ctx, name)
+func (d *drivers) toJetStream(ctx context.Context, name string) error {
+	existing, err := d.legacy.Info(ctx, name)
 	if err == nil && (!OfGroup(existing.Config) || driver.LifeOf(existing.Config) > 0) {
-		return c.cursors.Discard(ctx, name)
+		return d.cursors.Discard(ctx, name)
 	}
 	if err != nil && !errors.Is(err, ErrNoConsumer) {
 		return err
 	}
-	info, state, err := c.cursors.Suspend(ctx, name, true)
+	info, state, err := d.cursors.Suspend(ctx, name, true)
 	if err != nil {
 		return err
 	}
 	if info == nil { // it has been removed
-		return c.cursors.Discard(ctx, name)
+		return d.cursors.Discard(ctx, name)
 	}
 	if existing == nil {
-		if _, err := c.legacy.Create(ctx, driver.ConfigOf(info.Config)); err != nil {
-			return errors.Join(err, c.cursors.Activate(ctx, name)) // if the consumer was created after all, it is paused
+		if _, err := d.legacy.Create(ctx, driver.ConfigOf(info.Config)); err != nil {
+			return errors.Join(err, d.cursors.Activate(ctx, name)) // if the consumer was created after all, it is paused
 		}
 	}
-	if err := c.restoreConsumer(ctx, info, state); err != nil {
+	if err := d.restoreConsumer(ctx, info, state); err != nil {
 		return err
 	}
-	if err := c.cursors.Discard(ctx, name); err != nil || info.Paused {
+	if err := d.cursors.Discard(ctx, name); err != nil || info.Paused {
 		return err
 	}
-	return c.legacy.SetPaused(ctx, name, false)
+	return d.legacy.SetPaused(ctx, name, false)
 }
 
-func (c *converter) restoreConsumer(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot) error {
-	stream, err := c.manager.api.Current(ctx, c.id.Stream())
+func (d *drivers) restoreConsumer(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot) error {
+	stream, err := d.manager.api.Current(ctx, d.id.Stream())
 	if err != nil {
 		return err
 	}
 	end := geo.Offset(stream.State.LastSeq)
 	target := driver.Target{Done: geo.Ranges(state.Done().Within(end)), Previous: state, End: end}
 	if state.Last > 0 {
-		if _, err := c.legacy.Position(ctx, info.Name, target); err != nil {
+		if _, err := d.legacy.Position(ctx, info.Name, target); err != nil {
 			return err
 		}
 	}
-	if limit := c.limitOf(info.Name); limit > 0 {
-		if err := c.legacy.Limit(ctx, info.Name, limit); err != nil {
+	if limit := d.limitOf(info.Name); limit > 0 {
+		if err := d.legacy.Limit(ctx, info.Name, limit); err != nil {
 			return err
 		}
 	}
-	return c.legacy.Mark(ctx, info.Name, driver.MarksOf(info.Config))
+	return d.legacy.Mark(ctx, info.Name, driver.MarksOf(info.Config))
 }

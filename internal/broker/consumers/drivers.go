@@ -16,7 +16,7 @@ import (
 	"geomq/internal/broker/consumers/legacy"
 )
 
-// drivers finds the driver that has a consumer on one part.
+// drivers finds the driver that has a consumer on one part, and converts consumers from one driver to the other.
 type drivers struct {
 	id         geo.CommitLog
 	manager    *Manager

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,49 +16,56 @@ import (
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
-// nameServer handles the requests about topics and brokers, from clients and from mqadmin.
-type nameServer struct{ *conn }
+// adminAPI serves the requests of operators' tools with the rights of one user.
+type adminAPI struct {
+	server  *Server
+	node    Node
+	session *session
+	local   netip.AddrPort // the address at which the tool has reached the listener
+}
 
-func (n nameServer) handle(req *request) *remoting.Command {
-	ctx, cancel := context.WithTimeout(n.ctx, requestTimeout)
+// serveAdmin handles the requests about topics, brokers and groups, from clients and from mqadmin.
+func (c *conn) serveAdmin(req *request) *remoting.Command {
+	a := &adminAPI{server: c.server, node: c.node, session: c.session, local: c.local}
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
 	switch req.Code {
 	case remoting.ClusterInfo:
-		return n.clusterInfo()
+		return c.server.clusterInfo()
 	case remoting.QueryAssignment:
-		return n.assignment(req)
+		return c.server.assignment(req)
 	case remoting.TopicList:
-		return n.topics(ctx)
+		return a.topics(ctx)
 	case remoting.BrokerStatus:
-		return brokerStatus(ctx, n.conn)
+		return brokerStatus(ctx, c)
 	case remoting.BrokerRates: // rocketmq-exporter logs every other code as an error
 		return failure(remoting.SystemError, "geomq keeps no rates for each topic and group; use its Prometheus metrics")
 	case remoting.TopicConfig:
-		return offsetReports(n).topicConfig(req.Fields["topic"])
+		return a.topicConfig(req.Fields["topic"])
 	case remoting.TopicStats:
-		return offsetReports(n).topicStats(ctx, req.Fields["topic"])
+		return a.topicStats(ctx, req.Fields["topic"])
 	case remoting.ConsumeStats:
-		return offsetReports(n).progress(ctx, req.Fields)
+		return a.progress(ctx, req.Fields)
 	case remoting.GroupsOfTopic:
-		return groupAdmin(n).listOfTopic(ctx, req.Fields["topic"])
+		return a.groupsOfTopic(ctx, req.Fields["topic"])
 	case remoting.UpdateGroup:
-		return groupAdmin(n).update(ctx, req.Body)
+		return a.updateGroup(ctx, req.Body)
 	case remoting.DeleteGroup:
-		return groupAdmin(n).delete(ctx, req.Fields["groupName"])
+		return a.deleteGroup(ctx, req.Fields["groupName"])
 	case remoting.DeleteTopic, remoting.DeleteRoute:
-		return groupAdmin(n).deleteTopic(ctx, req.Fields["topic"])
+		return a.deleteTopic(ctx, req.Fields["topic"])
 	case remoting.DeleteSetting: // the last step of deleting a topic; the name server has no settings
 		return success(nil)
 	case remoting.ResetOffset:
-		return groupReset(n).reset(ctx, req.Fields)
+		return a.resetGroup(ctx, req.Fields)
 	case remoting.ConsumerConnection:
-		return consumerConnections(n.conn, req.Fields["consumerGroup"])
+		return consumerConnections(c, req.Fields["consumerGroup"])
 	case remoting.QueryMessage:
-		return messageFinder(n).query(ctx, req.Fields)
+		return a.queryMessages(ctx, req.Fields)
 	case remoting.ViewMessage:
-		return messageFinder(n).view(ctx, req.Fields.Int("offset"))
+		return a.viewMessage(ctx, req.Fields.Int("offset"))
 	case remoting.UpdateTopic: // a topic exists as soon as a log stores its subjects
-		if _, err := lookupTopic(n.node, req.Fields["topic"]); err != nil {
+		if _, err := lookupTopic(c.node, req.Fields["topic"]); err != nil {
 			return failure(remoting.NoTopic, "%v", err)
 		}
 		return success(nil)
@@ -67,9 +75,9 @@ func (n nameServer) handle(req *request) *remoting.Command {
 
 // brokers returns the route of a topic. The topics that clients use internally have one queue in every region, but that for
 // replies only in the region that received the request.
-func (n nameServer) brokers(req *request, name string, home geo.Region) ([]broker, error) {
+func (s *Server) brokers(req *request, name string, home geo.Region) ([]broker, error) {
 	var t topic // stays zero for an internal topic
-	regions := n.node.Config().Regions
+	regions := s.cfg.Node.Config().Regions
 	requester, isReply := strings.CutSuffix(name, "_REPLY_TOPIC")
 	switch {
 	case isReply && slices.Contains(regions, geo.Region(requester)):
@@ -78,7 +86,7 @@ func (n nameServer) brokers(req *request, name string, home geo.Region) ([]broke
 	case name == "TBW102" || strings.HasPrefix(name, retryPrefix):
 		home = ""
 	default:
-		found, err := lookupRoutedTopic(n.node, name)
+		found, err := lookupRoutedTopic(s.cfg.Node, name)
 		if err != nil {
 			return nil, err
 		}
@@ -91,25 +99,25 @@ func (n nameServer) brokers(req *request, name string, home geo.Region) ([]broke
 	for _, region := range regions {
 		queues[region] = t.queues()
 		if t.prefix != "" {
-			queues[region] = max(n.node.Spread(t.log, region).Queues, 1)
+			queues[region] = max(s.cfg.Node.Spread(t.log, region).Queues, 1)
 		}
 	}
-	route := n.server.routes.listeners().brokers(queues, n.node.States(), home, func(serving geo.Region) geo.Region {
+	route := s.routes.listeners().brokers(queues, s.cfg.Node.States(), home, func(serving geo.Region) geo.Region {
 		if t.name == "" || t.isDeadLetters() {
 			return serving
 		}
-		return n.server.acceptingRegion(serving, &t.log, true)
+		return s.acceptingRegion(serving, &t.log, true)
 	})
 	if t.name == "" {
 		return route, nil
 	}
 	for i, b := range route {
 		if b.read > 0 { // closed queues stay readable
-			route[i].read = max(b.read, len(t.readQueues(n.node, geo.Region(b.name))))
+			route[i].read = max(b.read, len(t.readQueues(s.cfg.Node, geo.Region(b.name))))
 		}
 	}
 	if namesBrokers(req.Command) {
-		route = n.server.withReplicas(route, t, regions)
+		route = s.withReplicas(route, t, regions)
 	}
 	return route, nil
 }
@@ -118,9 +126,9 @@ func (b broker) data() object {
 	return object{"cluster": clusterName, "brokerName": b.name, "brokerAddrs": object{"0": b.address}}
 }
 
-func (n nameServer) route(req *request) *remoting.Command {
+func (s *Server) route(req *request, home geo.Region) *remoting.Command {
 	const writable, readable = 2, 4
-	brokers, err := n.brokers(req, req.Fields["topic"], n.home(req))
+	brokers, err := s.brokers(req, req.Fields["topic"], home)
 	if err != nil {
 		return failure(remoting.NoTopic, "%v", err)
 	}
@@ -134,8 +142,8 @@ func (n nameServer) route(req *request) *remoting.Command {
 	return jsonResponse(object{"brokerDatas": addresses, "queueDatas": queues, "filterServerTable": object{}})
 }
 
-func (n nameServer) clusterInfo() *remoting.Command {
-	brokers, _ := n.brokers(nil, "TBW102", "") // it always exists
+func (s *Server) clusterInfo() *remoting.Command {
+	brokers, _ := s.brokers(nil, "TBW102", "") // it always exists
 	addresses, names := object{}, []string{}
 	for _, b := range brokers {
 		if b.read > 0 {
@@ -146,10 +154,10 @@ func (n nameServer) clusterInfo() *remoting.Command {
 }
 
 // assignment assigns all queues to a client that leaves the choice to the broker, in pull mode so that it does not use POP.
-func (n nameServer) assignment(req *request) *remoting.Command {
+func (s *Server) assignment(req *request) *remoting.Command {
 	var body struct{ Topic string }
 	_ = json.Unmarshal(req.Body, &body) // the empty topic does not exist
-	brokers, err := n.brokers(req, body.Topic, "")
+	brokers, err := s.brokers(req, body.Topic, "")
 	if err != nil {
 		return failure(remoting.NoTopic, "%v", err)
 	}
@@ -164,15 +172,15 @@ func (n nameServer) assignment(req *request) *remoting.Command {
 
 // topics lists the topics of the logs that the user may read: those that a log names, and those below topicPrefix that
 // have messages or groups in this region. Tools find the consumer groups by their retry topics.
-func (n nameServer) topics(ctx context.Context) *remoting.Command {
+func (a *adminAPI) topics(ctx context.Context) *remoting.Command {
 	names := map[string]bool{}
 	add := func(subject string) {
 		name, _ := splitSubject(subject)
-		if _, err := lookupTopic(n.node, name); err == nil {
+		if _, err := lookupTopic(a.node, name); err == nil {
 			names[name] = true
 		}
 	}
-	groups, err := groupAdmin(n).visible(ctx)
+	groups, err := a.visibleGroups(ctx)
 	if err != nil {
 		return failure(remoting.SystemError, "%v", err)
 	}
@@ -182,11 +190,11 @@ func (n nameServer) topics(ctx context.Context) *remoting.Command {
 			names[g.topic.name] = true
 		}
 	}
-	for _, log := range n.node.Config().Logs {
-		if !slices.Contains(log.Regions, n.server.region) {
+	for _, log := range a.node.Config().Logs {
+		if !slices.Contains(log.Regions, a.server.region) {
 			continue
 		}
-		if _, err := n.session.js.Stream(ctx, string(log.Name)); err != nil {
+		if _, err := a.session.js.Stream(ctx, string(log.Name)); err != nil {
 			continue // the user may not read it
 		}
 		for _, filter := range log.Topics {
@@ -198,10 +206,10 @@ func (n nameServer) topics(ctx context.Context) *remoting.Command {
 			continue
 		}
 		for _, origin := range log.Regions {
-			for _, id := range n.node.Spread(log, origin).CommitLogs(log.Name, origin) {
-				subjects, err := n.subjects(ctx, id)
+			for _, id := range a.node.Spread(log, origin).CommitLogs(log.Name, origin) {
+				subjects, err := a.subjects(ctx, id)
 				if err != nil {
-					return failure(remoting.SystemError, "list the subjects of %s in %s: %v", id, n.server.region, err)
+					return failure(remoting.SystemError, "list the subjects of %s in %s: %v", id, a.server.region, err)
 				}
 				for subject := range subjects {
 					add(subject)
@@ -212,8 +220,8 @@ func (n nameServer) topics(ctx context.Context) *remoting.Command {
 	return jsonResponse(object{"topicList": append([]string{}, slices.Sorted(maps.Keys(names))...)})
 }
 
-func (n nameServer) subjects(ctx context.Context, id geo.CommitLog) (map[string]uint64, error) {
-	stream, err := n.session.js.Stream(ctx, id.Stream())
+func (a *adminAPI) subjects(ctx context.Context, id geo.CommitLog) (map[string]uint64, error) {
+	stream, err := a.session.js.Stream(ctx, id.Stream())
 	if errors.Is(err, jetstream.ErrStreamNotFound) { // a replica that has not been created yet
 		return nil, nil
 	} else if err != nil {

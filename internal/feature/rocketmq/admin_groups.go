@@ -18,9 +18,8 @@ import (
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
-// groupAdmin lists and changes consumer groups. Tools send a change to every region in turn, although the first has
-// already made it in all regions. Each change is therefore complete, and can be repeated.
-type groupAdmin struct{ *conn }
+// Tools send a change of a consumer group to every region in turn, although the first has already made it in all regions.
+// Each change is therefore complete, and can be repeated.
 
 // topicGroup is a RocketMQ consumer group on one topic. It has a geomq group, commits of pull consumers, or both.
 type topicGroup struct {
@@ -32,8 +31,8 @@ type topicGroup struct {
 	commits    map[string]commit // by stream
 }
 
-// visible returns the groups that the user may consume, sorted by name.
-func (a groupAdmin) visible(ctx context.Context) (groups []topicGroup, err error) {
+// visibleGroups returns the groups that the user may consume, sorted by name.
+func (a *adminAPI) visibleGroups(ctx context.Context) (groups []topicGroup, err error) {
 	committers, err := a.server.cfg.Commits.all(ctx)
 	if err != nil {
 		return nil, err
@@ -97,15 +96,15 @@ func describedName(d *group.Definition) string {
 	return cfg.Description
 }
 
-// of returns the visible groups of a consumer group.
-func (a groupAdmin) of(ctx context.Context, consumers string) ([]topicGroup, error) {
-	groups, err := a.visible(ctx)
+// groupsOf returns the visible groups of a consumer group.
+func (a *adminAPI) groupsOf(ctx context.Context, consumers string) ([]topicGroup, error) {
+	groups, err := a.visibleGroups(ctx)
 	return slices.DeleteFunc(groups, func(g topicGroup) bool { return !strings.HasPrefix(g.name, groupsOf(consumers)) }), err
 }
 
-// listOfTopic lists the consumer groups of a topic.
-func (a groupAdmin) listOfTopic(ctx context.Context, name string) *remoting.Command {
-	groups, err := a.visible(ctx)
+// groupsOfTopic lists the consumer groups of a topic.
+func (a *adminAPI) groupsOfTopic(ctx context.Context, name string) *remoting.Command {
+	groups, err := a.visibleGroups(ctx)
 	if err != nil {
 		return failure(remoting.SystemError, "%v", err)
 	}
@@ -118,9 +117,9 @@ func (a groupAdmin) listOfTopic(ctx context.Context, name string) *remoting.Comm
 	return jsonResponse(object{"groupList": names})
 }
 
-// changeable returns the groups of a consumer group that the user may change. It refuses a user who may change none,
+// changeableGroups returns the groups of a consumer group that the user may change. It refuses a user who may change none,
 // whether or not any exists.
-func (a groupAdmin) changeable(ctx context.Context, consumers string) (groups []topicGroup, refusal *remoting.Command) {
+func (a *adminAPI) changeableGroups(ctx context.Context, consumers string) (groups []topicGroup, refusal *remoting.Command) {
 	if consumers == "" {
 		return nil, failure(remoting.SystemError, "the request names no consumer group")
 	}
@@ -130,7 +129,7 @@ func (a groupAdmin) changeable(ctx context.Context, consumers string) (groups []
 		return nil, failure(remoting.NoPermission, "user %s may not change consumer group %s; in the users file, list %sTOPIC in the team's groups and set create_groups: true",
 			a.session.user, consumers, groupsOf(consumers))
 	}
-	groups, err := a.of(ctx, consumers)
+	groups, err := a.groupsOf(ctx, consumers)
 	if err != nil {
 		return nil, failure(remoting.SystemError, "%v", err)
 	}
@@ -140,9 +139,9 @@ func (a groupAdmin) changeable(ctx context.Context, consumers string) (groups []
 // endOfTime is after every message and every pause, and still fits in nanoseconds since 1970.
 var endOfTime = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// update applies the only setting of a subscription group that has a counterpart: it pauses or resumes the groups.
+// updateGroup applies the only setting of a subscription group that has a counterpart: it pauses or resumes the groups.
 // It creates none, because the request names no topic.
-func (a groupAdmin) update(ctx context.Context, body []byte) *remoting.Command {
+func (a *adminAPI) updateGroup(ctx context.Context, body []byte) *remoting.Command {
 	settings := struct {
 		GroupName     string
 		ConsumeEnable bool
@@ -150,7 +149,7 @@ func (a groupAdmin) update(ctx context.Context, body []byte) *remoting.Command {
 	if err := json.Unmarshal(body, &settings); err != nil {
 		return failure(remoting.SystemError, "invalid subscription group: %v", err)
 	}
-	groups, refusal := a.changeable(ctx, settings.GroupName)
+	groups, refusal := a.changeableGroups(ctx, settings.GroupName)
 	if refusal != nil {
 		return refusal
 	}
@@ -173,9 +172,9 @@ func (a groupAdmin) update(ctx context.Context, body []byte) *remoting.Command {
 	return success(nil)
 }
 
-// delete deletes the groups and the commits of a consumer group.
-func (a groupAdmin) delete(ctx context.Context, consumers string) *remoting.Command {
-	groups, refusal := a.changeable(ctx, consumers)
+// deleteGroup deletes the groups and the commits of a consumer group.
+func (a *adminAPI) deleteGroup(ctx context.Context, consumers string) *remoting.Command {
+	groups, refusal := a.changeableGroups(ctx, consumers)
 	if refusal != nil {
 		return refusal
 	}
@@ -197,14 +196,14 @@ func (a groupAdmin) delete(ctx context.Context, consumers string) *remoting.Comm
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	sys.Poll(wait, 10*time.Millisecond, func() bool {
-		left, _ := a.of(ctx, consumers) // the commits are loaded
+		left, _ := a.groupsOf(ctx, consumers) // the commits are loaded
 		return len(left) == 0
 	})
 	return success(nil)
 }
 
 // flushCommits waits until the changed commits are on disk.
-func (a groupAdmin) flushCommits(ctx context.Context) error {
+func (a *adminAPI) flushCommits(ctx context.Context) error {
 	a.server.cfg.Commits.Flush(ctx)
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s has not stored the change yet; repeat the command", a.server.region)
@@ -213,7 +212,7 @@ func (a groupAdmin) flushCommits(ctx context.Context) error {
 }
 
 // deleteTopic accepts the deletion of the two topics that mqadmin deletes after a consumer group.
-func (a groupAdmin) deleteTopic(ctx context.Context, name string) *remoting.Command {
+func (a *adminAPI) deleteTopic(ctx context.Context, name string) *remoting.Command {
 	if strings.HasPrefix(name, retryPrefix) { // it is always empty
 		return success(nil)
 	}
@@ -221,7 +220,7 @@ func (a groupAdmin) deleteTopic(ctx context.Context, name string) *remoting.Comm
 	if !ok {
 		return failure(remoting.Unsupported, "topics cannot be deleted, because they are subjects of a log; remove their messages with geomq log purge")
 	}
-	groups, refusal := a.changeable(ctx, consumers)
+	groups, refusal := a.changeableGroups(ctx, consumers)
 	if refusal != nil {
 		return refusal
 	}

@@ -29,17 +29,14 @@ const (
 	propertyKeys = "KEYS"
 )
 
-// messageFinder finds messages by position, ID, key or tag.
-type messageFinder struct{ *conn }
-
-// view returns the message at a location. A message that the user may not read is reported like one that does not exist.
-func (f messageFinder) view(ctx context.Context, at int64) *remoting.Command {
-	offset, team := uint64(at)&(1<<40-1), f.session.team()
-	for _, id := range f.logsWithMessages() {
+// viewMessage returns the message at a location. A message that the user may not read is reported like one that does not exist.
+func (a *adminAPI) viewMessage(ctx context.Context, at int64) *remoting.Command {
+	offset, team := uint64(at)&(1<<40-1), a.session.team()
+	for _, id := range a.logsWithMessages() {
 		if location(id.Stream(), offset) != at {
 			continue
 		}
-		e, err := f.node.Entry(ctx, id, geo.Offset(offset))
+		e, err := a.node.Entry(ctx, id, geo.Offset(offset))
 		if err != nil {
 			continue
 		}
@@ -49,28 +46,28 @@ func (f messageFinder) view(ctx context.Context, at int64) *remoting.Command {
 		if pending {
 			s.subject = subject
 		}
-		if m := f.convert(topicOfStored(id, s), id, s); m != nil && mayRead {
-			m.Queue = f.queueID(m.Topic, id)
+		if m := a.convertMessage(topicOfStored(id, s), id, s); m != nil && mayRead {
+			m.Queue = a.queueID(m.Topic, id)
 			return &remoting.Command{Body: m.Append(nil)}
 		}
 	}
-	return failure(remoting.SystemError, "%s cannot read a message at offset %d for you: it has expired, is not replicated yet, or is in a log that you may not read", f.server.region, offset)
+	return failure(remoting.SystemError, "%s cannot read a message at offset %d for you: it has expired, is not replicated yet, or is in a log that you may not read", a.server.region, offset)
 }
 
 // queueID returns the ID under which a topic's consumers read a CommitLog, or 0 if they do not.
-func (f messageFinder) queueID(name string, id geo.CommitLog) int {
-	t, err := lookupTopic(f.node, name)
+func (a *adminAPI) queueID(name string, id geo.CommitLog) int {
+	t, err := lookupTopic(a.node, name)
 	if err != nil {
 		return 0
 	}
-	return max(slices.Index(t.readQueues(f.node, id.Origin), id), 0)
+	return max(slices.Index(t.readQueues(a.node, id.Origin), id), 0)
 }
 
 // logsWithMessages returns the CommitLogs to which the ID in a send result or a delivery can refer.
-func (f messageFinder) logsWithMessages() (all []geo.CommitLog) {
-	for _, log := range f.node.Config().Logs {
+func (a *adminAPI) logsWithMessages() (all []geo.CommitLog) {
+	for _, log := range a.node.Config().Logs {
 		for _, name := range [...]geo.LogName{log.Name, log.Name.DelayedLog(), log.Name.DeadLetterLog()} {
-			all = append(all, f.server.cfg.Admin.Parts(name)...)
+			all = append(all, a.server.cfg.Admin.Parts(name)...)
 		}
 	}
 	return all
@@ -92,14 +89,14 @@ func storedEntry(id geo.CommitLog, e *entry.Entry) *stored {
 	return &stored{stream: id.Stream(), offset: uint64(e.Offset), time: e.When(), subject: string(e.Subject), header: header, body: e.Body}
 }
 
-// convert is like fromLog. It names the origin as the broker, by which tools look up a group's progress.
-func (f messageFinder) convert(t topic, id geo.CommitLog, s *stored) *remoting.Message {
+// convertMessage is like fromLog. It names the origin as the broker, by which tools look up a group's progress.
+func (a *adminAPI) convertMessage(t topic, id geo.CommitLog, s *stored) *remoting.Message {
 	m := fromLog(t, s)
 	if m == nil {
 		return nil
 	}
-	m.StoreHost = f.local
-	if origin, err := netip.ParseAddrPort(f.server.routes.listeners()[id.Origin].address); err == nil {
+	m.StoreHost = a.local
+	if origin, err := netip.ParseAddrPort(a.server.routes.listeners()[id.Origin].address); err == nil {
 		m.StoreHost = origin
 	}
 	return m
@@ -137,11 +134,11 @@ func (s search) matches(m *remoting.Message) bool {
 	return m.Properties[s.property] == s.value
 }
 
-// query searches the queues for which this listener answers. There is no index, so it scans them until ctx ends.
-func (f messageFinder) query(ctx context.Context, fields remoting.Fields) *remoting.Command {
+// queryMessages searches the queues for which this listener answers. There is no index, so it scans them until ctx ends.
+func (a *adminAPI) queryMessages(ctx context.Context, fields remoting.Fields) *remoting.Command {
 	s := parseSearch(fields)
-	found, err := f.find(ctx, s)
-	slices.SortFunc(found, func(a, b *remoting.Message) int { return b.Stored.Compare(a.Stored) })
+	found, err := a.findMessages(ctx, s)
+	slices.SortFunc(found, func(x, y *remoting.Message) int { return y.Stored.Compare(x.Stored) })
 	response := success(remoting.Fields{"indexLastUpdateTimestamp": itoa(time.Now().UnixMilli()), "indexLastUpdatePhyoffset": "0"})
 	for _, m := range found[:min(len(found), s.limit)] {
 		if len(response.Body) >= maxResultBytes {
@@ -152,21 +149,21 @@ func (f messageFinder) query(ctx context.Context, fields remoting.Fields) *remot
 	}
 	foundByID := s.property == propertyID && len(found) > 0
 	if err != nil && !foundByID {
-		response.Body = f.notice(s, err).Append(response.Body)
+		response.Body = a.notice(s, err).Append(response.Body)
 	}
 	if len(response.Body) == 0 {
-		return failure(remoting.NoMatch, "no message of %s in %s matches", s.topic, f.server.region)
+		return failure(remoting.NoMatch, "no message of %s in %s matches", s.topic, a.server.region)
 	}
 	return response
 }
 
 // notice returns a placeholder that matches a search, and says why the search is incomplete. The Java client reports
 // every error response as "no message", which would deny that a message exists.
-func (f messageFinder) notice(s search, reason error) *remoting.Message {
-	text := fmt.Sprintf("%s in %s: %.500s", incompleteSearch, f.server.region, reason)
+func (a *adminAPI) notice(s search, reason error) *remoting.Message {
+	text := fmt.Sprintf("%s in %s: %.500s", incompleteSearch, a.server.region, reason)
 	m := &remoting.Message{
 		Topic: fmt.Sprintf("%.*s", maxName, s.topic), Properties: remoting.Fields{propertyID: text}, Body: []byte(text),
-		QueueOffset: -1, Born: time.Now(), Stored: time.Now(), StoreHost: f.local,
+		QueueOffset: -1, Born: time.Now(), Stored: time.Now(), StoreHost: a.local,
 	}
 	m.Properties[s.property] = s.value
 	if s.property == propertyID {
@@ -176,21 +173,20 @@ func (f messageFinder) notice(s search, reason error) *remoting.Message {
 	return m
 }
 
-// find returns the matches, and an error if it has not searched everything.
-func (f messageFinder) find(ctx context.Context, s search) (found []*remoting.Message, err error) {
+// findMessages returns the matches, and an error if it has not searched everything.
+func (a *adminAPI) findMessages(ctx context.Context, s search) (found []*remoting.Message, err error) {
 	if strings.HasPrefix(s.topic, retryPrefix) {
 		return nil, nil
 	}
-	reports := offsetReports(f)
-	t, refusal := reports.readableTopic(s.topic)
+	t, refusal := a.readableTopic(s.topic)
 	if refusal != nil {
 		return nil, errors.New(refusal.Remark)
 	}
-	parts := reports.ownParts(t)
+	parts := a.ownParts(t)
 	results, errs := make([][]*remoting.Message, len(parts)), make([]error, len(parts))
 	var scans sync.WaitGroup
 	for i, part := range parts {
-		scans.Go(func() { results[i], errs[i] = f.scan(ctx, t, part, s) })
+		scans.Go(func() { results[i], errs[i] = a.scan(ctx, t, part, s) })
 	}
 	scans.Wait()
 	found, err = slices.Concat(results...), cmp.Or(errs...)
@@ -202,7 +198,7 @@ func (f messageFinder) find(ctx context.Context, s search) (found []*remoting.Me
 	}
 	for _, part := range parts {
 		origin := part.id.Origin
-		if origin != f.server.region && slices.Contains(f.node.Config().Regions, origin) && !reports.available(origin) {
+		if origin != a.server.region && slices.Contains(a.node.Config().Regions, origin) && !a.available(origin) {
 			return nil, fmt.Errorf("%s is unavailable, and may have messages that it has not replicated", origin)
 		}
 	}
@@ -210,14 +206,14 @@ func (f messageFinder) find(ctx context.Context, s search) (found []*remoting.Me
 }
 
 // scan returns the matches in one part.
-func (f messageFinder) scan(ctx context.Context, t topic, part topicPart, s search) (found []*remoting.Message, err error) {
+func (a *adminAPI) scan(ctx context.Context, t topic, part topicPart, s search) (found []*remoting.Message, err error) {
 	_, filter := t.source(part.queue.ID)
 	prefix := []byte(strings.TrimSuffix(filter, ">"))
 	plain, escaped := []byte(s.value), []byte(url.QueryEscape(s.value))
 	// The tag of a NATS client's message is in its subject, and its ID may be its position.
 	inHeader := s.property != propertyTag && !strings.HasPrefix(s.value, part.id.Stream()+"/")
 	size := 0
-	for e, err := range f.server.cfg.Admin.Newest(ctx, api.TraceQuery{Stream: part.id.Stream(), Since: s.since, Until: s.until}) {
+	for e, err := range a.server.cfg.Admin.Newest(ctx, api.TraceQuery{Stream: part.id.Stream(), Since: s.since, Until: s.until}) {
 		if err != nil {
 			return found, fmt.Errorf("read %s: %w", part.id, err)
 		}
@@ -227,7 +223,7 @@ func (f messageFinder) scan(ctx context.Context, t topic, part topicPart, s sear
 		if inHeader && !bytes.Contains(e.Header, plain) && !bytes.Contains(e.Header, escaped) {
 			continue
 		}
-		m := f.convert(t, part.id, storedEntry(part.id, e))
+		m := a.convertMessage(t, part.id, storedEntry(part.id, e))
 		if m == nil || !s.matches(m) {
 			continue
 		}

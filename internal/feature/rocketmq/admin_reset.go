@@ -12,9 +12,6 @@ import (
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
-// groupReset moves consumer groups.
-type groupReset struct{ *conn }
-
 // resetPlan is a reset request in geomq's terms.
 type resetPlan struct {
 	op      api.ResetGroupRequest
@@ -29,9 +26,9 @@ type resetTarget struct {
 	offset geo.Offset
 }
 
-// reset moves a group to a time, or to an offset in one queue of this region. It reports the new offsets.
-func (r groupReset) reset(ctx context.Context, f remoting.Fields) *remoting.Command {
-	groups, refusal := groupAdmin(r).changeable(ctx, f["group"])
+// resetGroup moves a group to a time, or to an offset in one queue of this region. It reports the new offsets.
+func (a *adminAPI) resetGroup(ctx context.Context, f remoting.Fields) *remoting.Command {
+	groups, refusal := a.changeableGroups(ctx, f["group"])
 	if refusal != nil {
 		return refusal
 	}
@@ -39,17 +36,17 @@ func (r groupReset) reset(ctx context.Context, f remoting.Fields) *remoting.Comm
 	if i < 0 {
 		return failure(remoting.NoGroup, "consumer group %s has no position in topic %s that you may change; start a consumer first", f["group"], f["topic"])
 	}
-	g := r.withoutToolCommit(groups[i], f)
-	plan, err := r.plan(ctx, g, f)
+	g := a.withoutToolCommit(groups[i], f)
+	plan, err := a.planReset(ctx, g, f)
 	if err == nil {
-		err = r.apply(ctx, g, plan)
+		err = a.applyReset(ctx, g, plan)
 	}
 	if err != nil {
-		return failure(remoting.SystemError, "reset group %s in %s: %v", g.name, r.server.region, err)
+		return failure(remoting.SystemError, "reset group %s in %s: %v", g.name, a.server.region, err)
 	}
 	rows := map[messageQueue]geo.Offset{}
 	for _, target := range plan.targets {
-		if offsetReports(r).answersFor(g.topic, target.id.Origin) {
+		if a.answersFor(g.topic, target.id.Origin) {
 			rows[target.queue] = target.offset
 		}
 	}
@@ -58,24 +55,24 @@ func (r groupReset) reset(ctx context.Context, f remoting.Fields) *remoting.Comm
 
 // withoutToolCommit deletes the commit that mqadmin sends, like a pull consumer, just before it resets one queue. A
 // consumer group that has only a geomq group must not gain a second position that way.
-func (r groupReset) withoutToolCommit(g topicGroup, f remoting.Fields) topicGroup {
+func (a *adminAPI) withoutToolCommit(g topicGroup, f remoting.Fields) topicGroup {
 	if g.definition == nil || len(g.commits) != 1 {
 		return g
 	}
 	for _, only := range g.commits {
 		if itoa(only.Offset) == f["offset"] && time.Since(only.Since) < requestTimeout {
-			r.server.cfg.Commits.remove(g.consumers, g.topic.name)
+			a.server.cfg.Commits.remove(g.consumers, g.topic.name)
 			g.commits = nil
 		}
 	}
 	return g
 }
 
-func (r groupReset) plan(ctx context.Context, g topicGroup, f remoting.Fields) (resetPlan, error) {
+func (a *adminAPI) planReset(ctx context.Context, g topicGroup, f remoting.Fields) (resetPlan, error) {
 	plan := resetPlan{op: api.ResetGroupRequest{Name: g.name}, force: f["isForce"] == "true"}
-	parts := offsetReports(r).parts(g.topic)
+	parts := a.parts(g.topic)
 	if f["queueId"] != "" && f.Int("queueId") >= 0 {
-		queue := messageQueue{Broker: r.server.region, ID: queueOf(f), Topic: g.topic.name}
+		queue := messageQueue{Broker: a.server.region, ID: queueOf(f), Topic: g.topic.name}
 		parts = slices.DeleteFunc(parts, func(p topicPart) bool { return p.queue != queue })
 		if len(parts) == 0 {
 			return plan, fmt.Errorf("topic %s has no queue %d", queue.Topic, queue.ID)
@@ -95,7 +92,7 @@ func (r groupReset) plan(ctx context.Context, g topicGroup, f remoting.Fields) (
 		plan.op.Time = &at
 	}
 	for _, part := range parts {
-		offset, err := r.server.cfg.Admin.OffsetAt(ctx, part.id, at)
+		offset, err := a.server.cfg.Admin.OffsetAt(ctx, part.id, at)
 		switch {
 		case err != nil:
 			return plan, err
@@ -109,33 +106,33 @@ func (r groupReset) plan(ctx context.Context, g topicGroup, f remoting.Fields) (
 	return plan, nil
 }
 
-// apply moves the geomq group and the commits, whichever exist.
-func (r groupReset) apply(ctx context.Context, g topicGroup, plan resetPlan) error {
-	if len(g.commits) > 0 && hasPullConsumers(r.server, g) {
+// applyReset moves the geomq group and the commits, whichever exist.
+func (a *adminAPI) applyReset(ctx context.Context, g topicGroup, plan resetPlan) error {
+	if len(g.commits) > 0 && hasPullConsumers(a.server, g) {
 		return errors.New("its pull consumers would commit their own positions again; stop them first")
 	}
 	if g.definition != nil {
-		if err := r.moveGroup(ctx, g, plan); err != nil {
+		if err := a.moveGroup(ctx, g, plan); err != nil {
 			return err
 		}
 	}
 	if len(g.commits) > 0 {
-		r.moveCommits(g, plan)
+		a.moveCommits(g, plan)
 	}
-	return groupAdmin(r).flushCommits(ctx)
+	return a.flushCommits(ctx)
 }
 
 // moveGroup resets a geomq group in all regions. If each region reset only its own queues, their changes of the group's
 // definition could replace each other.
-func (r groupReset) moveGroup(ctx context.Context, g topicGroup, plan resetPlan) error {
-	all, err := r.node.Groups(ctx)
+func (a *adminAPI) moveGroup(ctx context.Context, g topicGroup, plan resetPlan) error {
+	all, err := a.node.Groups(ctx)
 	if err != nil {
 		return err
 	}
-	shares := offsetReports(r).shares(all, g)
+	shares := a.shares(all, g)
 	for stream := range shares {
 		id, _ := geo.ParseCommitLog(stream) // no team reads the log of an invalid name
-		if !r.session.team().UsesGroup(g.name, id.Log) {
+		if !a.session.team().UsesGroup(g.name, id.Log) {
 			return errors.New("it also consumes a log that you may not read; use geomq group reset")
 		}
 	}
@@ -146,20 +143,20 @@ func (r groupReset) moveGroup(ctx context.Context, g topicGroup, plan resetPlan)
 			return fmt.Errorf("it could skip unprocessed messages of %s; choose an earlier time, or force the reset", target.id)
 		}
 	}
-	return r.server.cfg.Admin.ResetGroup(ctx, r.session.user, plan.op)
+	return a.server.cfg.Admin.ResetGroup(ctx, a.session.user, plan.op)
 }
 
 // moveCommits resets the commits in the queues for which this listener answers. It updates the plan's targets where a
 // commit stays.
-func (r groupReset) moveCommits(g topicGroup, plan resetPlan) {
+func (a *adminAPI) moveCommits(g topicGroup, plan resetPlan) {
 	for i := range plan.targets {
 		target := &plan.targets[i]
-		if !offsetReports(r).answersFor(g.topic, target.id.Origin) {
+		if !a.answersFor(g.topic, target.id.Origin) {
 			continue
 		}
 		if last, found := g.commits[target.id.Stream()]; found && !plan.force {
 			target.offset = min(target.offset, geo.Offset(last.Offset))
 		}
-		r.server.cfg.Commits.set(g.consumers, g.topic.name, target.id.Stream(), int64(target.offset))
+		a.server.cfg.Commits.set(g.consumers, g.topic.name, target.id.Stream(), int64(target.offset))
 	}
 }

@@ -158,7 +158,7 @@ func (c *conn) read(r *bufio.Reader) error {
 		} else if refusal != nil {
 			req.finish(refusal)
 		} else if req.Code == remoting.Route { // as in RocketMQ, routes need no access key
-			req.finish(nameServer{c}.route(req))
+			req.finish(c.server.route(req, c.home(req)))
 		} else if refusal = c.login(req, key); refusal != nil {
 			req.finish(refusal)
 		} else {
@@ -267,17 +267,17 @@ func (c *conn) dispatch(req *request) {
 	case remoting.UnlockQueues:
 		req.finish(success(nil))
 	case remoting.QueryOffset:
-		req.async(func() *remoting.Command { return offsets{&c.consumer}.query(req) })
+		req.async(func() *remoting.Command { return c.consumer.queryOffset(req) })
 	case remoting.UpdateOffset:
-		req.finish(offsets{&c.consumer}.update(req))
+		req.finish(c.consumer.updateOffset(req))
 	case remoting.MinOffset, remoting.MaxOffset, remoting.SearchOffset:
-		req.async(func() *remoting.Command { return offsets{&c.consumer}.find(req) })
+		req.async(func() *remoting.Command { return c.consumer.findOffset(req) })
 	case remoting.PullMessage, remoting.LitePull:
 		c.consumer.pull(req)
 	case remoting.SendBack:
 		req.async(func() *remoting.Command { return c.consumer.sendBack(req) })
 	default:
-		req.async(func() *remoting.Command { return nameServer{c}.handle(req) })
+		req.async(func() *remoting.Command { return c.serveAdmin(req) })
 	}
 }
 

@@ -12,9 +12,8 @@ import (
 	"geomq/internal/feature/rocketmq/remoting"
 )
 
-// offsets handles the requests for offsets. A push consumer gets the numbers of its lanes. Other consumers get the
-// offsets of the log, unless a geomq group of their name exists.
-type offsets struct{ *consumer }
+// A push consumer that asks for offsets gets the numbers of its lanes. Other consumers get the offsets of the log, unless a
+// geomq group of their name exists.
 
 func offsetResponse(offset int64, err error) *remoting.Command {
 	if err != nil {
@@ -23,28 +22,28 @@ func offsetResponse(offset int64, err error) *remoting.Command {
 	return success(remoting.Fields{"offset": itoa(offset)})
 }
 
-// query returns the committed offset. If there is none, the client's next request shows where it starts: it asks for the
+// queryOffset returns the committed offset. If there is none, the client's next request shows where it starts: it asks for the
 // last offset or for that of a time, or pulls from 0. Heartbeats do not have the time.
-func (o offsets) query(req *request) *remoting.Command {
-	key := o.queueKeyOf(req.Fields)
+func (c *consumer) queryOffset(req *request) *remoting.Command {
+	key := c.queueKeyOf(req.Fields)
 	if strings.HasPrefix(key.topic, retryPrefix) {
 		return offsetResponse(0, nil)
 	}
-	ctx, cancel := context.WithTimeout(o.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
-	commits, err := o.server.cfg.Commits.of(ctx, key.group, key.topic)
+	commits, err := c.server.cfg.Commits.of(ctx, key.group, key.topic)
 	if err != nil {
 		return offsetResponse(0, err)
 	}
-	sub := o.subscription(key.subscriptionKey)
+	sub := c.subscription(key.subscriptionKey)
 	var offset int64
 	switch {
 	case !sub.push:
-		offset, err = o.committed(ctx, req, key, commits)
+		offset, err = c.committedOffset(ctx, req, key, commits)
 	case sub.first || len(commits) > 0: // a group that replaces pull consumers must not skip their backlog
-		offset, err = o.open(key, &jetstream.ConsumerConfig{})
+		offset, err = c.open(key, &jetstream.ConsumerConfig{})
 	default:
-		offset, err = o.open(key, nil)
+		offset, err = c.open(key, nil)
 	}
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return failure(remoting.NoOffset, "%v", err)
@@ -52,10 +51,10 @@ func (o offsets) query(req *request) *remoting.Command {
 	return offsetResponse(offset, err)
 }
 
-// committed returns the position of a client that is not known to be a push consumer. It never creates a group. It
+// committedOffset returns the position of a client that is not known to be a push consumer. It never creates a group. It
 // returns jetstream.ErrConsumerNotFound if the client has to choose its start.
-func (o offsets) committed(ctx context.Context, req *request, key queueKey, commits map[string]commit) (int64, error) {
-	offset, notFound := o.open(key, nil)
+func (c *consumer) committedOffset(ctx context.Context, req *request, key queueKey, commits map[string]commit) (int64, error) {
+	offset, notFound := c.open(key, nil)
 	if notFound == nil && len(commits) == 0 {
 		return offset, nil
 	}
@@ -63,7 +62,7 @@ func (o offsets) committed(ctx context.Context, req *request, key queueKey, comm
 		return 0, notFound
 	}
 	// Clients do not wait for the response to a commit, so this is the only chance to refuse their commits.
-	stream, err := o.commitStream(req, key)
+	stream, err := c.commitStream(req, key)
 	if err != nil {
 		return 0, err
 	}
@@ -75,13 +74,13 @@ func (o offsets) committed(ctx context.Context, req *request, key queueKey, comm
 	}
 
 	// The queue or its region may have been added since the consumer started. All its messages are then wanted.
-	since := o.subscription(key.subscriptionKey).since
+	since := c.subscription(key.subscriptionKey).since
 	for _, other := range commits {
 		if since.IsZero() || other.Since.Before(since) {
 			since = other.Since
 		}
 	}
-	info, err := o.session.js.Stream(ctx, stream)
+	info, err := c.session.js.Stream(ctx, stream)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", stream, err)
 	}
@@ -96,7 +95,7 @@ func (o offsets) committed(ctx context.Context, req *request, key queueKey, comm
 	if state.Msgs == 0 || req.Fields["setZeroIfNotFound"] == "false" {
 		return 0, notFound
 	}
-	isNew, err := o.session.isNewTopic(ctx, key)
+	isNew, err := c.session.isNewTopic(ctx, key)
 	if err != nil {
 		return 0, err
 	}
@@ -107,8 +106,8 @@ func (o offsets) committed(ctx context.Context, req *request, key queueKey, comm
 }
 
 // commitStream returns the stream of a queue, or the reason why the client cannot commit offsets for it.
-func (o offsets) commitStream(req *request, key queueKey) (string, error) {
-	t, err := lookupTopic(o.node, key.topic)
+func (c *consumer) commitStream(req *request, key queueKey) (string, error) {
+	t, err := lookupTopic(c.node, key.topic)
 	if err != nil {
 		return "", err
 	}
@@ -117,48 +116,48 @@ func (o offsets) commitStream(req *request, key queueKey) (string, error) {
 	}
 	log, _ := t.source(key.id)
 	name := groupName(key.group, key.topic)
-	if !o.session.team().UsesGroup(name, log) {
-		return "", fmt.Errorf("user %s may not use the offsets of %s; list it in the team's groups, and %s in read", o.session.user, name, log)
+	if !c.session.team().UsesGroup(name, log) {
+		return "", fmt.Errorf("user %s may not use the offsets of %s; list it in the team's groups, and %s in read", c.session.user, name, log)
 	}
-	if err := o.server.cfg.Commits.checkRoom(key.group, key.topic); err != nil {
+	if err := c.server.cfg.Commits.checkRoom(key.group, key.topic); err != nil {
 		return "", err
 	}
-	return o.streamOf(req, t, key)
+	return c.streamOf(req, t, key)
 }
 
-// find returns a queue's first offset, the one after its last, or the first from a time on.
-func (o offsets) find(req *request) *remoting.Command {
-	key := o.queueKeyOf(req.Fields)
+// findOffset returns a queue's first offset, the one after its last, or the first from a time on.
+func (c *consumer) findOffset(req *request) *remoting.Command {
+	key := c.queueKeyOf(req.Fields)
 	if strings.HasPrefix(key.topic, retryPrefix) {
 		return offsetResponse(0, nil)
 	}
 	code, at := req.Code, time.UnixMilli(req.Fields.Int("timestamp"))
 	if code != remoting.MinOffset {
-		if group, start := o.startGroup(key, code, at); start != nil {
-			return offsetResponse(o.create(group, start, code == remoting.MaxOffset))
+		if group, start := c.startGroup(key, code, at); start != nil {
+			return offsetResponse(c.createGroup(group, start, code == remoting.MaxOffset))
 		}
 	}
-	if since := o.broadcastingSince(key.topic); code == remoting.MaxOffset && !since.IsZero() {
+	if since := c.broadcastingSince(key.topic); code == remoting.MaxOffset && !since.IsZero() {
 		// The client learns of a new queue up to 30 s after its first message.
 		code, at = remoting.SearchOffset, since
 	}
-	t, err := lookupTopic(o.node, key.topic)
+	t, err := lookupTopic(c.node, key.topic)
 	if err != nil {
 		return failure(remoting.NoTopic, "%v", err)
 	}
-	stream, err := o.streamOf(req, t, key)
+	stream, err := c.streamOf(req, t, key)
 	if err != nil {
 		return offsetResponse(0, err)
 	}
-	ctx, cancel := context.WithTimeout(o.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
-	return offsetResponse(o.session.logOffset(ctx, stream, code, at))
+	return offsetResponse(c.session.logOffset(ctx, stream, code, at))
 }
 
-// create creates the group of a push consumer. byDefault reports whether the consumer has asked for the last offset.
-func (o offsets) create(key queueKey, start *jetstream.ConsumerConfig, byDefault bool) (int64, error) {
+// createGroup creates the group of a push consumer. byDefault reports whether the consumer has asked for the last offset.
+func (c *consumer) createGroup(key queueKey, start *jetstream.ConsumerConfig, byDefault bool) (int64, error) {
 	if byDefault {
-		isNew, err := o.session.isNewTopic(o.ctx, key)
+		isNew, err := c.session.isNewTopic(c.ctx, key)
 		if err != nil {
 			return 0, err
 		}
@@ -166,16 +165,16 @@ func (o offsets) create(key queueKey, start *jetstream.ConsumerConfig, byDefault
 			start = &jetstream.ConsumerConfig{}
 		}
 	}
-	return o.open(key, start)
+	return c.open(key, start)
 }
 
 // startGroup notes the start of the group that is starting on a queue, because requests for offsets name no group. It
 // returns that start if the client is known to be a push consumer.
-func (o offsets) startGroup(key queueKey, code int, at time.Time) (starting queueKey, start *jetstream.ConsumerConfig) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (c *consumer) startGroup(key queueKey, code int, at time.Time) (starting queueKey, start *jetstream.ConsumerConfig) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var latest *queue
-	for k, q := range o.queues {
+	for k, q := range c.queues {
 		sameQueue := k.topic == key.topic && k.origin == key.origin && k.id == key.id
 		if sameQueue && q.starting && (latest == nil || q.usedAt.After(latest.usedAt)) {
 			starting, latest = k, q
@@ -184,7 +183,7 @@ func (o offsets) startGroup(key queueKey, code int, at time.Time) (starting queu
 	if latest == nil {
 		return starting, nil
 	}
-	sub := o.subscriptions[starting.subscriptionKey]
+	sub := c.subscriptions[starting.subscriptionKey]
 	if code == remoting.MaxOffset {
 		at = sub.since // the consumer receives what was sent after its start, even though its group is created later
 		if time.Since(at) > time.Minute {
@@ -199,10 +198,10 @@ func (o offsets) startGroup(key queueKey, code int, at time.Time) (starting queu
 }
 
 // broadcastingSince returns when the connection's first broadcast consumer of a topic started, or the zero time.
-func (o offsets) broadcastingSince(topic string) (since time.Time) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for key, sub := range o.subscriptions {
+func (c *consumer) broadcastingSince(topic string) (since time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, sub := range c.subscriptions {
 		if key.topic == topic && sub.broadcast && (since.IsZero() || sub.since.Before(since)) {
 			since = sub.since
 		}
@@ -210,26 +209,26 @@ func (o offsets) broadcastingSince(topic string) (since time.Time) {
 	return since
 }
 
-// update handles a commit.
-func (o offsets) update(req *request) *remoting.Command {
-	key := o.queueKeyOf(req.Fields)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if err := o.commit(req, key); err != nil {
-		o.server.logRefusal(o.remote.String(), err)
+// updateOffset handles a commit.
+func (c *consumer) updateOffset(req *request) *remoting.Command {
+	key := c.queueKeyOf(req.Fields)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.commitOffset(req, key); err != nil {
+		c.server.logRefusal(c.remote.String(), err)
 		return failure(remoting.SystemError, "%v", err)
 	}
 	return success(nil)
 }
 
-// commit applies the commit in a request. The caller must hold o.mu.
-func (o offsets) commit(req *request, key queueKey) error {
+// commitOffset applies the commit in a request. The caller must hold c.mu.
+func (c *consumer) commitOffset(req *request, key queueKey) error {
 	offset := req.Fields.Int("commitOffset")
 	if offset >= firstNumber {
-		q := o.queues[key]
+		q := c.queues[key]
 		if q == nil { // a client that is stuck on the messages of an earlier connection commits without pulling
 			var err error
-			if q, err = o.queue(key); err != nil {
+			if q, err = c.queue(key); err != nil {
 				return err
 			}
 		}
@@ -237,13 +236,13 @@ func (o offsets) commit(req *request, key queueKey) error {
 		q.commit(offset)
 		return nil
 	}
-	if offset < 0 || strings.HasPrefix(key.topic, retryPrefix) || o.subscriptions[key.subscriptionKey].push {
+	if offset < 0 || strings.HasPrefix(key.topic, retryPrefix) || c.subscriptions[key.subscriptionKey].push {
 		return nil // the client has not consumed anything yet
 	}
-	stream, err := o.commitStream(req, key)
+	stream, err := c.commitStream(req, key)
 	if err != nil {
 		return err
 	}
-	o.server.cfg.Commits.set(key.group, key.topic, stream, offset)
+	c.server.cfg.Commits.set(key.group, key.topic, stream, offset)
 	return nil
 }

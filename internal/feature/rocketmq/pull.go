@@ -115,7 +115,7 @@ func (p *pull) begin() (run func(context.Context) (int64, error), refusal *remot
 	}
 	if !p.q.pulled {
 		p.q.pulled = true
-		if p.from >= firstNumber && p.q.member == nil && (transfers{p.server}).hasPeers() {
+		if p.from >= firstNumber && p.q.member == nil && p.server.hasPeers() {
 			return func(context.Context) (int64, error) {
 				p.takeLane()
 				return p.from, nil
@@ -160,7 +160,7 @@ func (p *pull) moveToLane(start *jetstream.ConsumerConfig) (int64, error) {
 func (p *pull) beginRead(sub subscription) (run func(context.Context) (int64, error), refusal *remoting.Command) {
 	stream, err := p.streamOf(p.req, p.topic, p.key)
 	if err == nil && p.flags&pullCommits != 0 && !sub.broadcast {
-		err = offsets{p.consumer}.commit(p.req, p.key)
+		err = p.commitOffset(p.req, p.key)
 	}
 	if err != nil {
 		return nil, failure(remoting.SystemError, "%v", err)

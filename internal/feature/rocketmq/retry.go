@@ -19,9 +19,8 @@ func (c *consumer) sendBack(req *request) *remoting.Command {
 		Group: f["group"], Location: f.Int("offset"), Level: f.Int("delayLevel"), MaxRetries: maxRetries(f),
 	}
 	err := c.retryHere(request)
-	peers := transfers{c.server}
-	if errors.Is(err, errNotInFlight) && peers.hasPeers() {
-		err = peers.forwardRetry(c.ctx, request)
+	if errors.Is(err, errNotInFlight) && c.server.hasPeers() {
+		err = c.server.forwardRetry(c.ctx, request)
 	}
 	if errors.Is(err, errNotInFlight) { // the lane may have moved here meanwhile
 		err = c.retryAt(request)

@@ -54,11 +54,8 @@ type transferredLease struct {
 	ID       string `json:"id,omitempty"`
 }
 
-// transfers is a Server's part in moving lanes.
-type transfers struct{ *Server }
-
-// run serves the region's other listeners until ctx is cancelled.
-func (s transfers) run(ctx context.Context) {
+// servePeers serves the region's other listeners until ctx is cancelled.
+func (s *Server) servePeers(ctx context.Context) {
 	for subject, handle := range map[string]nats.MsgHandler{transferSubject: s.serveTransfer, retrySubject: s.serveRetry} {
 		requests, err := s.cfg.Node.Conn().Subscribe(subject, handle)
 		if err != nil {
@@ -70,7 +67,7 @@ func (s transfers) run(ctx context.Context) {
 	<-ctx.Done()
 }
 
-func (s transfers) serveTransfer(m *nats.Msg) {
+func (s *Server) serveTransfer(m *nats.Msg) {
 	var request transferRequest
 	if json.Unmarshal(m.Data, &request) != nil {
 		return
@@ -82,7 +79,7 @@ func (s transfers) serveTransfer(m *nats.Msg) {
 }
 
 // serveRetry replies with the text of the retry's error, or with nothing after a success.
-func (s transfers) serveRetry(m *nats.Msg) {
+func (s *Server) serveRetry(m *nats.Msg) {
 	var request retryRequest
 	if json.Unmarshal(m.Data, &request) != nil {
 		return
@@ -102,7 +99,7 @@ func (s transfers) serveRetry(m *nats.Msg) {
 }
 
 // forwardRetry asks the listener that has a message to retry it. It returns errNotInFlight if none answers.
-func (s transfers) forwardRetry(ctx context.Context, request retryRequest) error {
+func (s *Server) forwardRetry(ctx context.Context, request retryRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	data, _ := json.Marshal(request) // plain data
@@ -117,12 +114,12 @@ func (s transfers) forwardRetry(ctx context.Context, request retryRequest) error
 }
 
 // connsOf returns the active connections of a user from one address.
-func (s transfers) connsOf(user string, client netip.Addr) []*conn {
+func (s *Server) connsOf(user string, client netip.Addr) []*conn {
 	return slices.DeleteFunc(s.activeConns(), func(c *conn) bool { return c.session.user != user || c.remote.Addr().Unmap() != client })
 }
 
 // giveLane removes a lane without releasing its messages. It returns nil unless exactly one lane matches.
-func (s transfers) giveLane(request transferRequest) *transferReply {
+func (s *Server) giveLane(request transferRequest) *transferReply {
 	key := queueKey{subscriptionKey{request.Group, request.Topic}, request.Origin, request.Queue}
 	owners := slices.DeleteFunc(s.connsOf(request.User, request.Client), func(c *conn) bool {
 		c.consumer.mu.Lock()
@@ -159,7 +156,7 @@ func (c *consumer) laneAt(key queueKey, next int64) *queue {
 }
 
 // hasPeers reports whether the region has other nodes.
-func (s transfers) hasPeers() bool {
+func (s *Server) hasPeers() bool {
 	own := s.cfg.Node.Config().Node
 	return slices.ContainsFunc(s.cfg.Node.Nodes(), func(n gossip.Node) bool { return n.Region == s.region && n.Name != own })
 }
