@@ -7,8 +7,8 @@ import (
 
 	"geomq/internal/base/membudget"
 	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/rpc"
 )
 
 // resumeTimeout ends the reservation of a JetStream consumer that was resumed, but has nothing to deliver.
@@ -47,7 +47,7 @@ func (c *Controller) Destination(inbox string) Destination {
 }
 
 func (c *Controller) destination(account, inbox string) Destination {
-	if c == nil || jsapi.FromBroker(inbox) || private.CheckConns() != nil { // a relay reserves memory before it pulls
+	if c == nil || rpc.FromBroker(inbox) || private.CheckConns() != nil { // a relay reserves memory before it pulls
 		return Destination{}
 	}
 	if account == datadir.AppAccount {

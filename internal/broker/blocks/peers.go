@@ -15,6 +15,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/rpc"
 )
 
 // The brokers of a cluster store identical messages, so they repair each other without converting entries. A page of
@@ -32,18 +33,13 @@ type pageRequest struct {
 }
 
 func (m *Manager) servePeers() error {
-	conn := m.api.System
-	_, err := conn.Subscribe(peerSubject+private.RaftID(m.cfg.Name), func(msg *nats.Msg) {
-		var request pageRequest
-		if json.Unmarshal(msg.Data, &request) != nil {
-			return
-		}
+	subject := peerSubject + private.RaftID(m.cfg.Name)
+	return rpc.Serve(context.Background(), m.api.System, subject, rpc.InOrder, func(msg *nats.Msg, request pageRequest) {
 		for part := range slices.Chunk(private.EncodeMessages(m.page(request)), 32<<10) {
-			_ = msg.Respond(part) // the checksums reveal a lost part
+			rpc.Reply(msg, part) // the checksums reveal a lost part
 		}
-		_ = msg.Respond(nil)
+		rpc.Reply(msg, nil)
 	})
-	return err
 }
 
 // page returns the first readable messages of the requested range.

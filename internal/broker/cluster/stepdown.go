@@ -16,6 +16,7 @@ import (
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/rpc"
 )
 
 const (
@@ -114,21 +115,17 @@ func (l *Leaderships) transferConsumer(ctx context.Context, stream private.Strea
 
 // ServeEchoes answers the other brokers' flushRoutes until the agent's connection is closed.
 func (l *Leaderships) ServeEchoes() error {
-	_, err := l.api.Conn.Subscribe(echoSubject+private.RaftID(l.name), func(m *nats.Msg) {
-		_ = m.Respond(nil) // otherwise the request times out
-	})
-	return err
+	echo := func(m *nats.Msg, _ []byte) { rpc.Reply(m, nil) }
+	return rpc.Serve(context.Background(), l.api.Conn, echoSubject+private.RaftID(l.name), rpc.InOrder, echo)
 }
 
 // flushRoutes waits for one round trip to each member of a Raft group. The members then know this broker's subscriptions,
 // and the messages that they have routed here before have arrived.
 func (l *Leaderships) flushRoutes(ctx context.Context, raft server.RaftNode) {
-	ctx, cancel := context.WithTimeout(ctx, echoTimeout)
-	defer cancel()
 	var requests sync.WaitGroup
 	for _, peer := range raft.Peers() {
 		requests.Go(func() {
-			_, _ = l.api.Conn.RequestWithContext(ctx, echoSubject+peer.ID, nil) // it may be down, or run an earlier release
+			_, _ = rpc.Call[[]byte](ctx, l.api.Conn, echoSubject+peer.ID, nil, echoTimeout) // it may be down, or run an earlier release
 		})
 	}
 	requests.Wait()

@@ -6,14 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/broker/consumers/driver"
-
-	"github.com/nats-io/nats.go"
-
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers/cursors"
+	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/consumers/legacy"
+	"geomq/internal/broker/rpc"
 )
 
 // drivers finds the driver that has a consumer on one part, and converts consumers from one driver to the other.
@@ -51,7 +49,7 @@ func (d *drivers) isAbsent(err error) bool {
 	case !m.service.HasStateStream():
 		return true
 	}
-	return errors.Is(err, nats.ErrNoResponders) && m.Count(d.id.Stream()) == 0 // otherwise the part has an election
+	return errors.Is(err, rpc.ErrNoResponder) && m.Count(d.id.Stream()) == 0 // otherwise the part has an election
 }
 
 // isUndecided reports whether the cursors could not determine whether they have a consumer.

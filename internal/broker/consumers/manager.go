@@ -63,11 +63,9 @@ func (m *Manager) Start(ctx context.Context, api *jsapi.Client) {
 	ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
 	m.api = api
 	m.service.Start(api)
-	m.running.Go(func() {
-		if err := legacy.ServeLeader(ctx, api, m.cfg.Name); err != nil {
-			m.cfg.Log.Warn("the consumers that this broker leads lose their delivery counts when their groups are handed over", "error", err)
-		}
-	})
+	if err := legacy.ServeLeader(ctx, api, m.cfg.Name); err != nil {
+		m.cfg.Log.Warn("the consumers that this broker leads lose their delivery counts when their groups are handed over", "error", err)
+	}
 	if m.Converts() {
 		m.running.Go(func() { m.runConversions(ctx) })
 	}

@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 const (
@@ -83,7 +84,7 @@ func handleReply(m *nats.Msg, handler func(consumer string, ack group.Ack, confi
 	if rest, ok := strings.CutPrefix(m.Subject, returnedPrefix); ok {
 		_, consumer, _ := strings.Cut(rest, ".")
 		for reply := range bytes.FieldsSeq(m.Data) {
-			if d, ok := jsapi.ParseDelivery(reply); ok && jsapi.FromBroker(m.Reply) {
+			if d, ok := jsapi.ParseDelivery(reply); ok && rpc.FromBroker(m.Reply) {
 				handler(consumer, group.Ack{Kind: group.AckReturn, Offset: geo.Offset(d.Stream), Deliveries: d.Count}, nil)
 			}
 		}

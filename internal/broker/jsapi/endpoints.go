@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"geomq/geo"
+	"geomq/internal/broker/rpc"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 	NextEndpoint = "CONSUMER.MSG.NEXT."
 	// DirectGetEndpoint precedes the stream name in a direct get.
 	DirectGetEndpoint = "DIRECT.GET."
-	// InboxPrefix is the agent's inbox prefix. Clients could subscribe to the default one.
-	InboxPrefix = "geomq.inbox"
+	// InboxPrefix is the agent's inbox prefix.
+	InboxPrefix = rpc.InboxPrefix
 )
 
 // EndpointSubject returns the subject at which the agent calls an endpoint.
@@ -26,10 +27,6 @@ func EndpointSubject(endpoint string) string { return RawPrefix + endpoint }
 
 // NewInbox returns a reply subject that clients can neither guess nor subscribe to.
 func NewInbox() string { return InboxPrefix + "." + rand.Text() }
-
-// FromBroker reports whether a message with this reply subject was sent by a broker. A client can make JetStream publish
-// stored messages to any subject, but cannot choose their reply subjects.
-func FromBroker(reply string) bool { return strings.HasPrefix(reply, InboxPrefix+".") }
 
 // Intercepted lists the JetStream API endpoints, without Prefix, at which geomq serves clients itself: those that
 // change a stream or the cluster, and those that reveal a stream's subjects.

@@ -1,6 +1,7 @@
 package leaderinfo
 
 import (
+	"context"
 	"encoding/json"
 	"hash/fnv"
 	"reflect"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/broker/rpc"
 )
 
 const (
@@ -40,31 +43,14 @@ type hashedConfig struct {
 func (r *Responder) Serve(conn *nats.Conn) error {
 	r.configs = map[string]*hashedConfig{}
 	r.reading = map[string]time.Time{}
-	handlers := make(chan struct{}, maxHandlers)
-	_, err := conn.Subscribe(subject, func(m *nats.Msg) {
-		select {
-		case handlers <- struct{}{}:
-		default:
-			return // the sender repeats its queries
-		}
-		go func() {
-			r.answer(m)
-			<-handlers
-		}()
-	})
-	return err
+	return rpc.Serve(context.Background(), conn, subject, maxHandlers, r.answer) // the sender repeats a dropped query
 }
 
-func (r *Responder) answer(m *nats.Msg) {
-	var req request
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
+func (r *Responder) answer(m *nats.Msg, req request) {
 	resp := response{Seq: req.Seq, Broker: r.Broker, Followers: req.Followers}
 	size := 0
 	flush := func() {
-		body, _ := json.Marshal(resp) // cannot fail: only strings and numbers
-		_ = m.Respond(body)           // the sender repeats its queries
+		rpc.Reply(m, resp)
 		resp.Streams = nil
 		size = 0
 	}

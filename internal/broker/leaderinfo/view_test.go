@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/broker/rpc"
 )
 
 // connect returns a View of one broker, whose streams local provides.
@@ -21,7 +23,7 @@ func connect(t *testing.T, local func(stream string) *server.StreamInfo) *View {
 	}
 	s.Start()
 	t.Cleanup(s.Shutdown)
-	conn, err := nats.Connect("", nats.InProcessServer(s), nats.Timeout(time.Minute))
+	conn, err := nats.Connect("", nats.InProcessServer(s), nats.Timeout(time.Minute), nats.CustomInboxPrefix(rpc.InboxPrefix))
 	if err != nil {
 		t.Fatal(err)
 	}

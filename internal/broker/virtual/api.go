@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"math"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 	"geomq/internal/broker/wire"
 )
 
@@ -100,7 +102,7 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 	}
 	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Standalone {
 		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
-		if response, err := s.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, nats.ErrNoResponders) {
+		if response, err := s.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, rpc.ErrNoResponder) {
 			return encode(r, response, err), true
 		}
 	}
@@ -155,32 +157,23 @@ func (s *Server) forward(ctx context.Context, broker string, r *apiRequest) (jso
 	if forwarded.Forwarded > maxForwards {
 		return nil, errors.New("the region's brokers are changing roles")
 	}
-	data, _ := json.Marshal(forwarded) // plain data
-	m, err := s.cfg.API.Conn.RequestWithContext(ctx, peerPrefix+broker+".api", data)
-	if err != nil {
-		return nil, err
-	}
-	return m.Data, nil
+	return rpc.Call[[]byte](ctx, s.cfg.API.Conn, peerPrefix+broker+".api", forwarded, requestTimeout)
 }
 
-// servePeers serves the requests that other brokers forward.
-func (s *Server) servePeers(conn *wire.Conn) error {
+// servePeers starts to serve the requests that other brokers forward, until ctx is cancelled and conn is closed.
+func (s *Server) servePeers(ctx context.Context, conn *wire.Conn) error {
 	if s.cfg.API.Standalone {
 		return nil
 	}
-	serve := func(m *wire.Msg) {
-		var r apiRequest
-		if json.Unmarshal(m.Body, &r) != nil || s.handler(r.Verb) == nil || !strings.HasPrefix(string(m.Reply), peerReplies) {
+	const unlimited = math.MaxInt32 // a client would not repeat a dropped request
+	requests := rpc.Serve(ctx, s.cfg.API.Conn, peerPrefix+s.id+".api", unlimited, func(m *nats.Msg, r apiRequest) {
+		if s.handler(r.Verb) == nil {
 			return
 		}
-		reply := string(m.Reply)
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-			defer cancel()
-			_ = conn.Publish(reply, "", nil, s.execute(ctx, &r)) // the requester times out
-		}()
-	}
-	_, requests := conn.Subscribe(peerPrefix+s.id+".api", serve)
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
+		rpc.Reply(m, s.execute(ctx, &r))
+	})
 	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
 		tokens := strings.Split(string(m.Subject), ".")
 		stream, _ := s.stream(tokens[len(tokens)-2])
@@ -194,10 +187,6 @@ func (s *Server) servePeers(conn *wire.Conn) error {
 	})
 	return errors.Join(requests, pulls)
 }
-
-// peerReplies begins the reply subjects of brokers. A client can make JetStream publish stored messages to any subject,
-// but not with such a reply subject, so it cannot forge a forwarded request.
-const peerReplies = "geomq.inbox."
 
 // pullSubject returns the subject on which a broker receives forwarded pull requests.
 func pullSubject(broker, stream, consumer string) string {

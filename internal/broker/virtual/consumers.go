@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 // consumerAPI serves the requests about consumers.
@@ -88,7 +88,7 @@ func (s consumerAPI) resolveFor(ctx context.Context, r *apiRequest) (target, err
 // toOwner forwards a request to the broker that has an ephemeral consumer. The consumer ends with that broker.
 func (s consumerAPI) toOwner(ctx context.Context, owner string, r *apiRequest) (any, error) {
 	response, err := s.forward(ctx, owner, r)
-	if errors.Is(err, nats.ErrNoResponders) {
+	if errors.Is(err, rpc.ErrNoResponder) {
 		return nil, server.NewJSConsumerNotFoundError()
 	}
 	return response, err

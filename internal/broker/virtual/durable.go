@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
 	"geomq/geo/group"
@@ -18,6 +17,7 @@ import (
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 // durables maps consumers to consumer groups: the durable ones, and those of shared.go.
@@ -37,7 +37,7 @@ func (s durables) mayChangeGroups(r *apiRequest) bool {
 func (s durables) toLeader(ctx context.Context, r *apiRequest) (any, error) {
 	for r.ToLeader = true; ; {
 		if leader := s.cfg.Catalog.Leader(); leader != "" {
-			if response, err := s.forward(ctx, brokerID(leader), r); !errors.Is(err, nats.ErrNoResponders) {
+			if response, err := s.forward(ctx, brokerID(leader), r); !errors.Is(err, rpc.ErrNoResponder) {
 				return response, err
 			}
 		}

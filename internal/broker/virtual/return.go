@@ -16,6 +16,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 // A message that was pulled, but that no application has received, is returned to its consumer. Sessions call
@@ -129,12 +130,12 @@ func (r returner) returnAtLeader(b returnBatch) error {
 	}
 	subject := leaderReturnSubject(brokerID(info.Cluster.Leader), b.stream, b.consumer)
 	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
-		response, err := r.cfg.API.Conn.RequestWithContext(ctx, subject, []byte(strings.Join(replies, "\n")))
+		failure, err := rpc.Call[[]byte](ctx, r.cfg.API.Conn, subject, []byte(strings.Join(replies, "\n")), partTimeout)
 		if err != nil {
 			return err
 		}
-		if len(response.Data) > 0 {
-			return errors.New(string(response.Data))
+		if len(failure) > 0 {
+			return errors.New(string(failure))
 		}
 	}
 	return nil
@@ -156,36 +157,23 @@ func (r returner) serveReturns(ctx context.Context) error {
 			if err == nil {
 				r.returnDeliveries(b)
 			}
-			respond(m, err)
+			rpc.Reply(m, err)
 		}()
 	})
 	if err != nil {
 		return err
 	}
 	defer members.Unsubscribe() // fails only with the connection
-	peers, err := conn.Subscribe(leaderReturnSubject(r.id, "*", "*"), func(m *nats.Msg) {
-		if !strings.HasPrefix(m.Reply, peerReplies) {
-			return
-		}
+	err = rpc.Serve(ctx, conn, leaderReturnSubject(r.id, "*", "*"), rpc.InOrder, func(m *nats.Msg, _ []byte) {
 		b, err := parseReturn(m)
 		if err == nil {
 			err = r.returnHere(b)
 		}
-		respond(m, err)
+		rpc.Reply(m, err)
 	})
 	if err != nil {
 		return err
 	}
-	defer peers.Unsubscribe() // likewise
 	<-ctx.Done()
 	return nil
-}
-
-// respond replies with the text of an error, or with an empty message.
-func respond(m *nats.Msg, err error) {
-	var text []byte
-	if err != nil {
-		text = []byte(err.Error())
-	}
-	_ = m.Respond(text) // the sender may not wait for a reply
 }

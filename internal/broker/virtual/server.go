@@ -124,7 +124,9 @@ func (s *Server) allSessions() []*session {
 // serve runs maintenance until the connection fails or ctx is cancelled.
 func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	s.setConn(conn)
-	if err := s.servePeers(conn); err != nil {
+	connected, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := s.servePeers(connected, conn); err != nil {
 		return err
 	}
 	if err := (advisoryRelay{s}).start(conn); err != nil {

@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/schedule"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/rpc"
 	"geomq/internal/feature/delayed/machine"
 )
 
@@ -66,13 +67,11 @@ func (s *Scheduler) Relay(ctx context.Context, m *nats.Msg) []byte {
 	if err := json.Unmarshal(m.Data, &request); err != nil {
 		return encode(peerReply{Failure: err.Error()})
 	}
-	ctx, cancel := context.WithTimeout(ctx, request.timeout())
-	defer cancel()
-	reply, err := s.Broker.Conn().RequestWithContext(ctx, m.Subject, m.Data)
+	reply, err := rpc.Call[[]byte](ctx, s.Broker.Conn(), m.Subject, m.Data, request.timeout())
 	if err != nil {
 		return encode(peerReply{Failure: err.Error()})
 	}
-	return reply.Data
+	return reply
 }
 
 // reachable returns the other regions of the log that currently answer.

@@ -162,7 +162,7 @@ func (s *Server) Run(ctx context.Context) {
 	defer context.AfterFunc(s.stopping, cancel)()
 	defer context.AfterFunc(ctx, s.Close)()
 	s.tasks.Go(func() { s.watch(ctx) })
-	s.tasks.Go(func() { s.servePeers(ctx) })
+	s.servePeers(ctx)
 	s.tasks.Go(func() { s.cfg.Commits.load(ctx) })
 	for {
 		socket, err := s.listener.Accept()

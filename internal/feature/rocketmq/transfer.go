@@ -2,7 +2,6 @@ package rocketmq
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/netip"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/gossip"
+	"geomq/internal/broker/rpc"
 )
 
 // When a route names another listener of a region, a client sends its next pull there, and with it the commits for the
@@ -54,61 +54,39 @@ type transferredLease struct {
 	ID       string `json:"id,omitempty"`
 }
 
-// servePeers serves the region's other listeners until ctx is cancelled.
+// servePeers starts to serve the region's other listeners, until ctx is cancelled.
 func (s *Server) servePeers(ctx context.Context) {
-	for subject, handle := range map[string]nats.MsgHandler{transferSubject: s.serveTransfer, retrySubject: s.serveRetry} {
-		requests, err := s.cfg.Node.Conn().Subscribe(subject, handle)
-		if err != nil {
-			s.cfg.Log.Warn("RocketMQ consumers that move to another node will receive some messages again", "error", err)
-			return
-		}
-		defer func() { _ = requests.Unsubscribe() }() // fails only if the connection is closed
+	transferErr := rpc.Serve(ctx, s.cfg.Node.Conn(), transferSubject, rpc.InOrder, s.serveTransfer)
+	retryErr := rpc.Serve(ctx, s.cfg.Node.Conn(), retrySubject, rpc.InOrder, s.serveRetry)
+	if err := errors.Join(transferErr, retryErr); err != nil {
+		s.cfg.Log.Warn("RocketMQ consumers that move to another node will receive some messages again", "error", err)
 	}
-	<-ctx.Done()
 }
 
-func (s *Server) serveTransfer(m *nats.Msg) {
-	var request transferRequest
-	if json.Unmarshal(m.Data, &request) != nil {
-		return
-	}
+func (s *Server) serveTransfer(m *nats.Msg, request transferRequest) {
 	if reply := s.giveLane(request); reply != nil {
-		data, _ := json.Marshal(reply) // plain data
-		_ = m.Respond(data)            // otherwise the messages are redelivered after the ack wait
+		rpc.Reply(m, reply) // if it is lost, the messages are redelivered after the ack wait
 	}
 }
 
 // serveRetry replies with the text of the retry's error, or with nothing after a success.
-func (s *Server) serveRetry(m *nats.Msg) {
-	var request retryRequest
-	if json.Unmarshal(m.Data, &request) != nil {
-		return
-	}
+func (s *Server) serveRetry(m *nats.Msg, request retryRequest) {
 	for _, c := range s.connsOf(request.User, request.Client) {
-		err := c.consumer.retryAt(request)
-		if errors.Is(err, errNotInFlight) {
-			continue
+		if err := c.consumer.retryAt(request); !errors.Is(err, errNotInFlight) {
+			rpc.Reply(m, err) // if it is lost, the client retries the message too
+			return
 		}
-		var reply []byte
-		if err != nil {
-			reply = []byte(err.Error())
-		}
-		_ = m.Respond(reply) // otherwise the client retries the message too
-		return
 	}
 }
 
 // forwardRetry asks the listener that has a message to retry it. It returns errNotInFlight if none answers.
 func (s *Server) forwardRetry(ctx context.Context, request retryRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	data, _ := json.Marshal(request) // plain data
-	reply, err := s.cfg.Node.Conn().RequestWithContext(ctx, retrySubject, data)
+	reply, err := rpc.Call[[]byte](ctx, s.cfg.Node.Conn(), retrySubject, request, transferTimeout)
 	switch {
 	case err != nil:
 		return errNotInFlight
-	case len(reply.Data) > 0:
-		return errors.New(string(reply.Data))
+	case len(reply) > 0:
+		return errors.New(string(reply))
 	}
 	return nil
 }
@@ -163,14 +141,12 @@ func (s *Server) hasPeers() bool {
 
 // takeLane continues the lane that the client has at another listener of the region, if there is one.
 func (p *pull) takeLane() {
-	ctx, cancel := context.WithTimeout(p.ctx, transferTimeout)
-	defer cancel()
-	request, _ := json.Marshal(transferRequest{ // plain data
-		User: p.session.user, Client: p.remote.Addr().Unmap(), Group: p.key.group, Topic: p.key.topic, Origin: p.key.origin, Queue: p.key.id, Next: p.from,
-	})
-	response, err := p.node.Conn().RequestWithContext(ctx, transferSubject, request)
-	var reply transferReply
-	if err != nil || json.Unmarshal(response.Data, &reply) != nil {
+	request := transferRequest{
+		User: p.session.user, Client: p.remote.Addr().Unmap(),
+		Group: p.key.group, Topic: p.key.topic, Origin: p.key.origin, Queue: p.key.id, Next: p.from,
+	}
+	reply, err := rpc.Call[transferReply](p.ctx, p.node.Conn(), transferSubject, request, transferTimeout)
+	if err != nil {
 		return
 	}
 	select {

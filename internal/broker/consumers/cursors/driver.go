@@ -9,13 +9,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/pipeline"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
-
-	"github.com/nats-io/nats-server/v2/server"
+	"geomq/internal/broker/rpc"
 )
 
 var (
@@ -57,14 +58,11 @@ func (d Driver) call(ctx context.Context, req request) (result response, err err
 }
 
 func (d Driver) forward(ctx context.Context, req request) (result response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	body, _ := json.Marshal(req) // cannot fail: plain data
-	reply, err := d.service.api.Conn.RequestWithContext(ctx, requestPrefix+d.stream, body)
+	reply, err := rpc.Call[[]byte](ctx, d.service.api.Conn, requestPrefix+d.stream, req, requestTimeout)
 	if err != nil {
 		return result, fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}
-	if err := json.Unmarshal(reply.Data, &result); err != nil || result.Error == "" {
+	if err := json.Unmarshal(reply, &result); err != nil || result.Error == "" {
 		return result, err
 	}
 	return result, cmp.Or(sentinels[result.Error], errors.New(result.Error))

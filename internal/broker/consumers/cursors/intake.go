@@ -11,6 +11,7 @@ import (
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 // The subjects between brokers. A stream name follows each.
@@ -79,7 +80,7 @@ func (q *intake) open() {
 	q.subscribing.Lock()
 	defer q.subscribing.Unlock()
 	q.subscribe(&q.brokers, requestPrefix+q.stream, func(_, reply, _, body []byte) {
-		if jsapi.FromBroker(string(reply)) {
+		if rpc.FromBroker(string(reply)) {
 			go q.onRequest(string(reply), bytes.Clone(body))
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/rpc"
 )
 
 const (
@@ -257,7 +258,7 @@ func (p *part) receive(now time.Time) {
 	}
 	for i := range inputs {
 		in := &inputs[i]
-		if in.reply != "" && !jsapi.FromBroker(in.reply) && p.service.cfg.CheckInbox(in.reply) != nil {
+		if in.reply != "" && !rpc.FromBroker(in.reply) && p.service.cfg.CheckInbox(in.reply) != nil {
 			in.reply = ""
 		}
 		if c := p.consumers[in.consumer]; c != nil {
@@ -334,7 +335,7 @@ func (p *part) forward(inputs []input) {
 		case !sys.IsClosed(p.loaded) && in.shared && !in.isIdempotent():
 		case !in.isPull():
 			sender.Send(in.subject, "", in.reply, nil, []byte(in.body))
-		case jsapi.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:
+		case rpc.FromBroker(in.reply) || p.service.cfg.CheckInbox(in.reply) == nil:
 			sender.Send(in.reply, "", "", statusHeader(statusLeadershipChange), nil)
 		}
 	}

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/internal/broker/backpressure"
 	"geomq/internal/broker/consumers/cursors/machine"
-	"geomq/internal/broker/jsapi"
-
-	"github.com/nats-io/nats-server/v2/server"
+	"geomq/internal/broker/rpc"
 )
 
 // The statuses of a JetStream consumer.
@@ -85,7 +85,7 @@ func parsePull(inbox, body string, now time.Time) (*pull, error) {
 
 // deadline returns when the request ends at a consumer with that supply, or zero.
 func (r *pull) deadline(supply supply) time.Time {
-	if supply == available && r.noWait && !r.served && !r.expires.IsZero() && jsapi.FromBroker(r.inbox) {
+	if supply == available && r.noWait && !r.served && !r.expires.IsZero() && rpc.FromBroker(r.inbox) {
 		return r.expires.Add(relayGrace)
 	}
 	return r.expires
@@ -231,7 +231,7 @@ func (q *pullQueue) sendHeartbeat(r *pull, cursor *machine.Cursor, now time.Time
 // clients returns the inboxes of the requests that do not come from a relay, which learns of a new leader by itself.
 func (q *pullQueue) clients() (inboxes []string) {
 	for _, r := range q.requests {
-		if !jsapi.FromBroker(r.inbox) {
+		if !rpc.FromBroker(r.inbox) {
 			inboxes = append(inboxes, r.inbox)
 		}
 	}

@@ -2,7 +2,6 @@ package legacy
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -14,13 +13,11 @@ import (
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/rpc"
 )
 
 // Only the broker that leads a consumer has its pending messages in memory. In a cluster, that may be another broker than
 // the leader of the log, so requests are forwarded.
-
-// errEarlierRelease is returned if the consumer's leader does not serve these requests.
-var errEarlierRelease = errors.New("the consumer's leader runs an earlier release")
 
 const (
 	verbSnapshot     = "snapshot"
@@ -49,26 +46,15 @@ type response struct {
 
 func leaderSubject(broker string) string { return "geomq.consumers.at." + private.RaftID(broker) }
 
-// ServeLeader answers the requests of other brokers for the consumers that the named broker leads, until ctx is cancelled.
+// ServeLeader starts to answer the requests of other brokers for the consumers that the named broker leads, until ctx is cancelled.
 func ServeLeader(ctx context.Context, api *jsapi.Client, broker string) error {
-	sub, err := api.Conn.Subscribe(leaderSubject(broker), func(m *nats.Msg) {
-		var req request
-		if !jsapi.FromBroker(m.Reply) || json.Unmarshal(m.Data, &req) != nil {
-			return
-		}
+	return rpc.Serve(ctx, api.Conn, leaderSubject(broker), rpc.InOrder, func(m *nats.Msg, req request) {
 		result, err := execute(api, req)
 		if err != nil {
 			result.Error = err.Error()
 		}
-		body, _ := json.Marshal(result) // cannot fail: only numbers and text
-		_ = m.Respond(body)             // otherwise the request times out
+		rpc.Reply(m, result)
 	})
-	if err != nil {
-		return err
-	}
-	defer sub.Unsubscribe() // fails only with the connection
-	<-ctx.Done()
-	return nil
 }
 
 // execute fails unless this broker leads the consumer.
@@ -104,7 +90,8 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 	return result, err
 }
 
-// atLeader executes a request at the broker that leads the consumer.
+// atLeader executes a request at the broker that leads the consumer. It returns rpc.ErrNoResponder if that broker runs an
+// earlier release.
 func atLeader(ctx context.Context, d Driver, req request) (response, error) {
 	req.Stream = d.id.Stream()
 	result, err := execute(d.api, req)
@@ -124,15 +111,8 @@ func atLeader(ctx context.Context, d Driver, req request) (response, error) {
 	if info.Cluster == nil || info.Cluster.Leader == "" {
 		return response{}, private.ErrNotLeader
 	}
-	body, _ := json.Marshal(req) // cannot fail: only numbers and text
-	m, err := d.api.Conn.RequestWithContext(ctx, leaderSubject(info.Cluster.Leader), body)
-	if errors.Is(err, nats.ErrNoResponders) {
-		return response{}, errEarlierRelease
-	}
+	result, err = rpc.Call[response](ctx, d.api.Conn, leaderSubject(info.Cluster.Leader), req, jsapi.Timeout)
 	if err != nil {
-		return response{}, err
-	}
-	if err := json.Unmarshal(m.Data, &result); err != nil {
 		return response{}, err
 	}
 	if result.Error != "" {

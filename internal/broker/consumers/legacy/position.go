@@ -11,6 +11,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/rpc"
 )
 
 // Position implements driver.Driver. It applies only the floor if the log is being repaired, or if the consumer's leader runs
@@ -86,7 +87,7 @@ func (d Driver) restore(ctx context.Context, name string, state group.Snapshot) 
 		return true, d.resetConsumer(ctx, name, state.Last)
 	}
 	response, err := atLeader(ctx, d, request{Verb: verbRestore, Consumer: name, State: state})
-	if errors.Is(err, errEarlierRelease) || response.Held {
+	if errors.Is(err, rpc.ErrNoResponder) || response.Held {
 		return false, nil
 	}
 	if err != nil {
@@ -112,7 +113,7 @@ func (d Driver) Snapshot(ctx context.Context, name string) (group.Snapshot, erro
 // Acknowledge implements driver.Driver.
 func (d Driver) Acknowledge(ctx context.Context, name string, acks []group.Ack) (last geo.Offset, err error) {
 	response, err := atLeader(ctx, d, request{Verb: verbAcknowledge, Consumer: name, Acks: acks})
-	if errors.Is(err, errEarlierRelease) { // such a leader has restored no pending messages
+	if errors.Is(err, rpc.ErrNoResponder) { // an earlier release has restored no pending messages
 		return 0, nil
 	}
 	return response.State.Last, err
@@ -122,7 +123,7 @@ func (d Driver) Acknowledge(ctx context.Context, name string, acks []group.Ack) 
 // consumer's leader runs a release before 0.4.0.
 func (d Driver) Limit(ctx context.Context, name string, through geo.Offset) error {
 	_, err := atLeader(ctx, d, request{Verb: verbLimit, Consumer: name, Through: through})
-	if errors.Is(err, errEarlierRelease) {
+	if errors.Is(err, rpc.ErrNoResponder) {
 		return nil
 	}
 	return err
