@@ -24,7 +24,12 @@ var advisoryPrefixes = []string{
 const maxQueuedAdvisories = 4096
 
 // advisoryRelay repeats advisories. Every broker of a cluster receives each of them, and one repeats it.
-type advisoryRelay struct{ *Server }
+type advisoryRelay struct {
+	broker   Broker
+	catalog  Catalog
+	peers    *peers
+	sessions *sessionTable
+}
 
 type advisory struct {
 	prefix, part, consumer string
@@ -32,7 +37,7 @@ type advisory struct {
 }
 
 // start repeats advisories until the connection is closed.
-func (s advisoryRelay) start(conn *wire.Conn) error {
+func (s *advisoryRelay) start(conn *wire.Conn) error {
 	queue := make(chan advisory, maxQueuedAdvisories)
 	for _, prefix := range advisoryPrefixes {
 		_, err := conn.Subscribe(prefix+".*.*", func(m *wire.Msg) {
@@ -61,21 +66,21 @@ func (s advisoryRelay) start(conn *wire.Conn) error {
 
 // repeat publishes an advisory for each stream that has its consumer, in the logs' account and in that of each team
 // that uses the consumer.
-func (s advisoryRelay) repeat(a advisory) {
+func (s *advisoryRelay) repeat(a advisory) {
 	part, err := geo.ParseCommitLog(a.part)
 	if err != nil {
 		return // it is about a client's stream, or already repeated
 	}
-	sender, err := s.cfg.Broker.Sender()
+	sender, err := s.broker.Sender()
 	if err != nil {
 		return
 	}
-	for _, stream := range s.cfg.Catalog.Streams() {
+	for _, stream := range s.catalog.Streams() {
 		stored := s.consumerOf(&stream, part, a.consumer)
 		if stored == "" {
 			continue
 		}
-		for _, c := range append(s.cfg.Broker.Teams(), Caller{}) {
+		for _, c := range append(s.broker.Teams(), Caller{}) {
 			name, visible := c.visible(stored)
 			if visible && c.reads(stream.Log) {
 				sender.Send(c.Inbox+a.prefix+"."+stream.Name+"."+name, "", "", nil, a.body)
@@ -86,16 +91,16 @@ func (s advisoryRelay) repeat(a advisory) {
 
 // consumerOf returns the stored name under which a stream shows a backing consumer on a part. It returns "" if the
 // stream does not, or if another broker repeats that consumer's advisories.
-func (s advisoryRelay) consumerOf(stream *Stream, part geo.CommitLog, backing string) string {
+func (s *advisoryRelay) consumerOf(stream *Stream, part geo.CommitLog, backing string) string {
 	source, _ := part.Log.CutDeadLetter() // a group consumes its retries from the dead-letter log
 	if part.Log != stream.Log && source != stream.Log {
 		return ""
 	}
-	if one := s.session(stream, backing); one != nil && one.ephemeral != nil && part.Log == stream.Log {
+	if one := s.sessions.get(stream, backing); one != nil && one.ephemeral != nil && part.Log == stream.Log {
 		return backing
 	}
-	if !s.groups.isLeader() {
+	if !s.peers.isLeader() {
 		return ""
 	}
-	return consumerName(stream, s.cfg.Catalog.Group(backing))
+	return consumerName(stream, s.catalog.Group(backing))
 }

@@ -44,7 +44,7 @@ func (s *Server) handler(verb string) func(context.Context, *apiRequest) (any, e
 	case "STREAM.CREATE", "STREAM.UPDATE":
 		return s.streams.declareStream
 	case "STREAM.MSG.GET":
-		return getAPI{s}.getMessage
+		return s.streams.getMessage
 	case "CONSUMER.CREATE", "CONSUMER.DURABLE.CREATE":
 		return s.consumers.createConsumer
 	case "CONSUMER.INFO":
@@ -86,7 +86,7 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 		if s.handler(r.Verb) == nil {
 			continue
 		}
-		r.Stream, ok = s.stream(tokens[n])
+		r.Stream, ok = s.names.stream(tokens[n])
 		if n+1 < len(tokens) {
 			r.Consumer = tokens[n+1]
 			r.Filter = strings.Join(tokens[n+2:], ".")
@@ -97,12 +97,12 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	if shadowed, err := s.shadowed(ctx, c.Account, r.Stream.Name); shadowed || err != nil {
+	if shadowed, err := s.names.shadowed(ctx, c.Account, r.Stream.Name); shadowed || err != nil {
 		return encode(r, nil, err), !shadowed
 	}
 	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Standalone {
 		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
-		if response, err := s.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, rpc.ErrNoResponder) {
+		if response, err := s.peers.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, rpc.ErrNoResponder) {
 			return encode(r, response, err), true
 		}
 	}
@@ -147,26 +147,13 @@ func (r *apiRequest) decode(into any) error {
 	}
 }
 
-// maxForwards allows a request to go to the client's broker, and from there to the leader or to a consumer's owner.
-const maxForwards = 2
-
-// forward passes a request to the broker with that id and returns its response.
-func (s *Server) forward(ctx context.Context, broker string, r *apiRequest) (json.RawMessage, error) {
-	forwarded := *r
-	forwarded.Forwarded++
-	if forwarded.Forwarded > maxForwards {
-		return nil, errors.New("the region's brokers are changing roles")
-	}
-	return rpc.Call[[]byte](ctx, s.cfg.API.Conn, peerPrefix+broker+".api", forwarded, requestTimeout)
-}
-
 // servePeers starts to serve the requests that other brokers forward, until ctx is cancelled and conn is closed.
 func (s *Server) servePeers(ctx context.Context, conn *wire.Conn) error {
 	if s.cfg.API.Standalone {
 		return nil
 	}
 	const unlimited = math.MaxInt32 // a client would not repeat a dropped request
-	requests := rpc.Serve(ctx, s.cfg.API.Conn, peerPrefix+s.id+".api", unlimited, func(m *nats.Msg, r apiRequest) {
+	requests := rpc.Serve(ctx, s.cfg.API.Conn, peerPrefix+s.peers.id+".api", unlimited, func(m *nats.Msg, r apiRequest) {
 		if s.handler(r.Verb) == nil {
 			return
 		}
@@ -174,21 +161,6 @@ func (s *Server) servePeers(ctx context.Context, conn *wire.Conn) error {
 		defer cancel()
 		rpc.Reply(m, s.execute(ctx, &r))
 	})
-	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
-		tokens := strings.Split(string(m.Subject), ".")
-		stream, _ := s.stream(tokens[len(tokens)-2])
-		if s.CheckInbox(string(m.Reply)) != nil {
-			return
-		}
-		if one := s.session(&stream, tokens[len(tokens)-1]); one != nil && one.ephemeral != nil && one.pull(string(m.Reply), m.Body) {
-			return
-		}
-		_ = conn.Publish(string(m.Reply), "", statusHeader(statusNoResponders), nil) // the client times out
-	})
+	_, pulls := conn.Subscribe(pullSubject(s.peers.id, "*", "*"), func(m *wire.Msg) { s.relay.pullForwarded(conn, m) })
 	return errors.Join(requests, pulls)
-}
-
-// pullSubject returns the subject on which a broker receives forwarded pull requests.
-func pullSubject(broker, stream, consumer string) string {
-	return peerPrefix + broker + ".next." + stream + "." + consumer
 }

@@ -43,16 +43,16 @@ func (e *ephemeral) needsBookmark() bool {
 }
 
 // saveBookmark stores or renews a bookmark. After a failure, the consumer still resumes at this broker.
-func (s ephemerals) saveBookmark(ctx context.Context, stream *Stream, e *ephemeral) error {
+func (s *ephemerals) saveBookmark(ctx context.Context, stream *Stream, e *ephemeral) error {
 	value, _ := json.Marshal(bookmark{Scope: e.cursor.family.scope, Start: e.start.current()}) // plain data
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	parts, err := s.parts(stream)
+	parts, err := s.reader.parts(stream)
 	if err != nil {
 		return err
 	}
 	part, name := parts[0].Stream(), bookmarkName(e.cursor)
-	info, err := s.cfg.API.Current(ctx, part)
+	info, err := s.api.Current(ctx, part)
 	if err != nil {
 		return err
 	}
@@ -60,20 +60,20 @@ func (s ephemerals) saveBookmark(ctx context.Context, stream *Stream, e *ephemer
 		Name: name, Description: "start of an ordered consumer of " + stream.Name, Metadata: map[string]string{metaStart: string(value)},
 		DeliverPolicy: server.DeliverNew, FilterSubject: bookmarkFilter, InactiveThreshold: bookmarkThreshold, Replicas: info.Config.Replicas,
 	}}
-	err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part+"."+name, request, nil)
+	err = s.api.Call(ctx, "CONSUMER.CREATE."+part+"."+name, request, nil)
 	if err != nil {
 		return err
 	}
 	// Only a pull request counts as activity.
-	_, err = s.cfg.API.Conn.RequestWithContext(ctx, jsapi.Prefix+jsapi.NextEndpoint+part+"."+name, []byte(`{"batch":1,"no_wait":true}`))
+	_, err = s.api.Conn.RequestWithContext(ctx, jsapi.Prefix+jsapi.NextEndpoint+part+"."+name, []byte(`{"batch":1,"no_wait":true}`))
 	return err
 }
 
 // loadBookmark returns the start that a consumer's predecessors have stored, or nil.
-func (s ephemerals) loadBookmark(ctx context.Context, part geo.CommitLog, c *cursor) *start {
+func (s *ephemerals) loadBookmark(ctx context.Context, part geo.CommitLog, c *cursor) *start {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout/2)
 	defer cancel()
-	info, err := s.backingInfo(ctx, part.Stream(), bookmarkName(c))
+	info, err := s.reader.backingInfo(ctx, part.Stream(), bookmarkName(c))
 	if err != nil {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -19,85 +19,36 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/rpc"
 )
 
 // consumerAPI serves the requests about consumers.
-type consumerAPI struct{ *Server }
-
-// target is what a consumer name refers to. At most one field is set; none if there is no such consumer.
-type target struct {
-	group *group.Definition
-	// local is the session of an ephemeral consumer at this broker, and owner the id of the broker that has it otherwise.
-	local *session
-	owner string
-	// native is a consumer that a client created on this region's own part.
-	native *server.ConsumerInfo
-}
-
-// groupLookupTimeout bounds the check that no native consumer takes precedence over a group.
-const groupLookupTimeout = 500 * time.Millisecond
-
-// resolve finds the consumer with that stored name.
-func (s consumerAPI) resolve(ctx context.Context, stream *Stream, name string) (target, error) {
-	if one := s.session(stream, name); one != nil && one.ephemeral != nil {
-		return target{local: one}, nil
-	}
-	parts, err := s.parts(stream)
-	if err != nil {
-		return target{}, err
-	}
-	g := s.groups.groupOf(stream, name)
-	if g != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, groupLookupTimeout)
-		defer cancel()
-	}
-	info, err := s.backingInfo(ctx, parts[0].Stream(), name)
-	switch {
-	case err != nil && g != nil:
-		return target{group: g}, nil
-	case isAbsent(err):
-		err = s.groups.checkEphemeralGroupRead(ctx, stream, parts[0], name)
-		return target{group: s.groups.groupOf(stream, name)}, err
-	case err != nil:
-		return target{}, err
-	}
-	switch owner := info.Config.Metadata[metaOwner]; {
-	case owner != "" && owner != s.id && info.Config.Metadata[metaStream] == stream.namespace():
-		return target{owner: owner}, nil
-	case owner == "" && !consumers.OfGroup(info.Config) && !stream.Partial:
-		return target{native: info}, nil
-	case g == nil && consumers.OfGroup(info.Config) && !s.groups.isKnown(name):
-		return target{}, fmt.Errorf("this broker has not read the definition of group %s yet", name)
-	}
-	return target{group: s.groups.groupOf(stream, name)}, nil
+type consumerAPI struct {
+	api        *jsapi.Client
+	catalog    Catalog
+	log        *slog.Logger
+	ephemerals *ephemerals
+	groups     *durables
+	locks      *jsapi.Locks // by stored consumer name
+	names      *streamNames
+	peers      *peers
+	reader     *partReader
+	resolver   *resolver
 }
 
 // resolveFor is like resolve for the consumer that a request names. It checks that a team may use the group.
-func (s consumerAPI) resolveFor(ctx context.Context, r *apiRequest) (target, error) {
-	t, err := s.resolve(ctx, &r.Stream, r.Caller.stored(r.Consumer))
+func (s *consumerAPI) resolveFor(ctx context.Context, r *apiRequest) (target, error) {
+	t, err := s.resolver.resolve(ctx, &r.Stream, r.Caller.stored(r.Consumer))
 	if t.group != nil && !t.group.Ephemeral() && r.Caller.stored(t.group.Name) != t.group.Name {
 		return target{}, r.Caller.checkChange(t.group.Name)
 	}
 	return t, err
 }
 
-// toOwner forwards a request to the broker that has an ephemeral consumer. The consumer ends with that broker.
-func (s consumerAPI) toOwner(ctx context.Context, owner string, r *apiRequest) (any, error) {
-	response, err := s.forward(ctx, owner, r)
-	if errors.Is(err, rpc.ErrNoResponder) {
-		return nil, server.NewJSConsumerNotFoundError()
-	}
-	return response, err
-}
-
 // orderedName matches the names that clients generate for ordered consumers: a NUID and a serial number.
 var orderedName = regexp.MustCompile(`^[0-9A-Za-z]{22}_\d+$`)
 
-func (s consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	t, err := s.resolveFor(ctx, r)
 	if err != nil && orderedName.MatchString(r.Consumer) && isUnavailable(err) {
 		// Its backing consumer is probably on a failed broker. Recreating an ordered consumer is always safe, and nats.js
@@ -108,14 +59,14 @@ func (s consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error
 		return nil, err
 	}
 	if t.owner != "" {
-		return s.toOwner(ctx, t.owner, r)
+		return s.peers.toOwner(ctx, t.owner, r)
 	}
 	info, err := s.consumerInfo(ctx, r, t)
 	return server.JSApiConsumerInfoResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerInfoResponseType}, ConsumerInfo: info}, err
 }
 
 // consumerInfo returns the info of a consumer as the caller sees it.
-func (s consumerAPI) consumerInfo(ctx context.Context, r *apiRequest, t target) (info *server.ConsumerInfo, err error) {
+func (s *consumerAPI) consumerInfo(ctx context.Context, r *apiRequest, t target) (info *server.ConsumerInfo, err error) {
 	switch {
 	case t.group != nil:
 		info = s.groups.groupInfo(ctx, &r.Stream, t.group, r.Caller.stored(r.Consumer))
@@ -141,7 +92,7 @@ func (s consumerAPI) consumerInfo(ctx context.Context, r *apiRequest, t target) 
 	return info, nil
 }
 
-func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.CreateConsumerRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -166,11 +117,11 @@ func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, er
 	switch {
 	case err != nil:
 	case t.owner != "":
-		return s.toOwner(ctx, t.owner, r)
+		return s.peers.toOwner(ctx, t.owner, r)
 	case t.native != nil:
 		var response server.JSApiConsumerCreateResponse
 		request.Stream = t.native.Stream
-		err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+request.Stream+"."+cfg.Name, request, &response)
+		err = s.api.Call(ctx, "CONSUMER.CREATE."+request.Stream+"."+cfg.Name, request, &response)
 		t.native = response.ConsumerInfo
 	case t == target{} && request.Action == server.ActionUpdate:
 		err = cmp.Or(consumers.Normalize(cfg, request.Pedantic), server.NewJSConsumerDoesNotExistError())
@@ -202,7 +153,7 @@ func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, er
 }
 
 // putConsumer creates or updates a group or a local consumer. t is the existing one, if any.
-func (s consumerAPI) putConsumer(ctx context.Context, r *apiRequest, t target, request *server.CreateConsumerRequest) (target, error) {
+func (s *consumerAPI) putConsumer(ctx context.Context, r *apiRequest, t target, request *server.CreateConsumerRequest) (target, error) {
 	isDurable := t.group != nil && !t.group.Ephemeral()
 	switch {
 	case t.local != nil:
@@ -211,7 +162,7 @@ func (s consumerAPI) putConsumer(ctx context.Context, r *apiRequest, t target, r
 		if !errors.Is(err, errLocalOnly) {
 			return target{group: g}, err
 		}
-		s.cfg.Log.Info("creating a local consumer", "stream", r.Stream.Name, "consumer", request.Config.Name, "reason", err)
+		s.log.Info("creating a local consumer", "stream", r.Stream.Name, "consumer", request.Config.Name, "reason", err)
 	case t.group != nil || request.Config.Durable != "":
 		g, err := s.groups.putGroup(ctx, r, t.group, request)
 		return target{group: g}, err
@@ -246,7 +197,7 @@ func adaptPager(cfg *server.ConsumerConfig) {
 }
 
 // prepare checks the names and the deliver subject of a consumer, and translates them to the logs' account.
-func (s consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
+func (s *consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 	if cmp.Or(cfg.Durable, r.Consumer) != r.Consumer || cmp.Or(cfg.Name, r.Consumer) != r.Consumer {
 		return server.NewJSConsumerCreateDurableAndNameMismatchError()
 	}
@@ -267,10 +218,10 @@ func (s consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 		return server.NewJSConsumerDeliverToWildcardsError()
 	}
 	cfg.DeliverSubject = r.Caller.Inbox + cfg.DeliverSubject
-	return s.CheckInbox(cfg.DeliverSubject)
+	return s.names.checkInbox(cfg.DeliverSubject)
 }
 
-func (s consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	unlock := sync.OnceFunc(s.locks.Lock(r.Caller.stored(r.Consumer)))
 	defer unlock()
 	t, err := s.resolveFor(ctx, r)
@@ -280,15 +231,15 @@ func (s consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, er
 	switch {
 	case err != nil:
 	case t.owner != "":
-		return s.toOwner(ctx, t.owner, r)
+		return s.peers.toOwner(ctx, t.owner, r)
 	case t.native != nil:
-		err = s.cfg.API.Call(ctx, "CONSUMER.DELETE."+t.native.Stream+"."+t.native.Name, nil, nil)
+		err = s.api.Call(ctx, "CONSUMER.DELETE."+t.native.Stream+"."+t.native.Name, nil, nil)
 	case t.local != nil:
 		s.ephemerals.deleteBacking(ctx, t.local.name, t.local.close(statusConsumerDeleted))
 	case t.group != nil:
 		if err = s.groups.deleteGroup(ctx, r, t.group); err == errNotLeader {
 			unlock()
-			return s.groups.toLeader(ctx, r)
+			return s.peers.toLeader(ctx, r)
 		}
 	default:
 		err = server.NewJSConsumerNotFoundError()
@@ -300,7 +251,7 @@ func (s consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, er
 const listPage = 64
 
 // listConsumers serves CONSUMER.NAMES and CONSUMER.LIST.
-func (s consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumersRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -318,7 +269,8 @@ func (s consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, err
 	infos := make([]server.JSApiConsumerInfoResponse, len(names))
 	parallel(len(names), func(i int) error {
 		infoRequest := &apiRequest{Caller: r.Caller, Verb: "CONSUMER.INFO", Stream: r.Stream, Consumer: names[i]}
-		return json.Unmarshal(s.execute(ctx, infoRequest), &infos[i])
+		response, err := s.getConsumer(ctx, infoRequest)
+		return json.Unmarshal(encode(infoRequest, response, err), &infos[i])
 	})
 	list := server.JSApiConsumerListResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerListResponseType}, ApiPaged: page, Consumers: []*server.ConsumerInfo{}}
 	for i, info := range infos {
@@ -336,15 +288,15 @@ func (s consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, err
 
 // consumerNames returns the sorted names of the consumers that the caller sees: groups, ephemeral consumers of the
 // stream, and durable consumers on this region's own part.
-func (s consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]string, error) {
-	parts, err := s.parts(&r.Stream)
+func (s *consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]string, error) {
+	parts, err := s.reader.parts(&r.Stream)
 	if err != nil {
 		return nil, err
 	}
-	stored := s.groups.groupsOf(&r.Stream)
+	stored := groupsOf(s.catalog, &r.Stream)
 	for offset, total := 0, 1; offset < total; {
 		var page server.JSApiConsumerListResponse
-		if err := s.cfg.API.Call(ctx, "CONSUMER.LIST."+parts[0].Stream(), server.ApiPagedRequest{Offset: offset}, &page); err != nil {
+		if err := s.api.Call(ctx, "CONSUMER.LIST."+parts[0].Stream(), server.ApiPagedRequest{Offset: offset}, &page); err != nil {
 			return nil, err
 		}
 		for _, info := range page.Consumers {
@@ -371,45 +323,4 @@ func (s consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]string
 
 func isNativeDurable(cfg *server.ConsumerConfig, part geo.CommitLog) bool {
 	return cfg.Durable != "" && !consumers.OfGroup(cfg) && part.Queue == geo.SoleQueue
-}
-
-// refreshDurable finds out what a session's name refers to. After an error its requests keep waiting, and tick retries.
-func (s consumerAPI) refreshDurable(ctx context.Context, one *session) {
-	var t target
-	shadowed, err := s.shadowed(ctx, datadir.AppAccount, one.stream.Name)
-	if err == nil {
-		t, err = s.resolve(ctx, &one.stream, one.name)
-	}
-	one.mu.Lock()
-	defer one.mu.Unlock()
-	if err != nil {
-		one.suspect = true
-		return
-	}
-	if one.closed {
-		return
-	}
-	wasResolved := one.resolved
-	one.resolved, one.forward = true, nil
-	switch {
-	case shadowed:
-		one.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
-	case t.group != nil:
-		one.setGroup(t.group)
-	case t.owner != "" && one.sender.HasInterest(pullSubject(t.owner, one.stream.Name, one.name)):
-		one.forward = one.forwardTo(pullSubject(t.owner, one.stream.Name, one.name))
-	case t.native != nil && canRelay(t.native.Config):
-		part, _ := geo.ParseCommitLog(t.native.Stream)
-		one.setParts([]geo.CommitLog{part}, one.name)
-	case t.native != nil:
-		one.forward = one.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + one.name)
-	case wasResolved && len(one.sources) > 0:
-		one.closeLocked(statusConsumerDeleted)
-	default:
-		one.closeLocked(statusNoResponders)
-	}
-	for _, r := range slices.Clone(one.waiting) {
-		one.admit(r)
-	}
-	one.advance()
 }

@@ -215,7 +215,7 @@ func (p *planner) plan(ctx context.Context) (sequence.Plan, error) {
 			continue
 		}
 		if isBlocked {
-			p.session.srv.ephemerals.addMissing(ctx, p.session, part)
+			e.manager.addMissing(ctx, p.session, part)
 		}
 		after := max(p.request.Position[part], e.start.floor(part).Offset)
 		through, found, err := order.skipUnwanted(ctx, c, e.topics, after, p.blocked)
@@ -256,6 +256,7 @@ func (p *planner) fail(started time.Time, err error) {
 	if time.Since(c.failingSince) < orderTimeout || s.closed {
 		return
 	}
-	s.srv.cfg.Log.Warn("deleting a consumer without acknowledgements, because its messages cannot be numbered", "log", s.stream.Log, "consumer", s.name, "error", err)
+	s.ephemeral.manager.log.Warn("deleting a consumer without acknowledgements, because its messages cannot be numbered",
+		"log", s.stream.Log, "consumer", s.name, "error", err)
 	s.abort()
 }

@@ -51,25 +51,25 @@ func (d *declaration) applyTo(cfg *server.StreamConfig) {
 }
 
 // declareStream serves a create or an update. It succeeds if the log behaves as requested, and does not change the log.
-func (s streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, error) {
+func (s *streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, error) {
 	var want server.StreamConfigRequest
 	if err := r.decode(&want); err != nil {
 		return nil, err
 	}
-	if found := r.Stream.differences(&want.StreamConfig, s.cfg.MaxPayload); len(found) > 0 {
+	if found := r.Stream.differences(&want.StreamConfig, s.maxPayload); len(found) > 0 {
 		return nil, refused("%s is a geomq log and differs from the request: %s; change the request, or, for subjects and limits, the log in the nodes' configuration",
 			r.Stream.Name, strings.Join(found, "; "))
 	}
 	declared, _ := json.Marshal(declarationOf(&want.StreamConfig)) // it was decoded from JSON
 	if s.mustRecord(r, declared) {
-		if !s.groups.mayChangeGroups(r) {
-			return s.groups.toLeader(ctx, r)
+		if !s.peers.mayChangeGroups(r) {
+			return s.peers.toLeader(ctx, r)
 		}
-		if err := s.cfg.Catalog.Declare(ctx, r.Stream.Name, declared); err != nil {
+		if err := s.catalog.Declare(ctx, r.Stream.Name, declared); err != nil {
 			return nil, err
 		}
 	}
-	info, err := s.streamInfo(ctx, &r.Stream, false, s.cfg.API.Current)
+	info, err := s.streamInfo(ctx, &r.Stream, false, s.api.Current)
 	response := server.JSApiStreamCreateResponse{StreamInfo: info}
 	response.Type = server.JSApiStreamCreateResponseType
 	if r.Verb == "STREAM.UPDATE" {
@@ -80,11 +80,11 @@ func (s streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, error
 
 // mustRecord reports whether a declaration replaces the stream's current one. Consumers also declare their stream when
 // they start. That succeeds without a record if they may only read the log, or are connected to a slave.
-func (s streamAPI) mustRecord(r *apiRequest, declared []byte) bool {
-	if !r.Caller.Team.PublishesTo(r.Stream.Topics) || s.cfg.Catalog.Leader() == "" {
+func (s *streamAPI) mustRecord(r *apiRequest, declared []byte) bool {
+	if !r.Caller.Team.PublishesTo(r.Stream.Topics) || s.catalog.Leader() == "" {
 		return false
 	}
-	return !bytes.Equal(declared, s.cfg.Catalog.Declaration(r.Stream.Name))
+	return !bytes.Equal(declared, s.catalog.Declaration(r.Stream.Name))
 }
 
 // differences lists the requested settings that the log does not have. Unset limits are accepted. So are storage type,

@@ -112,7 +112,7 @@ func (s *session) deliver(src *source, m *message) bool {
 
 // transmit sends a message of the given size to a client, or adds it to the client's pack.
 func (s *session) transmit(r *request, src *source, m *message, reply []byte, size int) {
-	limit := min(maxPackBytes, int(s.srv.cfg.MaxPayload)/2) // the lengths in a pack take less than the other half
+	limit := min(maxPackBytes, int(s.relay.maxPayload)/2) // the lengths in a pack take less than the other half
 	packs := r.acceptsPacks && size <= limit && s.mayPack()
 	if r.pack != nil && (!packs || len(r.pack.data)+size > limit) {
 		s.sendPack(r)
@@ -161,7 +161,7 @@ func (s *session) sendPack(r *request) {
 		return
 	}
 	if s.sender.HasInterest(r.inbox) {
-		s.sender.Send(r.inbox, "", group.PackReply(s.srv.id), nil, r.pack.data)
+		s.sender.Send(r.inbox, "", group.PackReply(s.relay.peers.id), nil, r.pack.data)
 	} else {
 		s.buffered += r.pack.requeue()
 	}
@@ -258,7 +258,7 @@ func (s *session) returnSurplus(src *source, deadline time.Time) {
 	src.queue = nil
 	src.returning++
 	go func() {
-		(returner{s.srv}).returnDeliveries(b)
+		s.relay.returner.returnDeliveries(b)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		src.returning--
@@ -272,7 +272,7 @@ func (s *session) returnSurplus(src *source, deadline time.Time) {
 func (s *session) nextRequest(src *source) *request {
 	first := s.waiting[0]
 	if first.to.Receiver == nil {
-		first.to = s.srv.cfg.Memory.Destination(first.inbox)
+		first.to = s.relay.memory.Destination(first.inbox)
 	}
 	owner := src.reserved.request
 	if first == owner || !first.to.Constrained() {

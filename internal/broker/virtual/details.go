@@ -15,17 +15,17 @@ const maxConcurrentInfos = 16
 // details returns the virtual streams as the monitoring page /jsz lists them, optionally with their durable consumers
 // and with configurations. Each broker reports the counts of the whole region, and names itself as the leader: monitors
 // of a cluster trust only a leader's counts.
-func (s streamAPI) details(ctx context.Context, consumers, config bool) ([]server.StreamDetail, error) {
+func (s *streamAPI) details(ctx context.Context, consumers, config bool) ([]server.StreamDetail, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	streams, err := s.streamsOf(ctx, &Caller{Account: datadir.AppAccount})
+	streams, err := s.names.streamsOf(ctx, &Caller{Account: datadir.AppAccount})
 	if err != nil {
 		return nil, err
 	}
-	leader := &server.ClusterInfo{Leader: s.cfg.Name}
+	leader := &server.ClusterInfo{Leader: s.peers.name}
 	var details []server.StreamDetail
 	for _, stream := range streams {
-		info, err := s.streams.streamInfo(ctx, &stream, true, s.cfg.API.Current)
+		info, err := s.streamInfo(ctx, &stream, true, s.api.Current)
 		if err != nil {
 			return nil, err
 		}
@@ -48,12 +48,12 @@ func (s streamAPI) details(ctx context.Context, consumers, config bool) ([]serve
 }
 
 // durableInfos returns the infos of a stream's groups.
-func (s streamAPI) durableInfos(ctx context.Context, stream Stream) (all []*server.ConsumerInfo) {
-	for names := range slices.Chunk(s.groups.groupsOf(&stream), maxConcurrentInfos) {
+func (s *streamAPI) durableInfos(ctx context.Context, stream Stream) (all []*server.ConsumerInfo) {
+	for names := range slices.Chunk(groupsOf(s.catalog, &stream), maxConcurrentInfos) {
 		infos := make([]*server.ConsumerInfo, len(names))
 		parallel(len(names), func(i int) (err error) {
 			r := &apiRequest{Stream: stream, Consumer: names[i]}
-			infos[i], err = s.consumers.consumerInfo(ctx, r, target{group: s.groups.groupOf(&stream, names[i])})
+			infos[i], err = s.consumers.consumerInfo(ctx, r, target{group: groupOf(s.catalog, &stream, names[i])})
 			return err // the group has just been deleted
 		})
 		all = append(all, slices.DeleteFunc(infos, func(info *server.ConsumerInfo) bool { return info == nil })...)

@@ -6,6 +6,17 @@
 //	response, ok := s.Answer(caller, endpoint, body)   // serves an API request
 //	s.Fetch(group, inbox, body)                        // serves a filtered fetch
 //
+// # Components
+//
+// [New] builds the Server from these types. Each receives only types that precede it in the list:
+//
+//   - streamNames knows the names of the streams, peers forwards requests to other brokers, sessionTable holds the open
+//     sessions, and partReader queries the parts.
+//   - resolver finds the consumer that has a name, and returner takes deliveries back.
+//   - relay opens sessions, and passes pull requests and fetches to them.
+//   - durables and ephemerals create, change and delete consumers.
+//   - consumerAPI, streamAPI and directGets serve the JetStream API.
+//
 // # Stream infos
 //
 // The info of a virtual stream has no cluster section, and its num_subjects is a lower bound. The metadata key
@@ -144,5 +155,6 @@
 // # Concurrency and failure
 //
 // All methods are safe for concurrent use. A session is guarded by its own mutex, which is never held while waiting
-// for a reply. Sessions end with the broker's server; unacknowledged messages are then redelivered after the ack wait.
+// for a reply. Locks are acquired in this order: a consumer's name, its session, and then the session table.
+// Sessions end with the broker's server; unacknowledged messages are then redelivered after the ack wait.
 package virtual

@@ -15,36 +15,20 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/rpc"
 )
 
 // durables maps consumers to consumer groups: the durable ones, and those of shared.go.
-type durables struct{ *Server }
-
-// errNotLeader means that another broker of the cluster has to make the change. If several did, the same revision
-// of a group could get different contents.
-var errNotLeader = errors.New("not the leader")
-
-func (s durables) isLeader() bool { return s.cfg.Catalog.Leader() == s.cfg.Name }
-
-func (s durables) mayChangeGroups(r *apiRequest) bool {
-	return s.cfg.API.Standalone || r.ToLeader || s.isLeader()
-}
-
-// toLeader forwards a request to the leader, and waits for an election if necessary.
-func (s durables) toLeader(ctx context.Context, r *apiRequest) (any, error) {
-	for r.ToLeader = true; ; {
-		if leader := s.cfg.Catalog.Leader(); leader != "" {
-			if response, err := s.forward(ctx, brokerID(leader), r); !errors.Is(err, rpc.ErrNoResponder) {
-				return response, err
-			}
-		}
-		if !sys.Sleep(ctx, retryInterval) {
-			return nil, errors.New("the region's brokers have no leader, or it runs an older version")
-		}
-	}
+type durables struct {
+	api       *jsapi.Client
+	broker    Broker
+	catalog   Catalog
+	consumers *consumers.Manager
+	locks     *jsapi.Locks // by stored consumer name
+	peers     *peers
+	reader    *partReader
+	sessions  *sessionTable
+	wake      sys.Signal // requests maintenance now
 }
 
 // groupNames returns the names that the group of a durable consumer can have. The names of groups are unique in a
@@ -70,21 +54,21 @@ func consumerName(stream *Stream, g *group.Definition) string {
 
 // groupOf returns the group behind a consumer, or nil. If two regions have created a durable and an ephemeral consumer of
 // one name at once, the durable one takes precedence.
-func (s durables) groupOf(stream *Stream, consumer string) *group.Definition {
+func groupOf(catalog Catalog, stream *Stream, consumer string) *group.Definition {
 	for _, name := range groupNames(stream, consumer) {
-		if g := s.cfg.Catalog.Group(name); consumerName(stream, g) == consumer {
+		if g := catalog.Group(name); consumerName(stream, g) == consumer {
 			return g
 		}
 	}
-	if g := s.cfg.Catalog.Group(group.EphemeralName(stream.namespace(), consumer)); consumerName(stream, g) == consumer {
+	if g := catalog.Group(group.EphemeralName(stream.namespace(), consumer)); consumerName(stream, g) == consumer {
 		return g
 	}
 	return nil
 }
 
 // groupsOf returns the consumer names of a stream's groups.
-func (s durables) groupsOf(stream *Stream) (names []string) {
-	for _, g := range s.cfg.Catalog.Groups() {
+func groupsOf(catalog Catalog, stream *Stream) (names []string) {
+	for _, g := range catalog.Groups() {
 		if name := consumerName(stream, g); name != "" {
 			names = append(names, name)
 		}
@@ -93,9 +77,9 @@ func (s durables) groupsOf(stream *Stream) (names []string) {
 	return slices.Compact(names)
 }
 
-// isKnown reports whether this broker knows a group of that name, even a deleted one.
-func (s durables) isKnown(name string) bool {
-	return slices.ContainsFunc(s.cfg.Catalog.Groups(), func(g *group.Definition) bool { return g.Name == name })
+// isKnownGroup reports whether this broker knows a group of that name, even a deleted one.
+func isKnownGroup(catalog Catalog, name string) bool {
+	return slices.ContainsFunc(catalog.Groups(), func(g *group.Definition) bool { return g.Name == name })
 }
 
 // clientConfig returns the configuration that an application has requested.
@@ -134,7 +118,9 @@ func configOf(stream *Stream, g *group.Definition) server.ConsumerConfig {
 }
 
 // putGroup creates or updates the group behind a consumer. existing may be nil.
-func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.Definition, request *server.CreateConsumerRequest) (*group.Definition, error) {
+func (s *durables) putGroup(
+	ctx context.Context, r *apiRequest, existing *group.Definition, request *server.CreateConsumerRequest,
+) (*group.Definition, error) {
 	cfg := &request.Config
 	topics, err := normalize(&r.Stream, cfg, request.Pedantic)
 	if err != nil {
@@ -174,7 +160,7 @@ func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.D
 	if !g.Ephemeral() && r.Caller.stored(r.Consumer) != r.Consumer {
 		return nil, r.Caller.checkChange(r.Consumer)
 	}
-	if !s.mayChangeGroups(r) {
+	if !s.peers.mayChangeGroups(r) {
 		return nil, errNotLeader
 	}
 	var start geo.Moment
@@ -184,7 +170,7 @@ func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.D
 			return nil, err
 		}
 	}
-	err = s.cfg.Catalog.PutGroup(ctx, existing, g, start)
+	err = s.catalog.PutGroup(ctx, existing, g, start)
 	if err != nil && existing == nil && g.Ephemeral() && !isUnavailable(err) {
 		return nil, localOnly(err) // a group cannot have these settings
 	}
@@ -198,14 +184,28 @@ func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.D
 	return g, nil
 }
 
+// wakeOnSubscribe starts delivery to a push consumer without waiting for the next tick. Many clients subscribe right
+// after they have created the consumer.
+func (s *durables) wakeOnSubscribe(subject, queue string) {
+	ctx, cancel := context.WithTimeout(context.Background(), tickInterval)
+	defer cancel()
+	for sys.Sleep(ctx, applyInterval) {
+		sender, err := s.broker.Sender()
+		if err == nil && sender.Bound(subject, queue) {
+			s.wake.Notify()
+			return
+		}
+	}
+}
+
 // applyTimeout limits the wait for a group's consumers after a change, and applyInterval separates their checks.
 const applyTimeout, applyInterval = time.Second, 10 * time.Millisecond
 
 // awaitApplied waits briefly until a change of a group is in effect at this broker, so that a pull that does not wait
 // finds the right messages. old is nil for a new group.
-func (s durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group.Definition) {
+func (s *durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group.Definition) {
 	s.wake.Notify()
-	if one := s.session(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
+	if one := s.sessions.get(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
 		one.tick()
 	}
 	wasReset := old != nil && !maps.Equal(old.Starts, g.Starts)
@@ -217,7 +217,7 @@ func (s durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group
 	defer cancel()
 	now := time.Now()
 	wasStopped := old == nil || old.Paused(now) || wasReset
-	parts := s.cfg.Catalog.Parts(r.Stream.Log)
+	parts := s.catalog.Parts(r.Stream.Log)
 	for _, part := range parts {
 		starts := wasStopped && !g.Paused(now)
 		sys.Poll(ctx, applyInterval, func() bool { return s.isApplied(ctx, part, g, starts && s.canDeliver(ctx, g, part)) })
@@ -229,8 +229,8 @@ func (s durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *group
 const startTimeout = 3 * time.Second
 
 // canDeliver reports whether a group's consumer on a part can start without waiting for another region.
-func (s durables) canDeliver(ctx context.Context, g *group.Definition, part geo.CommitLog) bool {
-	progress := s.cfg.Catalog.Progress(g, part.Log)
+func (s *durables) canDeliver(ctx context.Context, g *group.Definition, part geo.CommitLog) bool {
+	progress := s.catalog.Progress(g, part.Log)
 	at := slices.IndexFunc(progress, func(p Progress) bool { return p.Log == part })
 	if at < 0 || !progress[at].Assigned {
 		return false
@@ -241,31 +241,24 @@ func (s durables) canDeliver(ctx context.Context, g *group.Definition, part geo.
 	if startOn(g, part, "").Since != 0 { // the origin did not report the start
 		return false
 	}
-	info, err := s.cfg.API.Current(ctx, part.Stream())
+	info, err := s.api.Current(ctx, part.Stream())
 	return err == nil && geo.Offset(info.State.LastSeq) >= progress[at].Done.Floor()
 }
 
 // isApplied reports whether a group's consumer on a part has the group's settings, and delivers if it is to start. A
 // consumer that cannot be queried is not waited for.
-func (s durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.Definition, starts bool) bool {
-	info, err := s.backingInfo(ctx, part.Stream(), g.Name)
+func (s *durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.Definition, starts bool) bool {
+	info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
 	if err != nil {
 		return !starts || !jsapi.HasCode(err, jsapi.CodeConsumerNotFound)
 	}
-	if !info.Paused && s.isOutdated(info, g, part) {
+	if !info.Paused && s.reader.isOutdated(info, g, part) {
 		return false
 	}
-	if starts && (info.Paused || s.cfg.Broker.Holds(part.Stream(), g.Name)) {
+	if starts && (info.Paused || s.broker.Holds(part.Stream(), g.Name)) {
 		return false
 	}
 	return slices.Equal(jsapi.Filters(info.Config), g.Filter()) && info.Config.MaxAckPending == g.InFlight()
-}
-
-// isOutdated reports whether a consumer on a part still has its position from before a reset, or that of a deleted group
-// of the same name.
-func (s durables) isOutdated(info *server.ConsumerInfo, g *group.Definition, part geo.CommitLog) bool {
-	parts := s.cfg.Catalog.Parts(part.Log)
-	return len(parts) > 0 && driver.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
 }
 
 // minBackoff is the shortest redelivery delay of a group.
@@ -305,9 +298,9 @@ func newGroup(name string, stream *Stream, cfg *server.ConsumerConfig, topics ge
 }
 
 // nameGroup returns the name for a new group.
-func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
+func (s *durables) nameGroup(stream *Stream, consumer string) (string, error) {
 	live := 0
-	for _, g := range s.cfg.Catalog.Groups() {
+	for _, g := range s.catalog.Groups() {
 		if !g.Deleted && !g.Ephemeral() {
 			live++
 		}
@@ -319,7 +312,7 @@ func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
 	}
 	names := groupNames(stream, consumer)
 	for _, name := range names {
-		if s.cfg.Catalog.Group(name) == nil {
+		if s.catalog.Group(name) == nil {
 			return name, nil
 		}
 	}
@@ -327,10 +320,12 @@ func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
 }
 
 // compare reports whether a group already serves a request. It returns an error if the group cannot be updated to do so.
-func (s durables) compare(stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics) (unchanged bool, err error) {
+func (s *durables) compare(
+	stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics,
+) (unchanged bool, err error) {
 	old, cfg := configOf(stream, g), &request.Config
 	moved := old.DeliverSubject != "" && old.DeliverSubject != cfg.DeliverSubject
-	if sender, err := s.cfg.Broker.Sender(); moved && err == nil && sender.Bound(old.DeliverSubject, old.DeliverGroup) {
+	if sender, err := s.broker.Sender(); moved && err == nil && sender.Bound(old.DeliverSubject, old.DeliverGroup) {
 		return false, server.NewJSConsumerNameExistError()
 	}
 	if !g.Managed() {
@@ -359,20 +354,20 @@ func (s durables) compare(stream *Stream, g *group.Definition, request *server.C
 	return false, nil
 }
 
-func (s durables) deleteGroup(ctx context.Context, r *apiRequest, g *group.Definition) error {
+func (s *durables) deleteGroup(ctx context.Context, r *apiRequest, g *group.Definition) error {
 	if g.Managed() {
 		return forbidden("an operator manages the consumer group %s: use geomq group delete %[1]s", g.Name)
 	}
 	if err := r.Caller.checkGroup(g); err != nil {
 		return err
 	}
-	if !s.mayChangeGroups(r) {
+	if !s.peers.mayChangeGroups(r) {
 		return errNotLeader
 	}
-	if err := s.cfg.Catalog.DeleteGroup(ctx, g.Name); err != nil {
+	if err := s.catalog.DeleteGroup(ctx, g.Name); err != nil {
 		return err
 	}
-	if one := s.session(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
+	if one := s.sessions.get(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
 		one.close(statusConsumerDeleted)
 	}
 	return nil
@@ -382,7 +377,7 @@ func (s durables) deleteGroup(ctx context.Context, r *apiRequest, g *group.Defin
 const metaGroup = "geomq.group"
 
 // groupInfo returns the info of a durable consumer. Its counts are sums over the parts, whichever region works on them.
-func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Definition, name string) *server.ConsumerInfo {
+func (s *durables) groupInfo(ctx context.Context, stream *Stream, g *group.Definition, name string) *server.ConsumerInfo {
 	cfg := configOf(stream, g)
 	metadata := map[string]string{serverMetadata + metaGroup: g.Name}
 	if g.Name != name && !g.Ephemeral() { // package client then needs the key; tools that compare metadata would try to remove it
@@ -401,47 +396,22 @@ func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Defini
 	}
 	ctx, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
-	progress := s.cfg.Catalog.Progress(g, stream.Log)
+	progress := s.catalog.Progress(g, stream.Log)
 	infos := make([]*server.ConsumerInfo, len(progress))
 	parallel(len(progress), func(i int) error {
-		infos[i] = s.partInfo(ctx, stream, g, progress[i])
+		infos[i] = s.reader.partInfo(ctx, stream, g, progress[i])
 		return nil
 	})
 	for _, info := range infos {
 		addCounts(total, info)
 	}
-	if one := s.session(stream, name); one != nil {
+	if one := s.sessions.get(stream, name); one != nil {
 		total.NumWaiting = one.numWaiting()
 	}
-	if sender, err := s.cfg.Broker.Sender(); err == nil && cfg.DeliverSubject != "" {
+	if sender, err := s.broker.Sender(); err == nil && cfg.DeliverSubject != "" {
 		total.PushBound = sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup)
 	}
 	return total
-}
-
-// partInfo returns a group's counts on one part.
-func (s durables) partInfo(ctx context.Context, stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
-	info, err := s.backingInfo(ctx, p.Log.Stream(), g.Name)
-	if err != nil || s.isOutdated(info, g, p.Log) {
-		return s.remoteInfo(stream, g, p)
-	}
-	// The counts of a paused consumer are outdated, unless only the group's pause has interrupted its work.
-	interrupted := p.Assigned && info.NumAckPending > 0 && g.Paused(time.Now())
-	if info.Paused && !interrupted {
-		return s.remoteInfo(stream, g, p)
-	}
-	return info
-}
-
-// remoteInfo returns the counts of a part on which another region works, from the position that it has reported.
-func (s durables) remoteInfo(stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
-	last := max(p.Done.Last(), p.Done.Floor())
-	info := &server.ConsumerInfo{NumPending: p.Left}
-	info.Delivered.Stream, info.AckFloor.Stream = uint64(last), uint64(p.Done.Floor())
-	if n, ok := s.count(p.Log, g.Filter(), last); ok && p.Log.Log == stream.Log {
-		info.NumPending, info.NumAckPending = n, int(uint64(last)-geo.Ranges(p.Done).Len())
-	}
-	return info
 }
 
 func addCounts(total, part *server.ConsumerInfo) {
@@ -461,15 +431,15 @@ func addSequences(total, part *server.SequenceInfo) {
 }
 
 // startOfGroup returns the start of a new group. It fails if a client's consumer has the group's name on any part.
-func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (geo.Moment, error) {
-	parts, err := s.readableParts(stream)
+func (s *durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (geo.Moment, error) {
+	parts, err := s.reader.readableParts(stream)
 	if err != nil {
 		return geo.Moment{}, err
 	}
 	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
 	err = errors.Join(parallel(len(parts), func(i int) error {
-		if info, err := s.cfg.Consumers.JetStreamInfo(short, parts[i], cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
+		if info, err := s.consumers.JetStreamInfo(short, parts[i], cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
 			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
 		}
 		return nil
@@ -477,5 +447,5 @@ func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.
 	if err != nil {
 		return geo.Moment{}, err
 	}
-	return s.requestedStart(ctx, stream, parts, cfg, topics)
+	return s.reader.requestedStart(ctx, stream, parts, cfg, topics)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -24,10 +25,22 @@ const metaOwner, metaStream = "geomq.owner", "geomq.stream"
 const backingThreshold = time.Minute
 
 // ephemerals creates and deletes ephemeral consumers.
-type ephemerals struct{ *Server }
+type ephemerals struct {
+	api      *jsapi.Client
+	catalog  Catalog
+	log      *slog.Logger
+	locks    *jsapi.Locks // by stored consumer name
+	peers    *peers
+	reader   *partReader
+	relay    *relay
+	sessions *sessionTable
+
+	families families
+}
 
 // ephemeral describes an ephemeral consumer. Its configuration does not change after creation.
 type ephemeral struct {
+	manager *ephemerals // maintains the backing consumers
 	cfg     server.ConsumerConfig
 	topics  geo.Topics
 	created time.Time
@@ -42,8 +55,10 @@ type ephemeral struct {
 }
 
 // putEphemeral creates an ephemeral consumer, or returns the existing one if it has the requested configuration.
-func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest) (*session, error) {
-	e := &ephemeral{cfg: request.Config, created: time.Now().UTC()}
+func (s *ephemerals) putEphemeral(
+	ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest,
+) (*session, error) {
+	e := &ephemeral{manager: s, cfg: request.Config, created: time.Now().UTC()}
 	var err error
 	if e.topics, err = normalize(&r.Stream, &e.cfg, request.Pedantic); err != nil {
 		return nil, err
@@ -56,20 +71,23 @@ func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *s
 		return nil, server.NewJSConsumerAlreadyExistsError()
 	case existing != nil:
 		return nil, refused("the ephemeral consumer %s of %s cannot be updated; delete it first, or use a durable consumer", r.Consumer, r.Stream.Name)
-	case s.cfg.Catalog.Group(e.cfg.Name) != nil:
+	case s.catalog.Group(e.cfg.Name) != nil:
 		return nil, refused("%s is the name of a consumer group; use another name", r.Consumer)
 	}
-	parts, err := s.readableParts(&r.Stream)
+	parts, err := s.reader.readableParts(&r.Stream)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.reserveEphemeral(); err != nil {
-		return nil, err
+	if !s.sessions.reserveEphemeral() {
+		limit := refused("broker %s has %d ephemeral consumers on logs, its limit; delete some, or use durable consumers",
+			s.peers.name, maxEphemerals)
+		limit.ErrCode = uint16(server.JSMaximumConsumersLimitErr)
+		return nil, limit
 	}
-	defer s.releaseEphemeral()
+	defer s.sessions.releaseEphemeral()
 	var previous *cursor
 	if e.cfg.AckPolicy == server.AckNone {
-		e.cursor = &cursor{order: s.orderOf(r.Stream.Log), family: familyOf(r.Consumer, e.cfg.Name, r.Stream.Log, e.topics)}
+		e.cursor = &cursor{order: s.reader.orderOf(r.Stream.Log), family: familyOf(r.Consumer, e.cfg.Name, r.Stream.Log, e.topics)}
 		e.cursor.filtered = r.Stream.Partial || !slices.Equal(e.topics, r.Stream.Topics)
 		previous = s.families.lastOf(e.cursor.family)
 		e.start = s.inheritedStart(ctx, parts, e, previous)
@@ -84,37 +102,9 @@ func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *s
 	return s.openEphemeral(ctx, &r.Stream, parts, e, first)
 }
 
-// reserveEphemeral counts a consumer against the limit while it is being created.
-func (s ephemerals) reserveEphemeral() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.numEphemerals >= maxEphemerals {
-		limit := refused("broker %s has %d ephemeral consumers on logs, its limit; delete some, or use durable consumers", s.cfg.Name, maxEphemerals)
-		limit.ErrCode = uint16(server.JSMaximumConsumersLimitErr)
-		return limit
-	}
-	s.numEphemerals++
-	return nil
-}
-
-func (s ephemerals) releaseEphemeral() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.numEphemerals--
-}
-
-func (s ephemerals) countEphemerals(stream *Stream) (n int) {
-	for _, one := range s.allSessions() {
-		if one.ephemeral != nil && one.stream.namespace() == stream.namespace() {
-			n++
-		}
-	}
-	return n
-}
-
 // inheritedStart returns the start of the ordered consumer that e continues, or nil. previous is its last cursor at this
 // broker, or nil.
-func (s ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, e *ephemeral, previous *cursor) *start {
+func (s *ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, e *ephemeral, previous *cursor) *start {
 	continues := e.cfg.OptStartSeq > 1 || startsByTime(&e.cfg)
 	switch {
 	case e.cursor.family.prefix == "" || !continues:
@@ -126,7 +116,9 @@ func (s ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, e
 }
 
 // initialPosition returns the position of a new consumer. It sets e.start if the consumer needs one and has inherited none.
-func (s ephemerals) initialPosition(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, previous *cursor) (sequence.Position, error) {
+func (s *ephemerals) initialPosition(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, previous *cursor,
+) (sequence.Position, error) {
 	if previous != nil && e.cfg.OptStartSeq > 1 && e.cfg.OptStartSeq < sequence.Base {
 		// Clients recreate an ordered consumer for each fetch. With only the sum, each would repeat messages.
 		if p := previous.position(); p.Sum() == e.cfg.OptStartSeq-1 {
@@ -136,7 +128,7 @@ func (s ephemerals) initialPosition(ctx context.Context, stream *Stream, parts [
 	if startsByTime(&e.cfg) && e.start != nil {
 		return s.localPosition(ctx, parts, e.start)
 	}
-	m, err := s.requestedStart(ctx, stream, parts, &e.cfg, e.topics)
+	m, err := s.reader.requestedStart(ctx, stream, parts, &e.cfg, e.topics)
 	if err != nil {
 		return nil, err
 	}
@@ -152,8 +144,8 @@ func (s ephemerals) initialPosition(ctx context.Context, stream *Stream, parts [
 }
 
 // localPosition returns the position that is as close to a start as this region's copies allow.
-func (s ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, st *start) (sequence.Position, error) {
-	p, err := s.ends(ctx, parts)
+func (s *ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, st *start) (sequence.Position, error) {
+	p, err := s.reader.ends(ctx, parts)
 	for part, end := range p {
 		p[part] = min(end, st.floor(part).Offset)
 	}
@@ -161,7 +153,9 @@ func (s ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, st
 }
 
 // openEphemeral creates the backing consumers and the session.
-func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first sequence.Position) (*session, error) {
+func (s *ephemerals) openEphemeral(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first sequence.Position,
+) (*session, error) {
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
 		infos[i], err = s.createBacking(ctx, stream, parts[i], e, first[parts[i]])
@@ -183,7 +177,7 @@ func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []g
 	}
 	var one *session
 	if err == nil {
-		one, err = s.openSession(*stream, e.cfg.Name, e)
+		one, err = s.relay.openSession(*stream, e.cfg.Name, e)
 	}
 	if err != nil {
 		s.deleteBacking(context.WithoutCancel(ctx), e.cfg.Name, sources)
@@ -206,8 +200,10 @@ func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
 
 // createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet, or if
 // the replica may still receive messages that precede the consumer's start.
-func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*server.ConsumerInfo, error) {
-	start, err := e.start.locate(ctx, s.cfg.Catalog, part)
+func (s *ephemerals) createBacking(
+	ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset,
+) (*server.ConsumerInfo, error) {
+	start, err := e.start.locate(ctx, s.catalog, part)
 	if err != nil || !start.Exact() {
 		return nil, err
 	}
@@ -215,7 +211,7 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 	cfg := server.ConsumerConfig{
 		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
 		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
-		Metadata: map[string]string{metaOwner: s.id, metaStream: stream.namespace()},
+		Metadata: map[string]string{metaOwner: s.peers.id, metaStream: stream.namespace()},
 	}
 	if e.cfg.AckPolicy != server.AckNone {
 		cfg.AckPolicy = server.AckExplicit // the session implements the policy all
@@ -232,17 +228,17 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 	// The time makes the configuration unique, so that JetStream does not return an orphan, which has another position.
 	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
 	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
-	if s.groups.isKnown(cfg.Name) { // JetStream does not know the group's cursor
+	if isKnownGroup(s.catalog, cfg.Name) { // JetStream does not know the group's cursor
 		if err := s.deleteOrphan(ctx, part, cfg.Name, stream); err != nil {
 			return nil, err
 		}
 	}
 	var response server.JSApiConsumerCreateResponse
-	err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
 	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {
 		if err = s.deleteOrphan(ctx, part, cfg.Name, stream); err == nil {
 			response = server.JSApiConsumerCreateResponse{}
-			err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+			err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
 		}
 	}
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
@@ -252,13 +248,13 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 }
 
 // deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
-func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) error {
-	switch info, err := s.backingInfo(ctx, part.Stream(), name); {
+func (s *ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) error {
+	switch info, err := s.reader.backingInfo(ctx, part.Stream(), name); {
 	case isAbsent(err):
 		return nil
 	case err != nil:
 		return fmt.Errorf("%s has a consumer %s that does not respond: %v", part, name, err)
-	case consumers.OfGroup(info.Config) && s.cfg.Catalog.Group(name) == nil:
+	case consumers.OfGroup(info.Config) && s.catalog.Group(name) == nil:
 		// The group has just been deleted. If its consumer were deleted here, its worker could then delete the new one.
 		if !sys.Sleep(ctx, applyInterval) {
 			return fmt.Errorf("the consumer of the deleted group %s has not been removed from %s yet", name, part)
@@ -267,45 +263,45 @@ func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name s
 	case info.Config.Metadata[metaStream] != stream.namespace():
 		return server.NewJSConsumerAlreadyExistsError()
 	}
-	return s.cfg.API.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil)
+	return s.api.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil)
 }
 
 // releaseName deletes the backing consumers of an ordered consumer that could not be created. For a few seconds
 // JetStream places consumers on a broker that has failed, and these would block the name that the client retries.
 // They cannot be inspected, so this is safe only for a generated name.
-func (s ephemerals) releaseName(stream *Stream, name string) {
+func (s *ephemerals) releaseName(stream *Stream, name string) {
 	defer s.locks.Lock(name)()
 	if s.inUse(stream, name) {
 		return
 	}
 	var sources []*source
-	for _, part := range s.cfg.Catalog.Parts(stream.Log) {
+	for _, part := range s.catalog.Parts(stream.Log) {
 		sources = append(sources, &source{part: part})
 	}
 	s.deleteBacking(context.Background(), name, sources)
 }
 
 // inUse reports whether an ephemeral consumer or a group has the name. The caller must hold its lock.
-func (s ephemerals) inUse(stream *Stream, name string) bool {
-	one := s.session(stream, name)
+func (s *ephemerals) inUse(stream *Stream, name string) bool {
+	one := s.sessions.get(stream, name)
 	isEphemeral := one != nil && one.ephemeral != nil
-	return isEphemeral || s.cfg.Catalog.Group(name) != nil
+	return isEphemeral || s.catalog.Group(name) != nil
 }
 
-func (s ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
+func (s *ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	parallel(len(sources), func(i int) error { // on failure, backingThreshold removes the consumer
-		return s.cfg.API.Call(ctx, "CONSUMER.DELETE."+sources[i].part.Stream()+"."+name, nil, nil)
+		return s.api.Call(ctx, "CONSUMER.DELETE."+sources[i].part.Stream()+"."+name, nil, nil)
 	})
 }
 
 // ephemeralInfo returns the info of an ephemeral consumer. If a backing consumer is gone, so is the consumer.
-func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
+func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
 	e, parts := one.ephemeral, one.parts()
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
-		infos[i], err = s.backingInfo(ctx, parts[i].Stream(), one.name)
+		infos[i], err = s.reader.backingInfo(ctx, parts[i].Stream(), one.name)
 		return err
 	})...)
 	if isAbsent(err) {
@@ -335,7 +331,7 @@ func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.Co
 }
 
 // refreshEphemeral checks that the backing consumers still exist, creates the missing ones, and renews the bookmark.
-func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
+func (s *ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
 	if suspect {
 		short, cancel := context.WithTimeout(ctx, partTimeout)
 		_, err := s.ephemeralInfo(short, one)
@@ -350,14 +346,14 @@ func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect 
 	}
 	delay := bookmarkInterval
 	if err := s.saveBookmark(ctx, &one.stream, one.ephemeral); err != nil {
-		s.cfg.Log.Debug("could not store the start of an ordered consumer, retrying", "consumer", one.name, "error", err)
+		s.log.Debug("could not store the start of an ordered consumer, retrying", "consumer", one.name, "error", err)
 		delay = bookmarkRetry
 	}
 	one.ephemeral.start.saveAgainIn(delay)
 }
 
 // addMissing creates the backing consumer on a part that has none yet. After a failure it is called again later.
-func (s ephemerals) addMissing(ctx context.Context, one *session, part geo.CommitLog) {
+func (s *ephemerals) addMissing(ctx context.Context, one *session, part geo.CommitLog) {
 	e := one.ephemeral
 	e.adding.Lock()
 	defer e.adding.Unlock()
@@ -377,7 +373,7 @@ func (s ephemerals) addMissing(ctx context.Context, one *session, part geo.Commi
 const unavailableTimeout = 5 * time.Second
 
 // cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
-func (s ephemerals) cleanUp(one *session) {
+func (s *ephemerals) cleanUp(one *session) {
 	defer s.locks.Lock(one.name)()
 	if !s.inUse(&one.stream, one.name) {
 		s.deleteBacking(context.Background(), one.name, one.close(""))

@@ -33,26 +33,12 @@ type fetch struct {
 	readAhead, readAheadLimit int
 }
 
-// Ready reports whether the Server can deliver messages.
-func (s *Server) Ready() bool {
-	_, err := s.cfg.Broker.Sender()
-	return err == nil && s.connection() != nil
-}
-
-// Fetch serves a filtered fetch of a group's member. It does not wait for messages.
-func (s *Server) Fetch(name, inbox string, body []byte) {
-	if err := s.startFetch(name, inbox, body); err != nil {
-		text, _ := json.Marshal(group.Fetched{Error: err.Error()}) // plain data
-		_ = s.cfg.API.Conn.Publish(inbox, text)                    // the member times out
-	}
-}
-
-func (s *Server) startFetch(name, inbox string, body []byte) error {
+func (rl *relay) startFetch(name, inbox string, body []byte) error {
 	r, err := parseFetch(inbox, body, time.Now())
 	if err != nil {
 		return err
 	}
-	g, parts := s.fetchable(name, inbox)
+	g, parts := rl.fetchable(name, inbox)
 	if len(parts) == 0 {
 		return noGroupError(name)
 	}
@@ -61,7 +47,7 @@ func (s *Server) startFetch(name, inbox string, body []byte) error {
 		r.fetch.readAheadLimit = min(maxReadAhead, g.MaxAckPending)
 	}
 	for { // a session may close between the lookup and the call
-		one, err := s.openSession(fetchStream(inbox), name, nil)
+		one, err := rl.openSession(fetchStream(inbox), name, nil)
 		if err != nil {
 			return err
 		}
@@ -90,13 +76,13 @@ func parseFetch(inbox string, body []byte, now time.Time) (*request, error) {
 }
 
 // fetchable returns a group, and those of its parts that the subscriber of inbox may read.
-func (s *Server) fetchable(name, inbox string) (*group.Definition, []geo.CommitLog) {
-	g := s.cfg.Catalog.Group(name)
+func (rl *relay) fetchable(name, inbox string) (*group.Definition, []geo.CommitLog) {
+	g := rl.catalog.Group(name)
 	if g == nil {
 		return nil, nil
 	}
-	hidden := func(part geo.CommitLog) bool { return !s.cfg.Broker.Reads(inbox, part.Stream()) }
-	return g, slices.DeleteFunc(s.cfg.Catalog.GroupParts(g), hidden)
+	hidden := func(part geo.CommitLog) bool { return !rl.broker.Reads(inbox, part.Stream()) }
+	return g, slices.DeleteFunc(rl.catalog.GroupParts(g), hidden)
 }
 
 // fetchStream returns the placeholder under which the fetch sessions of an inbox's team are registered. No stream has
@@ -135,7 +121,7 @@ func (s *session) setFetchable(g *group.Definition, parts []geo.CommitLog) {
 
 // tickFetches follows changes of the group, its logs and the team's rights.
 func (s *session) tickFetches() {
-	g, parts := s.srv.fetchable(s.name, s.fetchInbox)
+	g, parts := s.relay.fetchable(s.name, s.fetchInbox)
 	if len(parts) == 0 {
 		s.closeLocked(statusConsumerDeleted)
 		return

@@ -22,11 +22,8 @@ import (
 // maxDirectGets limits the direct gets that a broker serves at once. Further ones wait in their subscriptions.
 const maxDirectGets = 64
 
-// getAPI serves the requests for single messages.
-type getAPI struct{ *Server }
-
 // getMessage serves STREAM.MSG.GET.
-func (a getAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
+func (s *streamAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiMsgGetRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -34,7 +31,7 @@ func (a getAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
 	if request.Batch > 0 || request.MaxBytes > 0 || selectsNothing(&request) || isContradictory(&request) {
 		return nil, server.NewJSBadRequestError()
 	}
-	m, err := a.find(ctx, &r.Stream, request)
+	m, err := s.reader.find(ctx, &r.Stream, request)
 	if err != nil {
 		return nil, err
 	}
@@ -53,12 +50,12 @@ func isContradictory(r *server.JSApiMsgGetRequest) bool {
 }
 
 // find returns the message that a valid request selects, as it was published.
-func (a getAPI) find(ctx context.Context, stream *Stream, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
-	parts, err := a.readableParts(stream)
+func (r *partReader) find(ctx context.Context, stream *Stream, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
+	parts, err := r.readableParts(stream)
 	if err != nil {
 		return nil, err
 	}
-	m, number, err := a.lookUp(ctx, stream, parts, request)
+	m, number, err := r.lookUp(ctx, stream, parts, request)
 	if errors.Is(err, sequence.ErrNotIssued) {
 		err = nil
 	}
@@ -77,10 +74,12 @@ func (a getAPI) find(ctx context.Context, stream *Stream, request server.JSApiMs
 }
 
 // lookUp returns the stored message that a request selects, or nil. number is 0 if the reply has the message's offset.
-func (a getAPI) lookUp(ctx context.Context, stream *Stream, parts []geo.CommitLog, request server.JSApiMsgGetRequest) (m *server.StoredMsg, number uint64, err error) {
-	order := a.orderOf(stream.Log)
+func (r *partReader) lookUp(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, request server.JSApiMsgGetRequest,
+) (m *server.StoredMsg, number uint64, err error) {
+	order := r.orderOf(stream.Log)
 	if request.LastFor != "" {
-		m, _, err = a.choose(ctx, parts, isNewer, requestsByTopic(stream, request))
+		m, _, err = r.choose(ctx, parts, isNewer, requestsByTopic(stream, request))
 		return m, 0, err
 	}
 	if err := order.state().Load(ctx); err != nil {
@@ -95,16 +94,16 @@ func (a getAPI) lookUp(ctx context.Context, stream *Stream, parts []geo.CommitLo
 			return nil, 0, err
 		}
 		if !searches {
-			return a.getAt(ctx, place, request.Seq)
+			return r.getAt(ctx, place, request.Seq)
 		}
 		after = place.Before
 	case !order.hasOffsets() && (request.Seq > 1 || !searches):
 		return nil, 0, errNotASequence(stream, request.Seq, parts[0])
 	case !order.inUse(ctx):
-		m, _, err = a.choose(ctx, parts, isOlder, requestsByTopic(stream, request))
+		m, _, err = r.choose(ctx, parts, isOlder, requestsByTopic(stream, request))
 		return m, 0, err
 	case request.StartTime != nil:
-		after, err = a.beforeTime(ctx, parts, *request.StartTime)
+		after, err = r.beforeTime(ctx, parts, *request.StartTime)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -113,14 +112,14 @@ func (a getAPI) lookUp(ctx context.Context, stream *Stream, parts []geo.CommitLo
 }
 
 // getAt returns the message at the place of a number.
-func (a getAPI) getAt(ctx context.Context, place sequence.Place, number uint64) (*server.StoredMsg, uint64, error) {
+func (r *partReader) getAt(ctx context.Context, place sequence.Place, number uint64) (*server.StoredMsg, uint64, error) {
 	if place.Lagging != "" {
 		return nil, 0, fmt.Errorf("the sequence %d is one of %s, and has not been replicated to this region yet", number, place.Lagging)
 	}
 	if place.Offset == 0 {
 		return nil, 0, nil
 	}
-	m, err := a.message(ctx, place.Part, server.JSApiMsgGetRequest{Seq: uint64(place.Offset)})
+	m, err := r.message(ctx, place.Part, server.JSApiMsgGetRequest{Seq: uint64(place.Offset)})
 	return m, number, err
 }
 
@@ -185,15 +184,24 @@ func requestsByTopic(stream *Stream, request server.JSApiMsgGetRequest) (request
 	return requests
 }
 
-// subscribeDirect serves the direct gets of a stream until unsubscribe is called. The brokers of a cluster share them.
-func (a getAPI) subscribeDirect(name string) (unsubscribe func(), err error) {
+// directGets serves the direct gets of all virtual streams.
+type directGets struct {
+	api    *jsapi.Client
+	broker Broker
+	names  *streamNames
+	reader *partReader
+	slots  chan struct{} // has one element for each get in progress
+}
+
+// subscribe serves the direct gets of a stream until unsubscribe is called. The brokers of a cluster share them.
+func (d *directGets) subscribe(name string) (unsubscribe func(), err error) {
 	subject := jsapi.Prefix + jsapi.DirectGetEndpoint + name
 	handle := func(m *nats.Msg) {
-		a.directGets <- struct{}{}
+		d.slots <- struct{}{}
 		go func() {
-			defer func() { <-a.directGets }()
+			defer func() { <-d.slots }()
 			lastFor := strings.TrimPrefix(m.Subject[len(subject):], ".")
-			a.serveDirect(name, lastFor, m)
+			d.serve(name, lastFor, m)
 		}()
 	}
 	var subs []*nats.Subscription
@@ -203,7 +211,7 @@ func (a getAPI) subscribeDirect(name string) (unsubscribe func(), err error) {
 		}
 	}
 	for _, subject := range []string{subject, subject + ".>"} {
-		sub, err := a.cfg.API.Conn.QueueSubscribe(subject, "geomq", handle)
+		sub, err := d.api.Conn.QueueSubscribe(subject, "geomq", handle)
 		if err != nil {
 			unsubscribe()
 			return nil, err
@@ -213,11 +221,11 @@ func (a getAPI) subscribeDirect(name string) (unsubscribe func(), err error) {
 	return unsubscribe, nil
 }
 
-// serveDirect replies to a direct get. lastFor is the end of the request's subject, and may be empty.
-func (a getAPI) serveDirect(name, lastFor string, m *nats.Msg) {
-	stream, served := a.served(name)
-	sender, err := a.cfg.Broker.Sender()
-	if !served || err != nil || a.CheckInbox(m.Reply) != nil {
+// serve replies to a direct get. lastFor is the end of the request's subject, and may be empty.
+func (d *directGets) serve(name, lastFor string, m *nats.Msg) {
+	stream, served := d.names.served(name)
+	sender, err := d.broker.Sender()
+	if !served || err != nil || d.names.checkInbox(m.Reply) != nil {
 		return
 	}
 	request, status := parseDirect(lastFor, m.Data)
@@ -227,7 +235,7 @@ func (a getAPI) serveDirect(name, lastFor string, m *nats.Msg) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	found, err := a.find(ctx, &stream, request)
+	found, err := d.reader.find(ctx, &stream, request)
 	switch {
 	case err != nil:
 		sender.Send(m.Reply, "", "", statusHeader(directStatus(apiError(name, err))), nil)

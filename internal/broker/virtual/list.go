@@ -17,7 +17,7 @@ const importerName = "geomq import"
 
 // addToList adds the virtual streams to a page of STREAM.NAMES or STREAM.LIST. They follow the last real stream. In a
 // lookup by subject, a log's virtual stream replaces its parts.
-func (s streamAPI) addToList(c Caller, endpoint string, body, response []byte) []byte {
+func (s *streamAPI) addToList(c Caller, endpoint string, body, response []byte) []byte {
 	var request server.JSApiStreamNamesRequest
 	var page streamPage
 	r := &apiRequest{Body: body, Stream: Stream{Name: "the list of streams"}}
@@ -26,7 +26,7 @@ func (s streamAPI) addToList(c Caller, endpoint string, body, response []byte) [
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	streams, err := s.streamsOf(ctx, &c)
+	streams, err := s.names.streamsOf(ctx, &c)
 	if err != nil {
 		return encode(r, nil, err)
 	}
@@ -54,7 +54,7 @@ func (s streamAPI) addToList(c Caller, endpoint string, body, response []byte) [
 				if slices.Contains(page.Missing, part) {
 					return nil, context.DeadlineExceeded
 				}
-				return s.cfg.API.Current(ctx, part)
+				return s.api.Current(ctx, part)
 			})
 		}
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/wire"
 )
@@ -24,7 +25,7 @@ const (
 
 // tick follows changes of clients, groups and parts, and closes a session that is no longer used.
 func (s *session) tick() {
-	sender, err := s.srv.cfg.Broker.Sender()
+	sender, err := s.relay.broker.Sender()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -73,7 +74,7 @@ func (s *session) tickDurable(now time.Time) {
 		return
 	}
 	if s.group != nil {
-		g := s.srv.groups.groupOf(&s.stream, s.name)
+		g := groupOf(s.relay.catalog, &s.stream, s.name)
 		if g == nil {
 			s.closeLocked(statusConsumerDeleted)
 			return
@@ -106,7 +107,7 @@ func (s *session) renewMembers(now time.Time) {
 	}
 	s.renewed = now
 	for _, r := range s.waiting {
-		s.srv.members.note(s.group.Name, s.sender.Connections(r.inbox), now)
+		s.relay.members.note(s.group.Name, s.sender.Connections(r.inbox), now)
 	}
 }
 
@@ -115,7 +116,7 @@ func (s *session) mayHaveChanged() bool {
 	if s.forward != nil {
 		return true
 	}
-	return s.group == nil && s.srv.cfg.Catalog.Group(s.name) != nil
+	return s.group == nil && s.relay.catalog.Group(s.name) != nil
 }
 
 func (s *session) tickEphemeral(now time.Time) {
@@ -150,7 +151,7 @@ func (s *session) tickEphemeral(now time.Time) {
 	}
 	if s.merges() {
 		s.ephemeral.cursor.upgrade(s, now)
-		s.srv.families.renew(s.ephemeral.cursor)
+		s.ephemeral.manager.families.renew(s.ephemeral.cursor)
 	}
 	incomplete := now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0
 	if s.suspect || incomplete || s.ephemeral.needsBookmark() {
@@ -162,7 +163,7 @@ func (s *session) tickEphemeral(now time.Time) {
 func (s *session) abort() {
 	if !s.closed {
 		s.closeLocked(statusConsumerDeleted)
-		go s.srv.ephemerals.cleanUp(s)
+		go s.ephemeral.manager.cleanUp(s)
 	}
 }
 
@@ -179,14 +180,55 @@ func (s *session) refresh(now time.Time) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		if s.ephemeral != nil {
-			s.srv.ephemerals.refreshEphemeral(ctx, s, suspect)
+			s.ephemeral.manager.refreshEphemeral(ctx, s, suspect)
 		} else {
-			s.srv.consumers.refreshDurable(ctx, s)
+			s.refreshDurable(ctx)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.refreshing = false
 	}()
+}
+
+// refreshDurable finds out what the session's name refers to. After an error its requests keep waiting, and tick retries.
+func (s *session) refreshDurable(ctx context.Context) {
+	var t target
+	shadowed, err := s.relay.names.shadowed(ctx, datadir.AppAccount, s.stream.Name)
+	if err == nil {
+		t, err = s.relay.resolver.resolve(ctx, &s.stream, s.name)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.suspect = true
+		return
+	}
+	if s.closed {
+		return
+	}
+	wasResolved := s.resolved
+	s.resolved, s.forward = true, nil
+	switch {
+	case shadowed:
+		s.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
+	case t.group != nil:
+		s.setGroup(t.group)
+	case t.owner != "" && s.sender.HasInterest(pullSubject(t.owner, s.stream.Name, s.name)):
+		s.forward = s.forwardTo(pullSubject(t.owner, s.stream.Name, s.name))
+	case t.native != nil && canRelay(t.native.Config):
+		part, _ := geo.ParseCommitLog(t.native.Stream)
+		s.setParts([]geo.CommitLog{part}, s.name)
+	case t.native != nil:
+		s.forward = s.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + s.name)
+	case wasResolved && len(s.sources) > 0:
+		s.closeLocked(statusConsumerDeleted)
+	default:
+		s.closeLocked(statusNoResponders)
+	}
+	for _, r := range slices.Clone(s.waiting) {
+		s.admit(r)
+	}
+	s.advance()
 }
 
 // canRelay reports whether a session can serve a native consumer. Its clients then keep receiving when it becomes a group.
@@ -210,12 +252,12 @@ func (s *session) setGroup(g *group.Definition) {
 		s.pausedUntil = g.PausedUntil
 	}
 	for _, r := range slices.Clone(s.waiting) {
-		if r.push != nil && (!s.srv.groups.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+		if r.push != nil && !s.mayPush(r) {
 			s.finish(r, "") // groupMonitor adds it again if it is still valid
 		}
 	}
 	var parts []geo.CommitLog
-	progress := s.srv.cfg.Catalog.Progress(g, s.stream.Log)
+	progress := s.relay.catalog.Progress(g, s.stream.Log)
 	for _, p := range progress {
 		parts = append(parts, p.Log)
 	}
@@ -225,6 +267,13 @@ func (s *session) setGroup(g *group.Definition) {
 	if activeWithoutWaiting || s.announced.IsZero() {
 		s.announce(time.Now())
 	}
+}
+
+// mayPush reports whether this broker may still deliver the group's messages to a push subscriber.
+func (s *session) mayPush(r *request) bool {
+	return s.relay.peers.isLeader() &&
+		slices.Contains(s.relay.catalog.Clients(s.group), r.client) &&
+		s.relay.mayPull(r.inbox, s.group, s.stream.Log)
 }
 
 // announce reports a client to the group. One that waits is also noticed by its probes.
@@ -287,7 +336,7 @@ func (s *session) openSource(src *source, consumer string) {
 	src.consumer = consumer
 	src.inbox = jsapi.NewInbox() + "."
 	src.usedAt = time.Now()
-	unsubscribe, err := s.srv.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
+	unsubscribe, err := s.relay.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
 	if err != nil {
 		return // the connection has failed, so the session is about to be closed
 	}
@@ -325,7 +374,7 @@ func (s *session) missingParts() []geo.CommitLog {
 }
 
 func (s *session) missingPartsLocked() []geo.CommitLog {
-	return slices.DeleteFunc(s.srv.cfg.Catalog.Parts(s.stream.Log), s.reads)
+	return slices.DeleteFunc(s.relay.catalog.Parts(s.stream.Log), s.reads)
 }
 
 // noteHealth takes the result of a check of an ephemeral consumer, and deletes it if it has been failing for too long.
@@ -363,7 +412,7 @@ func (s *session) countBacklog(progress []Progress, now time.Time) {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
 			defer cancel()
-			info := s.srv.groups.partInfo(ctx, &s.stream, g, p)
+			info := s.relay.reader.partInfo(ctx, &s.stream, g, p)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if src.received == 0 {

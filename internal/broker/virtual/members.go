@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/geo/group"
+	"geomq/internal/broker/jsapi"
 )
 
 // memberTimeout is how long a connection counts as a member after its last request. A busy member has no waiting request.
@@ -68,8 +69,8 @@ func (m *members) removeClosed(open func(connection uint64) bool) (deserted []st
 
 // announceDepartures reports the groups whose last member at this broker has disconnected, as when a gateway moves it.
 // Their work then goes to a region that has members, without waiting for a timeout.
-func (m *members) announceDepartures(s *Server) {
-	running := s.cfg.API.Server()
+func (m *members) announceDepartures(api *jsapi.Client, sessions *sessionTable) {
+	running := api.Server()
 	if running == nil {
 		return
 	}
@@ -78,7 +79,7 @@ func (m *members) announceDepartures(s *Server) {
 	m.departing = nil
 	for _, name := range deserted {
 		settled := true
-		for _, one := range s.allSessions() {
+		for _, one := range sessions.all() {
 			if !closeIfUnused(one, name) {
 				settled = false
 			}
@@ -87,7 +88,7 @@ func (m *members) announceDepartures(s *Server) {
 			m.departing = append(m.departing, name)
 			continue
 		}
-		_ = s.cfg.API.Conn.Publish(group.Left(name), nil) // otherwise the members time out
+		_ = api.Conn.Publish(group.Left(name), nil) // otherwise the members time out
 	}
 }
 

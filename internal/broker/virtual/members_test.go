@@ -16,7 +16,7 @@ func (oneConnection) Connections(string) []uint64 { return []uint64{7} }
 // A gateway has moved the last member just after the session has pulled a message for it.
 func TestDepartureWaitsForThePullInFlight(t *testing.T) {
 	src := &source{pull: call{id: 1, messages: 1}}
-	s := &session{srv: &Server{}, group: &group.Definition{Name: "billing"}, sources: []*source{src}}
+	s := &session{relay: &relay{sessions: &sessionTable{}}, group: &group.Definition{Name: "billing"}, sources: []*source{src}}
 	if closeIfUnused(s, "billing") || s.closed {
 		t.Fatal("the session was closed, so the message would be redelivered only after the ack wait")
 	}
@@ -34,15 +34,15 @@ func TestDepartureWaitsForThePullInFlight(t *testing.T) {
 }
 
 func TestPushSubscriberStaysAMemberWhileItWaits(t *testing.T) {
-	srv := &Server{}
-	s := &session{srv: srv, sender: oneConnection{}, group: &group.Definition{Name: "billing"}, waiting: []*request{{inbox: "deliver"}}}
+	rl := &relay{}
+	s := &session{relay: rl, sender: oneConnection{}, group: &group.Definition{Name: "billing"}, waiting: []*request{{inbox: "deliver"}}}
 	began := time.Now()
 	for elapsed := time.Duration(0); elapsed < 3*memberTimeout; elapsed += time.Second {
 		s.renewMembers(began.Add(elapsed))
-		srv.members.removeExpired(began.Add(elapsed))
+		rl.members.removeExpired(began.Add(elapsed))
 	}
 	closed := func(uint64) bool { return false }
-	if deserted := srv.members.removeClosed(closed); len(deserted) != 1 {
+	if deserted := rl.members.removeClosed(closed); len(deserted) != 1 {
 		t.Errorf("after its connection has closed, these groups have no members: %q", deserted)
 	}
 }

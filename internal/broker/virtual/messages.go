@@ -29,7 +29,7 @@ type partCopy struct {
 
 func (r *partReader) copyOf(id geo.CommitLog) *partCopy {
 	c := &partCopy{parts: r, id: id}
-	store, err := r.cfg.API.LocalStore(id.Stream())
+	store, err := r.api.LocalStore(id.Stream())
 	if err != nil {
 		return c
 	}
@@ -61,7 +61,7 @@ func (c *partCopy) next(ctx context.Context, topics geo.Topics, after geo.Offset
 		}
 		after = c.last
 	}
-	if c.store != nil && c.parts.cfg.API.Standalone {
+	if c.store != nil && c.parts.api.Standalone {
 		return c.nextStored(topics, after)
 	}
 	if len(topics) == 0 {
@@ -93,7 +93,7 @@ func (c *partCopy) nextStored(topics geo.Topics, after geo.Offset) (*server.Stor
 		return nil, err
 	}
 	m := jsapi.StoredMsg(found)
-	c.parts.cfg.API.Recent.Used(c.store, m.Sequence)
+	c.parts.api.Recent.Used(c.store, m.Sequence)
 	return m, nil
 }
 
@@ -117,7 +117,7 @@ type logMessages struct {
 
 func (r *partReader) messagesOf(log geo.LogName, fetched map[geo.CommitLog][]sequence.Stamp) *logMessages {
 	m := &logMessages{copies: map[geo.CommitLog]*partCopy{}, fetched: fetched}
-	for _, part := range r.cfg.Catalog.Parts(log) {
+	for _, part := range r.catalog.Parts(log) {
 		m.copies[part] = r.copyOf(part)
 	}
 	for part := range fetched {
@@ -168,7 +168,7 @@ func (m *logMessages) Next(ctx context.Context, part geo.CommitLog, after geo.Of
 
 func (m *logMessages) ExactLimit() int {
 	for _, c := range m.copies {
-		if c.store == nil && !c.parts.cfg.API.Standalone {
+		if c.store == nil && !c.parts.api.Standalone {
 			return remoteExactLimit
 		}
 	}

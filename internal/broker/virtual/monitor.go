@@ -2,18 +2,27 @@ package virtual
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo/group"
+	"geomq/internal/broker/jsapi"
 )
 
 // groupMonitor starts delivery to the push subscribers of groups, and deletes groups that have reached their inactive
 // threshold. It acts only on the region's leader, and belongs to the goroutine that runs Server.serve.
 type groupMonitor struct {
-	srv     *Server
+	broker  Broker
+	catalog Catalog
+	log     *slog.Logger
+	locks   *jsapi.Locks // by stored consumer name
+	names   *streamNames
+	peers   *peers
+	relay   *relay
+
 	configs map[*group.Client]*server.ConsumerConfig // decoded once
 	active  map[*group.Definition]time.Time          // when a group last had members
 
@@ -27,16 +36,17 @@ const selectInterval = 2 * time.Second
 
 // tick reports whether there are push consumers to watch.
 func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
-	catalog := m.srv.cfg.Catalog
-	if !m.srv.groups.isLeader() {
-		*m = groupMonitor{srv: m.srv}
+	if !m.peers.isLeader() {
+		m.configs, m.active = nil, nil
+		m.all, m.watched = nil, nil
+		m.selectedAt = time.Time{}
 		return false
 	}
 	// The maps are rebuilt, which drops the entries of deleted groups.
 	configs, active := m.configs, m.active
 	m.active = map[*group.Definition]time.Time{}
 	groups := m.watched
-	if all := catalog.Groups(); !slices.Equal(all, m.all) || time.Since(m.selectedAt) > selectInterval {
+	if all := m.catalog.Groups(); !slices.Equal(all, m.all) || time.Since(m.selectedAt) > selectInterval {
 		groups = all
 		m.all = all
 		m.selectedAt = time.Now()
@@ -48,7 +58,7 @@ func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 			continue
 		}
 		watched := false
-		for _, client := range catalog.Clients(g) {
+		for _, client := range m.catalog.Clients(g) {
 			cfg := configs[client]
 			if cfg == nil {
 				cfg = new(clientConfig(client))
@@ -73,19 +83,18 @@ func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 
 // bind starts delivery if a client is subscribed to the consumer's deliver subject.
 func (m *groupMonitor) bind(client *group.Client, cfg *server.ConsumerConfig) {
-	stream, ok := m.srv.stream(client.Stream)
-	sender, err := m.srv.cfg.Broker.Sender()
+	stream, ok := m.names.stream(client.Stream)
+	sender, err := m.broker.Sender()
 	if !ok || err != nil || !sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
 		return
 	}
-	if one, err := m.srv.openSession(stream, client.Consumer, nil); err == nil {
+	if one, err := m.relay.openSession(stream, client.Consumer, nil); err == nil {
 		one.push(cfg, client)
 	}
 }
 
 func (m *groupMonitor) expire(ctx context.Context, g *group.Definition, active time.Time, threshold time.Duration) {
-	catalog := m.srv.cfg.Catalog
-	if active.IsZero() || !catalog.Idle(g) || g.Paused(time.Now()) {
+	if active.IsZero() || !m.catalog.Idle(g) || g.Paused(time.Now()) {
 		active = time.Now()
 	}
 	m.active[g] = active
@@ -96,15 +105,15 @@ func (m *groupMonitor) expire(ctx context.Context, g *group.Definition, active t
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		defer m.srv.locks.Lock(g.Client.Consumer)()
-		if catalog.Group(g.Name) != g {
+		defer m.locks.Lock(g.Client.Consumer)()
+		if m.catalog.Group(g.Name) != g {
 			return
 		}
-		if err := catalog.DeleteGroup(ctx, g.Name); err != nil {
-			m.srv.cfg.Log.Warn("could not delete an inactive consumer group", "group", g.Name, "error", err)
+		if err := m.catalog.DeleteGroup(ctx, g.Name); err != nil {
+			m.log.Warn("could not delete an inactive consumer group", "group", g.Name, "error", err)
 			return
 		}
-		m.srv.cfg.Log.Info("deleted a consumer group that had reached its inactive threshold", "group", g.Name, "threshold", threshold)
+		m.log.Info("deleted a consumer group that had reached its inactive threshold", "group", g.Name, "threshold", threshold)
 	}()
 }
 
@@ -117,21 +126,21 @@ const sweptSessions = 32
 
 // sessionMonitor maintains the sessions. It belongs to the goroutine that runs Server.serve.
 type sessionMonitor struct {
-	srv    *Server
-	groups []*group.Definition // as of the last tick
+	catalog  Catalog
+	sessions *sessionTable
+	groups   []*group.Definition // as of the last tick
 }
 
 // tick reports whether there are sessions.
 func (m *sessionMonitor) tick() (busy bool) {
-	catalog := m.srv.cfg.Catalog
-	groups := catalog.Groups()
+	groups := m.catalog.Groups()
 	redefined := !slices.Equal(groups, m.groups)
 	m.groups = groups
-	sessions := m.srv.allSessions()
+	sessions := m.sessions.all()
 	due := time.Now().Add(-time.Duration(len(sessions)/sweptSessions) * tickInterval)
 	for _, one := range sessions {
 		g := one.quietGroup(due)
-		if g == nil || (redefined && catalog.Group(g.Name) != g) {
+		if g == nil || (redefined && m.catalog.Group(g.Name) != g) {
 			one.tick()
 		}
 	}

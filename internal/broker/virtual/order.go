@@ -31,18 +31,18 @@ func (r *partReader) orderOf(log geo.LogName) *logOrder {
 	r.orders.mu.Lock()
 	defer r.orders.mu.Unlock()
 	if r.orders.byLog[log] == nil {
-		state := r.cfg.Catalog.Sequences()
+		state := r.catalog.Sequences()
 		r.orders.byLog[log] = &logOrder{Order: sequence.NewOrder(state.Region(), &orderStore{parts: r, state: state, log: log}), parts: r, log: log}
 	}
 	return r.orders.byLog[log]
 }
 
-func (o *logOrder) state() Sequences { return o.parts.cfg.Catalog.Sequences() }
+func (o *logOrder) state() Sequences { return o.parts.catalog.Sequences() }
 
 // hasOffsets reports whether the log's sequences are the offsets of its only part. Once a region has issued other
 // numbers they never are again, because clients have saved those.
 func (o *logOrder) hasOffsets() bool {
-	if len(o.parts.cfg.Catalog.Parts(o.log)) != 1 {
+	if len(o.parts.catalog.Parts(o.log)) != 1 {
 		return false
 	}
 	state := o.state()
@@ -71,7 +71,7 @@ func (o *logOrder) resolve(ctx context.Context, number uint64) (sequence.Place, 
 			return sequence.Place{}, err
 		}
 		place, err := o.Resolve(ctx, messages, number)
-		mayCatchUp := place.Lagging != "" && !slices.Contains(o.parts.cfg.Catalog.Silent(), place.Lagging)
+		mayCatchUp := place.Lagging != "" && !slices.Contains(o.parts.catalog.Silent(), place.Lagging)
 		if !mayCatchUp || time.Now().After(deadline) || !sys.Sleep(ctx, catchUpInterval) {
 			return place, err
 		}
@@ -107,7 +107,7 @@ func (o *logOrder) skipUnwanted(ctx context.Context, c *partCopy, topics geo.Top
 		return after, false, err
 	case m != nil && geo.Offset(m.Sequence) == after+1:
 		return after, true, nil
-	case o.parts.cfg.Broker.Repairing(c.id): // an offset without a message may get one back
+	case o.parts.broker.Repairing(c.id): // an offset without a message may get one back
 		return after, false, nil
 	case m == nil:
 		return end, false, nil
@@ -128,6 +128,7 @@ func (o *logOrder) planFor(ctx context.Context, messages *logMessages, request s
 
 // abandon starts a new order, because a step needs offsets that this region does not have.
 func (o *logOrder) abandon(ctx context.Context, step sequence.Step) error {
-	o.parts.cfg.Log.Info("ordering a log again, because its order has messages that are no longer stored here", "log", step.Part.String(), "offset", step.Through)
+	o.parts.log.Info("ordering a log again, because its order has messages that are no longer stored here",
+		"log", step.Part.String(), "offset", step.Through)
 	return o.Abandon(ctx, step.Generation)
 }

@@ -50,7 +50,7 @@ func (s *orderStore) Extent(ctx context.Context, region geo.Region) (geo.Range, 
 		return geo.Range{}, nil // saves a request for each stream info of a log without readers
 	}
 	id := s.orderLog(region)
-	if region != s.state.Region() || s.parts.cfg.API.Standalone {
+	if region != s.state.Region() || s.parts.api.Standalone {
 		return s.parts.extent(ctx, id)
 	}
 	if local, confirmed := s.parts.copyOf(id), s.confirmed(); local.store != nil && confirmed > 0 {
@@ -105,7 +105,7 @@ func (s *orderStore) Append(ctx context.Context, r sequence.Record) error {
 	m := nats.NewMsg(s.log.OrderSubject())
 	m.Header.Set(server.JSExpectedLastSeq, strconv.FormatUint(uint64(r.Offset-1), 10))
 	m.Data = r.Encode()
-	reply, err := s.parts.cfg.API.Conn.RequestMsgWithContext(ctx, m)
+	reply, err := s.parts.api.Conn.RequestMsgWithContext(ctx, m)
 	var ack server.JSPubAckResponse
 	if err == nil {
 		err = json.Unmarshal(reply.Data, &ack)

@@ -44,7 +44,7 @@ type packingSession struct {
 
 func newPackingSession(g *group.Definition) packingSession {
 	sender := &recordingSender{}
-	s := &session{srv: &Server{partReader: &partReader{cfg: Config{MaxPayload: 1 << 20}}}, sender: sender, group: g, resolved: true}
+	s := &session{relay: &relay{maxPayload: 1 << 20, peers: &peers{}}, sender: sender, group: g, resolved: true}
 	s.cfg.AckPolicy = server.AckExplicit
 	s.sources = []*source{{pull: call{id: 1, messages: maxBatch, deadline: time.Now().Add(time.Hour)}}}
 	return packingSession{s, sender}

@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"sync"
 	"time"
@@ -10,12 +11,20 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
+	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/jsapi"
 )
 
 // partReader queries the parts of virtual streams.
 type partReader struct {
-	cfg    Config
+	api       *jsapi.Client
+	broker    Broker
+	catalog   Catalog
+	consumers *consumers.Manager
+	log       *slog.Logger
+
 	orders orders
 }
 
@@ -34,7 +43,7 @@ func parallel(n int, f func(i int) error) []error {
 }
 
 func (r *partReader) parts(stream *Stream) ([]geo.CommitLog, error) {
-	parts := r.cfg.Catalog.Parts(stream.Log)
+	parts := r.catalog.Parts(stream.Log)
 	if len(parts) == 0 {
 		return nil, errStarting
 	}
@@ -45,7 +54,7 @@ func (r *partReader) parts(stream *Stream) ([]geo.CommitLog, error) {
 func (r *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
 	parts, err := r.parts(stream)
 	for _, part := range parts {
-		if reason := r.cfg.Broker.Withheld(part.Stream()); reason != "" {
+		if reason := r.broker.Withheld(part.Stream()); reason != "" {
 			return nil, forbidden("%s", reason)
 		}
 	}
@@ -54,7 +63,7 @@ func (r *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
 
 // extent returns the first and last offset of a stream at its leader. A stream that does not exist is empty.
 func (r *partReader) extent(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
-	info, err := r.cfg.API.Current(ctx, id.Stream())
+	info, err := r.api.Current(ctx, id.Stream())
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return geo.Range{}, nil
 	}
@@ -70,10 +79,10 @@ func extentOf(state *server.StreamState) geo.Range {
 
 // count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
 func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
-	if found, known := r.cfg.Consumers.Cursors().Driver(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
+	if found, known := r.consumers.Cursors().Driver(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
 		return found.Len(), true
 	}
-	store, err := r.cfg.API.LocalStore(part.Stream())
+	store, err := r.api.LocalStore(part.Stream())
 	if err != nil {
 		return 0, false
 	}
@@ -103,7 +112,7 @@ func (r *partReader) choose(ctx context.Context, parts []geo.CommitLog, prefer f
 // message returns a message of a part, or nil if there is none.
 func (r *partReader) message(ctx context.Context, part geo.CommitLog, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
 	var response server.JSApiMsgGetResponse
-	err := r.cfg.API.Read(ctx, "STREAM.MSG.GET."+part.Stream(), request, &response)
+	err := r.api.Read(ctx, "STREAM.MSG.GET."+part.Stream(), request, &response)
 	if jsapi.HasCode(err, jsapi.CodeNoMessage) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return nil, nil
 	}
@@ -125,13 +134,13 @@ func (r *partReader) backingInfo(ctx context.Context, part, name string) (*serve
 	if err != nil {
 		return nil, err
 	}
-	return r.cfg.Consumers.Info(ctx, id, name)
+	return r.consumers.Info(ctx, id, name)
 }
 
 // isBlocked reports whether a consumer on a part delivers nothing regardless of its backlog: it is paused, has reached
 // MaxAckPending, or is unavailable.
 func (r *partReader) isBlocked(part, name string) bool {
-	if r.cfg.Broker.Holds(part, name) {
+	if r.broker.Holds(part, name) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
@@ -142,4 +151,36 @@ func (r *partReader) isBlocked(part, name string) bool {
 	}
 	limit := info.Config.MaxAckPending
 	return limit > 0 && info.NumAckPending >= limit
+}
+
+// partInfo returns a group's counts on one part.
+func (r *partReader) partInfo(ctx context.Context, stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
+	info, err := r.backingInfo(ctx, p.Log.Stream(), g.Name)
+	if err != nil || r.isOutdated(info, g, p.Log) {
+		return r.remoteInfo(stream, g, p)
+	}
+	// The counts of a paused consumer are outdated, unless only the group's pause has interrupted its work.
+	interrupted := p.Assigned && info.NumAckPending > 0 && g.Paused(time.Now())
+	if info.Paused && !interrupted {
+		return r.remoteInfo(stream, g, p)
+	}
+	return info
+}
+
+// remoteInfo returns the counts of a part on which another region works, from the position that it has reported.
+func (r *partReader) remoteInfo(stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
+	last := max(p.Done.Last(), p.Done.Floor())
+	info := &server.ConsumerInfo{NumPending: p.Left}
+	info.Delivered.Stream, info.AckFloor.Stream = uint64(last), uint64(p.Done.Floor())
+	if n, ok := r.count(p.Log, g.Filter(), last); ok && p.Log.Log == stream.Log {
+		info.NumPending, info.NumAckPending = n, int(uint64(last)-geo.Ranges(p.Done).Len())
+	}
+	return info
+}
+
+// isOutdated reports whether a consumer on a part still has its position from before a reset, or that of a deleted group
+// of the same name.
+func (r *partReader) isOutdated(info *server.ConsumerInfo, g *group.Definition, part geo.CommitLog) bool {
+	parts := r.catalog.Parts(part.Log)
+	return len(parts) > 0 && driver.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
 }

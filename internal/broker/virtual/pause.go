@@ -11,7 +11,7 @@ import (
 )
 
 // pauseConsumer serves CONSUMER.PAUSE. A time that has passed resumes the consumer.
-func (s consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumerPauseRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func (s consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, err
 	switch {
 	case err != nil:
 	case t.owner != "":
-		return s.toOwner(ctx, t.owner, r)
+		return s.peers.toOwner(ctx, t.owner, r)
 	case t.native != nil:
 		err = forbidden("%s is a consumer of %s, which cannot be paused; convert it with geomq group adopt %[1]s", r.Consumer, t.native.Stream)
 	case t.local != nil:
@@ -32,7 +32,7 @@ func (s consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, err
 		err = server.NewJSConsumerNotFoundError()
 	}
 	if err == errNotLeader {
-		return s.groups.toLeader(ctx, r)
+		return s.peers.toLeader(ctx, r)
 	}
 	if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
 		return s.pauseConsumer(ctx, r)
@@ -45,16 +45,16 @@ func (s consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, err
 }
 
 // pauseGroup pauses or resumes a group in all regions.
-func (s durables) pauseGroup(ctx context.Context, r *apiRequest, g *group.Definition, until time.Time) error {
+func (s *durables) pauseGroup(ctx context.Context, r *apiRequest, g *group.Definition, until time.Time) error {
 	if err := r.Caller.checkGroup(g); err != nil {
 		return err
 	}
-	if !s.mayChangeGroups(r) {
+	if !s.peers.mayChangeGroups(r) {
 		return errNotLeader
 	}
 	unlock := s.locks.Lock(r.Caller.stored(r.Consumer))
 	defer unlock()
-	next, err := s.cfg.Catalog.PauseGroup(ctx, g, until)
+	next, err := s.catalog.PauseGroup(ctx, g, until)
 	if err != nil {
 		return err
 	}

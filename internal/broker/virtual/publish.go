@@ -17,9 +17,9 @@ import (
 // refused, unless the producer has named the part.
 func (s *Server) CheckPublish(part geo.CommitLog, subject string, header func(name string) string) storage.Verdict {
 	name := header(server.JSExpectedStream)
-	stream, ok := s.stream(string(part.Log))
+	stream, ok := s.names.stream(string(part.Log))
 	if name != "" {
-		stream, ok = s.served(name)
+		stream, ok = s.names.served(name)
 	}
 	if !ok || stream.Log != part.Log || !stream.Topics.Matches(subject) {
 		return storage.Verdict{}

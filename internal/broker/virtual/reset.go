@@ -12,7 +12,7 @@ import (
 )
 
 // resetConsumer serves CONSUMER.RESET. Without a sequence the consumer returns to its ack floor.
-func (s consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s *consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumerResetRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (s consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, err
 		err = server.NewJSConsumerNotFoundError()
 	}
 	if err == errNotLeader {
-		return s.groups.toLeader(ctx, r)
+		return s.peers.toLeader(ctx, r)
 	}
 	if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
 		return s.resetConsumer(ctx, r)
@@ -48,14 +48,14 @@ func (s consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, err
 }
 
 // resetGroup moves a group in all regions, and returns its new definition.
-func (s durables) resetGroup(ctx context.Context, r *apiRequest, g *group.Definition, sequence uint64) (*group.Definition, error) {
+func (s *durables) resetGroup(ctx context.Context, r *apiRequest, g *group.Definition, sequence uint64) (*group.Definition, error) {
 	if err := r.Caller.checkGroup(g); err != nil {
 		return nil, err
 	}
-	if !s.mayChangeGroups(r) {
+	if !s.peers.mayChangeGroups(r) {
 		return nil, errNotLeader
 	}
-	parts, err := s.readableParts(&r.Stream)
+	parts, err := s.reader.readableParts(&r.Stream)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s durables) resetGroup(ctx context.Context, r *apiRequest, g *group.Defini
 	if err != nil {
 		return nil, err
 	}
-	next, err := s.cfg.Catalog.ResetGroup(ctx, g, to)
+	next, err := s.catalog.ResetGroup(ctx, g, to)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +80,12 @@ func (s durables) resetGroup(ctx context.Context, r *apiRequest, g *group.Defini
 
 // ackFloors returns the ack floors of a group's consumers in this region, which are ahead of its recorded position. A
 // consumer that does not answer is omitted, so its latest acknowledged messages are delivered again.
-func (s durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *group.Definition) geo.Moment {
+func (s *durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *group.Definition) geo.Moment {
 	ctx, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
 	m := geo.Moment{Floors: map[string]geo.Floor{}}
 	for _, part := range parts {
-		info, err := s.backingInfo(ctx, part.Stream(), g.Name)
+		info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
 		if err == nil && driver.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
 			m.Floors[part.Stream()] = geo.Floor{Offset: geo.Offset(info.AckFloor.Stream)}
 		}
@@ -95,7 +95,9 @@ func (s durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *group
 
 // resetTarget returns the moment before a sequence. As in JetStream, a consumer cannot move before the start that its
 // deliver policy names.
-func (s durables) resetTarget(ctx context.Context, stream *Stream, parts []geo.CommitLog, g *group.Definition, sequence uint64) (geo.Moment, error) {
+func (s *durables) resetTarget(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, g *group.Definition, sequence uint64,
+) (geo.Moment, error) {
 	cfg := configOf(stream, g)
 	switch cfg.DeliverPolicy {
 	case server.DeliverAll, server.DeliverByStartTime:
@@ -107,11 +109,11 @@ func (s durables) resetTarget(ctx context.Context, stream *Stream, parts []geo.C
 		return geo.Moment{}, invalidReset("not allowed")
 	}
 	atSequence := server.ConsumerConfig{DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: sequence}
-	target, err := s.requestedStart(ctx, stream, parts, &atSequence, g.Filter())
+	target, err := s.reader.requestedStart(ctx, stream, parts, &atSequence, g.Filter())
 	if err != nil || cfg.DeliverPolicy != server.DeliverByStartTime {
 		return target, err
 	}
-	start, err := s.requestedStart(ctx, stream, parts, &cfg, g.Filter())
+	start, err := s.reader.requestedStart(ctx, stream, parts, &cfg, g.Filter())
 	if err != nil {
 		return geo.Moment{}, err
 	}
@@ -139,8 +141,8 @@ func sumOfFloors(m geo.Moment, parts []geo.CommitLog) (sum uint64) {
 }
 
 // startSequence returns the sequence that follows a group's start in this region.
-func (s durables) startSequence(stream *Stream, g *group.Definition) uint64 {
-	parts := s.cfg.Catalog.Parts(stream.Log)
+func (s *durables) startSequence(stream *Stream, g *group.Definition) uint64 {
+	parts := s.catalog.Parts(stream.Log)
 	sequence := uint64(1)
 	for _, part := range parts {
 		sequence += uint64(startOn(g, part, parts[0].Origin).Floor)

@@ -56,15 +56,21 @@ func parseReturn(m *nats.Msg) (returnBatch, error) {
 }
 
 // returner gives deliveries back to their consumers.
-type returner struct{ *Server }
+type returner struct {
+	id        string // of this broker
+	api       *jsapi.Client
+	catalog   Catalog
+	consumers *consumers.Manager
+	reader    *partReader
+}
 
 // returnDeliveries makes messages available again, and takes back their deliveries. If it fails, they are redelivered
 // after the ack wait.
-func (r returner) returnDeliveries(b returnBatch) {
+func (r *returner) returnDeliveries(b returnBatch) {
 	if r.returnToCursor(b) == nil {
 		return
 	}
-	g := r.cfg.Catalog.Group(b.consumer)
+	g := r.catalog.Group(b.consumer)
 	if g == nil || g.DeliveryLimit() != 1 {
 		if r.returnHere(b) == nil || r.returnAtLeader(b) == nil {
 			return
@@ -72,7 +78,7 @@ func (r returner) returnDeliveries(b returnBatch) {
 	}
 	// The group allows one delivery, or the consumer's leader runs an earlier release or has failed. The deliveries then
 	// remain counted, so the group raises its limit for them.
-	conn := r.cfg.API.Conn
+	conn := r.api.Conn
 	exempt := g != nil && g.DeliveryLimit() > 0
 	for i, reply := range b.replies {
 		if exempt {
@@ -84,7 +90,7 @@ func (r returner) returnDeliveries(b returnBatch) {
 	}
 }
 
-func (r returner) returnToCursor(b returnBatch) error {
+func (r *returner) returnToCursor(b returnBatch) error {
 	id, err := geo.ParseCommitLog(b.stream)
 	if err != nil {
 		return err
@@ -93,7 +99,7 @@ func (r returner) returnToCursor(b returnBatch) error {
 	for i, d := range b.deliveries {
 		acks[i] = group.Ack{Kind: group.AckReturn, Offset: geo.Offset(d.Offset), Deliveries: d.Count}
 	}
-	if err := r.cfg.Consumers.AcknowledgeAtCursor(context.Background(), id, b.consumer, acks); err != nil {
+	if err := r.consumers.AcknowledgeAtCursor(context.Background(), id, b.consumer, acks); err != nil {
 		return err
 	}
 	r.announceReturn(b)
@@ -101,8 +107,8 @@ func (r returner) returnToCursor(b returnBatch) error {
 }
 
 // returnHere fails unless this broker leads the JetStream consumer.
-func (r returner) returnHere(b returnBatch) error {
-	if err := consumers.Return(r.cfg.API.Server(), b.stream, b.consumer, b.deliveries); err != nil {
+func (r *returner) returnHere(b returnBatch) error {
+	if err := consumers.Return(r.api.Server(), b.stream, b.consumer, b.deliveries); err != nil {
 		return err
 	}
 	r.announceReturn(b)
@@ -110,18 +116,18 @@ func (r returner) returnHere(b returnBatch) error {
 }
 
 // announceReturn has a batch forwarded if its group has moved to another region, where the messages are then pending.
-func (r returner) announceReturn(b returnBatch) {
+func (r *returner) announceReturn(b returnBatch) {
 	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
 		body := []byte(strings.Join(replies, "\n"))
-		_ = r.cfg.API.Conn.PublishRequest(consumers.ReturnedSubject(b.stream, b.consumer), jsapi.NewInbox(), body) // otherwise the ack wait ends
+		_ = r.api.Conn.PublishRequest(consumers.ReturnedSubject(b.stream, b.consumer), jsapi.NewInbox(), body) // otherwise the ack wait ends
 	}
 }
 
 // returnAtLeader forwards a batch to the broker that leads the consumer.
-func (r returner) returnAtLeader(b returnBatch) error {
+func (r *returner) returnAtLeader(b returnBatch) error {
 	ctx, cancel := context.WithTimeout(context.Background(), partTimeout)
 	defer cancel()
-	info, err := r.backingInfo(ctx, b.stream, b.consumer)
+	info, err := r.reader.backingInfo(ctx, b.stream, b.consumer)
 	if err != nil {
 		return err
 	}
@@ -130,7 +136,7 @@ func (r returner) returnAtLeader(b returnBatch) error {
 	}
 	subject := leaderReturnSubject(brokerID(info.Cluster.Leader), b.stream, b.consumer)
 	for replies := range slices.Chunk(b.replies, group.MaxReturned) {
-		failure, err := rpc.Call[[]byte](ctx, r.cfg.API.Conn, subject, []byte(strings.Join(replies, "\n")), partTimeout)
+		failure, err := rpc.Call[[]byte](ctx, r.api.Conn, subject, []byte(strings.Join(replies, "\n")), partTimeout)
 		if err != nil {
 			return err
 		}
@@ -145,9 +151,9 @@ func leaderReturnSubject(broker, stream, consumer string) string {
 	return peerPrefix + broker + ".return." + stream + "." + consumer
 }
 
-// serveReturns serves the requests of members and of other brokers to return messages, until ctx is cancelled.
-func (r returner) serveReturns(ctx context.Context) error {
-	conn := r.cfg.API.Conn
+// serveReturns starts to serve the requests of members and of other brokers to return messages, until ctx is cancelled.
+func (r *returner) serveReturns(ctx context.Context) error {
+	conn := r.api.Conn
 	slots := make(chan struct{}, maxReturns)
 	members, err := conn.QueueSubscribe(group.ReturnSubject("*", "*"), "geomq", func(m *nats.Msg) {
 		slots <- struct{}{}
@@ -163,17 +169,12 @@ func (r returner) serveReturns(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer members.Unsubscribe() // fails only with the connection
-	err = rpc.Serve(ctx, conn, leaderReturnSubject(r.id, "*", "*"), rpc.InOrder, func(m *nats.Msg, _ []byte) {
+	context.AfterFunc(ctx, func() { _ = members.Unsubscribe() }) // fails only with the connection
+	return rpc.Serve(ctx, conn, leaderReturnSubject(r.id, "*", "*"), rpc.InOrder, func(m *nats.Msg, _ []byte) {
 		b, err := parseReturn(m)
 		if err == nil {
 			err = r.returnHere(b)
 		}
 		rpc.Reply(m, err)
 	})
-	if err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return nil
 }

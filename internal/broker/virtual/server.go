@@ -2,16 +2,13 @@ package virtual
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
-	"maps"
-	"slices"
+	"encoding/json"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/group"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/datadir"
@@ -25,64 +22,71 @@ const (
 	// Maintenance only reads this process's memory.
 	tickInterval, idleInterval = 250 * time.Millisecond, time.Second
 	redialInterval             = 50 * time.Millisecond
-
-	// peerPrefix begins the subjects on which the brokers of a region forward requests to each other.
-	peerPrefix = "geomq.virtual."
 )
 
-// Server serves the virtual streams at one broker.
+// Server serves the virtual streams at one broker. It passes each request to one of its components, and runs their maintenance.
 type Server struct {
-	*partReader
-	streams    streamAPI
-	consumers  consumerAPI
-	groups     durables
-	ephemerals ephemerals
+	cfg   Config
+	locks *jsapi.Locks // by stored consumer name
+	wake  sys.Signal   // requests maintenance now
 
-	id         string // identifies the broker in subjects
-	locks      jsapi.Locks
-	families   families
-	members    members
-	waiting    atomic.Int64  // pull requests in all sessions
-	wake       sys.Signal    // requests maintenance now
-	directGets chan struct{} // has one element for each direct get in progress
-
-	mu            sync.Mutex // guards the following fields; never held while locking a session
-	conn          *wire.Conn // nil while disconnected
-	sessions      map[sessionKey]*session
-	numEphemerals int
-	shadows       map[shadowKey]bool // the latest results of shadowed
+	names      *streamNames
+	peers      *peers
+	sessions   *sessionTable
+	returner   *returner
+	relay      *relay
+	ephemerals *ephemerals
+	consumers  *consumerAPI
+	streams    *streamAPI
+	directGets *directGets
 }
-
-// sessionKey identifies a consumer by the namespace of its stream and its stored name.
-type sessionKey struct{ stream, name string }
 
 // New returns a Server. It answers API requests at once, and delivers messages while Run is running.
 func New(cfg Config) *Server {
-	s := &Server{
-		partReader: &partReader{cfg: cfg}, id: brokerID(cfg.Name), wake: sys.NewSignal(), directGets: make(chan struct{}, maxDirectGets),
-		sessions: map[sessionKey]*session{}, shadows: map[shadowKey]bool{},
+	s := &Server{cfg: cfg, locks: new(jsapi.Locks), wake: sys.NewSignal()}
+	s.names = &streamNames{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, log: cfg.Log, shadows: map[shadowKey]bool{}}
+	s.peers = &peers{name: cfg.Name, id: brokerID(cfg.Name), api: cfg.API, catalog: cfg.Catalog}
+	s.sessions = &sessionTable{wake: s.wake}
+	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log}
+	reader.orders.byLog = map[geo.LogName]*logOrder{}
+
+	resolver := &resolver{api: cfg.API, catalog: cfg.Catalog, peers: s.peers, reader: reader, sessions: s.sessions}
+	s.returner = &returner{id: s.peers.id, api: cfg.API, catalog: cfg.Catalog, consumers: cfg.Consumers, reader: reader}
+	s.relay = &relay{
+		api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, memory: cfg.Memory, maxPayload: cfg.MaxPayload,
+		names: s.names, peers: s.peers, reader: reader, resolver: resolver, returner: s.returner, sessions: s.sessions,
 	}
-	s.orders.byLog = map[geo.LogName]*logOrder{}
-	s.families.last = map[family]familyEntry{}
-	s.streams = streamAPI{s}
-	s.consumers = consumerAPI{s}
-	s.groups = durables{s}
-	s.ephemerals = ephemerals{s}
+
+	groups := &durables{
+		api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers,
+		locks: s.locks, peers: s.peers, reader: reader, sessions: s.sessions, wake: s.wake,
+	}
+	s.ephemerals = &ephemerals{
+		api: cfg.API, catalog: cfg.Catalog, log: cfg.Log,
+		locks: s.locks, peers: s.peers, reader: reader, relay: s.relay, sessions: s.sessions,
+	}
+	s.ephemerals.families.last = map[family]familyEntry{}
+
+	s.consumers = &consumerAPI{
+		api: cfg.API, catalog: cfg.Catalog, log: cfg.Log,
+		ephemerals: s.ephemerals, groups: groups, locks: s.locks, names: s.names, peers: s.peers, reader: reader, resolver: resolver,
+	}
+	s.streams = &streamAPI{
+		api: cfg.API, catalog: cfg.Catalog, maxPayload: cfg.MaxPayload,
+		consumers: s.consumers, names: s.names, peers: s.peers, reader: reader, sessions: s.sessions,
+	}
+	s.directGets = &directGets{api: cfg.API, broker: cfg.Broker, names: s.names, reader: reader, slots: make(chan struct{}, maxDirectGets)}
 	return s
 }
-
-func brokerID(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name)))[:16] }
 
 // Run serves pull requests and push consumers until ctx is cancelled. It reconnects when the broker restarts its server.
 func (s *Server) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { s.watchNames(ctx) })
-	wg.Go(func() {
-		if err := (returner{s}).serveReturns(ctx); err != nil {
-			s.cfg.Log.Warn("members cannot return messages at this broker, so those are redelivered after the ack wait", "error", err)
-		}
-	})
+	wg.Go(func() { s.names.watch(ctx) })
+	if err := s.returner.serveReturns(ctx); err != nil {
+		s.cfg.Log.Warn("members cannot return messages at this broker, so those are redelivered after the ack wait", "error", err)
+	}
 	task := sys.Task{Name: "serve logs under their names"}
 	for ok := true; ok; ok = sys.Sleep(ctx, redialInterval) {
 		conn, err := s.cfg.Broker.Dial(ctx, "geomq virtual streams")
@@ -94,49 +98,35 @@ func (s *Server) Run(ctx context.Context) {
 		err = s.serve(ctx, conn)
 		end()
 		task.Report(ctx, err)
-		s.setConn(nil)
-		for _, one := range s.allSessions() {
+		s.sessions.setConn(nil)
+		for _, one := range s.sessions.all() {
 			one.close(statusLeadershipChange) // clients pull again
 		}
-		s.members.clear()
+		s.relay.members.clear()
 		_ = conn.Close() // it may have failed already
 	}
 }
 
-func (s *Server) setConn(conn *wire.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.conn = conn
-}
-
-func (s *Server) connection() *wire.Conn {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.conn
-}
-
-func (s *Server) allSessions() []*session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.sessions))
-}
-
 // serve runs maintenance until the connection fails or ctx is cancelled.
 func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
-	s.setConn(conn)
+	s.sessions.setConn(conn)
 	connected, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := s.servePeers(connected, conn); err != nil {
 		return err
 	}
-	if err := (advisoryRelay{s}).start(conn); err != nil {
+	advisories := &advisoryRelay{broker: s.cfg.Broker, catalog: s.cfg.Catalog, peers: s.peers, sessions: s.sessions}
+	if err := advisories.start(conn); err != nil {
 		return err
 	}
-	if _, err := conn.Subscribe(cursors.LeaderPrefix+"*", s.leaderChanged); err != nil {
+	if _, err := conn.Subscribe(cursors.LeaderPrefix+"*", s.relay.leaderChanged); err != nil {
 		return err
 	}
-	intercepted, groups := map[string]bool{}, groupMonitor{srv: s}
-	sessions := sessionMonitor{srv: s}
+	intercepted := map[string]bool{}
+	groups := groupMonitor{
+		broker: s.cfg.Broker, catalog: s.cfg.Catalog, log: s.cfg.Log, locks: s.locks, names: s.names, peers: s.peers, relay: s.relay,
+	}
+	sessions := sessionMonitor{catalog: s.cfg.Catalog, sessions: s.sessions}
 	released := false
 	var acks batchedAcks
 	app, err := s.cfg.API.Server().LookupAccount(datadir.AppAccount)
@@ -146,7 +136,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	if acks.subscribers, err = embedded.SubscribersOf(s.cfg.API.Server()); err != nil {
 		return err
 	}
-	stopAcks, err := acks.start(app, s.id)
+	stopAcks, err := acks.start(app, s.peers.id)
 	if err != nil {
 		return err
 	}
@@ -180,9 +170,9 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			released = conn.Ping(ctx) == nil && s.cfg.Broker.ReleasePulls() == nil
 		}
 		acks.refresh(s.cfg.Broker) // it may wait for a stream, which must not delay the release
-		s.families.removeExpired()
-		s.members.removeExpired(time.Now())
-		s.members.announceDepartures(s)
+		s.ephemerals.families.removeExpired()
+		s.relay.members.removeExpired(time.Now())
+		s.relay.members.announceDepartures(s.cfg.API, s.sessions)
 		busy := groups.tick(ctx) || !released
 		busy = sessions.tick() || busy
 		if busy {
@@ -193,33 +183,9 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	}
 }
 
-// leaderChanged handles the announcement of a part's new leader.
-func (s *Server) leaderChanged(m *wire.Msg) {
-	stream := string(m.Subject[len(cursors.LeaderPrefix):])
-	go func() {
-		for _, one := range s.allSessions() {
-			one.probeAgain(stream)
-		}
-	}()
-}
-
-// wakeOnSubscribe starts delivery to a push consumer without waiting for the next tick. Many clients subscribe right
-// after they have created the consumer.
-func (s *Server) wakeOnSubscribe(subject, queue string) {
-	ctx, cancel := context.WithTimeout(context.Background(), tickInterval)
-	defer cancel()
-	for sys.Sleep(ctx, applyInterval) {
-		sender, err := s.cfg.Broker.Sender()
-		if err == nil && sender.Bound(subject, queue) {
-			s.wake.Notify()
-			return
-		}
-	}
-}
-
 // intercept starts to serve the requests for a stream, and adds the functions that end its subscriptions to cleanup.
 func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) error {
-	unsubscribe, err := getAPI{s}.subscribeDirect(name)
+	unsubscribe, err := s.directGets.subscribe(name)
 	if err != nil {
 		return err
 	}
@@ -227,7 +193,9 @@ func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) erro
 	prefixes, err := s.cfg.Broker.Intercept(name)
 	for _, prefix := range prefixes {
 		prefix += name + "."
-		unsubscribe, err := s.subscribe(conn, prefix+"*", func(m *wire.Msg) { s.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body) })
+		unsubscribe, err := s.relay.subscribe(conn, prefix+"*", func(m *wire.Msg) {
+			s.relay.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body)
+		})
 		if err != nil {
 			return err
 		}
@@ -236,145 +204,60 @@ func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) erro
 	return err
 }
 
-// subscribe calls handler, which must not block, for the messages on a subject. A single broker does so in process, which
-// is faster. A cluster needs the connection, because only there does the server report that a consumer has no leader.
-func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
-	if !s.cfg.API.Standalone {
-		sub, err := conn.Subscribe(subject, handler)
-		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
-	}
-	return s.subscribeInProcess(subject, handler)
-}
-
-func (s *Server) subscribeInProcess(subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
-	app, err := s.cfg.API.Server().LookupAccount(datadir.AppAccount)
-	if err != nil {
-		return nil, err
-	}
-	return embedded.Subscribe(app, subject, func(subject, reply, header, body []byte) {
-		handler(&wire.Msg{Subject: subject, Reply: reply, Header: header, Body: body})
-	})
-}
-
-// stream returns the virtual stream of that name.
-func (s *Server) stream(name string) (Stream, bool) {
-	for _, stream := range s.cfg.Catalog.Streams() {
-		if stream.Name == name {
-			return stream, true
-		}
-	}
-	return Stream{}, false
-}
-
 // Serves reports whether the Server answers the pull requests for a stream.
 func (s *Server) Serves(name string) bool {
 	if strings.Contains(name, "@") {
 		return false
 	}
-	_, ok := s.served(name)
+	_, ok := s.names.served(name)
 	return ok
-}
-
-func (s *Server) served(name string) (Stream, bool) {
-	stream, ok := s.stream(name)
-	shadowed, _ := s.lastShadowed(datadir.AppAccount, name)
-	return stream, ok && !shadowed
-}
-
-// pull serves a pull request for the consumer with that stored name. It does not block, and does not retain body.
-func (s *Server) pull(streamName, consumer, reply string, body []byte) {
-	stream, ok := s.served(streamName)
-	if !ok {
-		s.forwardRequest(streamName, consumer, reply, body)
-		return
-	}
-	if s.CheckInbox(reply) != nil {
-		return
-	}
-	for { // a session may close between the lookup and the call
-		one, err := s.openSession(stream, consumer, nil)
-		if conn := s.connection(); err != nil && conn != nil {
-			_ = conn.Publish(reply, "", statusHeader(statusNoResponders), nil) // the client times out
-		}
-		if err != nil || one.pull(reply, body) {
-			return
-		}
-	}
-}
-
-// forwardRequest delivers a pull request to a real stream. Outside a cluster it has not been diverted from there.
-func (s *Server) forwardRequest(stream, consumer, reply string, body []byte) {
-	if !s.cfg.API.Standalone {
-		_ = s.cfg.API.Conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+stream+"."+consumer, reply, body) // the client retries
-	}
-}
-
-// openSession returns the session of a consumer, and creates it if necessary. If e is not nil, it replaces the session with a
-// new one for that ephemeral consumer.
-func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session, error) {
-	key := sessionKey{stream.namespace(), name}
-	s.mu.Lock()
-	existing := s.sessions[key]
-	s.mu.Unlock()
-	if existing != nil && e == nil {
-		return existing, nil
-	}
-	if existing != nil {
-		existing.close(statusLeadershipChange)
-	}
-	sender, err := s.cfg.Broker.Sender()
-	if err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.conn == nil:
-		return nil, errStarting
-	case s.sessions[key] != nil && e == nil:
-		return s.sessions[key], nil
-	case s.sessions[key] != nil:
-		return nil, fmt.Errorf("consumer %s is in use", name)
-	case e != nil:
-		s.numEphemerals++
-	}
-	one := &session{srv: s, conn: s.conn, sender: sender, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
-	if e != nil {
-		one.pausedUntil = e.pausedUntil
-	}
-	s.sessions[key] = one
-	if len(s.sessions) == 1 {
-		s.wake.Notify()
-	}
-	return one, nil
 }
 
 // Members returns the IDs of the connections that wait for a group's messages at this broker, or have recently asked for some.
 func (s *Server) Members(group string) []uint64 {
-	for _, one := range s.allSessions() {
+	for _, one := range s.sessions.all() {
 		one.noteWaiting(group)
 	}
-	return s.members.of(group)
+	return s.relay.members.of(group)
 }
 
-// session returns the session of a consumer, or nil.
-func (s *Server) session(stream *Stream, name string) *session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.sessions[sessionKey{stream.namespace(), name}]
+// Ready reports whether the Server can deliver messages.
+func (s *Server) Ready() bool {
+	_, err := s.cfg.Broker.Sender()
+	return err == nil && s.sessions.connection() != nil
 }
 
-func (s *Server) removeSession(one *session) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.sessions, sessionKey{one.stream.namespace(), one.name})
-	if one.ephemeral != nil {
-		s.numEphemerals--
+// Fetch serves a filtered fetch of a group's member. It does not wait for messages.
+func (s *Server) Fetch(name, inbox string, body []byte) {
+	if err := s.relay.startFetch(name, inbox, body); err != nil {
+		text, _ := json.Marshal(group.Fetched{Error: err.Error()}) // plain data
+		_ = s.cfg.API.Conn.Publish(inbox, text)                    // the member times out
 	}
 }
 
-func (s *Server) countEphemerals() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.numEphemerals
+// Has reports whether a name is that of a virtual stream for the caller.
+func (s *Server) Has(c Caller, name string) bool {
+	stream, ok := s.names.stream(name)
+	if !ok || !c.reads(stream.Log) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), partTimeout)
+	defer cancel()
+	shadowed, _ := s.names.shadowed(ctx, c.Account, name)
+	return !shadowed
 }
+
+// StoredName returns the stored name of the consumer that a consumer on a part belongs to. The two are equal, except for
+// an ephemeral group.
+func (s *Server) StoredName(backing string) string {
+	if !strings.HasPrefix(backing, group.EphemeralPrefix) {
+		return backing
+	}
+	if g := s.cfg.Catalog.Group(backing); g != nil {
+		return accessName(g)
+	}
+	return backing
+}
+
+// CheckInbox returns an error if messages may not be delivered to a subject.
+func (s *Server) CheckInbox(subject string) error { return s.names.checkInbox(subject) }

@@ -21,7 +21,7 @@ func TestRequestIsDividedBetweenPartsUnlessItLimitsBytes(t *testing.T) {
 		`{"batch":256,"max_bytes":1000000}`: {{256, 0, 0, 0}, {0, 256, 0, 0}},
 	} {
 		s := &session{
-			srv:     New(Config{API: api, Broker: admittingBroker{}}),
+			relay:   &relay{api: api, broker: admittingBroker{}},
 			sender:  &recordingSender{},
 			sources: []*source{{ready: true}, {ready: true}, {ready: true}, {ready: true}},
 			waiting: []*request{parsePull("inbox", []byte(body), time.Now())},

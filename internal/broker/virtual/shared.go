@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
 )
@@ -35,8 +34,10 @@ const electionTimeout = 2 * time.Second
 
 // putEphemeralGroup is like putGroup. It returns an error that wraps errLocalOnly if the caller should create a local
 // consumer instead.
-func (s durables) putEphemeralGroup(ctx context.Context, r *apiRequest, existing *group.Definition, request server.CreateConsumerRequest) (*group.Definition, error) {
-	if s.cfg.API.Standalone && !s.isLeader() {
+func (s *durables) putEphemeralGroup(
+	ctx context.Context, r *apiRequest, existing *group.Definition, request server.CreateConsumerRequest,
+) (*group.Definition, error) {
+	if s.api.Standalone && !s.peers.isLeader() {
 		return nil, localOnly(errors.New("this broker is a slave, or its region was removed"))
 	}
 	if existing != nil {
@@ -49,22 +50,22 @@ func (s durables) putEphemeralGroup(ctx context.Context, r *apiRequest, existing
 }
 
 // awaitEphemeralGroups returns the reason if a new group would not deliver messages in this region.
-func (s durables) awaitEphemeralGroups(ctx context.Context) error {
+func (s *durables) awaitEphemeralGroups(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
-	if !sys.Poll(ctx, retryInterval, func() bool { return s.cfg.Catalog.Leader() != "" }) {
+	if !sys.Poll(ctx, retryInterval, func() bool { return s.catalog.Leader() != "" }) {
 		return errors.New("the region's brokers have no leader")
 	}
-	return s.cfg.Catalog.AwaitServing(ctx)
+	return s.catalog.AwaitServing(ctx)
 }
 
 // nameEphemeralGroup returns the name for a new ephemeral group.
-func (s durables) nameEphemeralGroup(stream *Stream, stored string) (string, error) {
-	if err := checkEphemeralLimits(s.cfg.Catalog.Groups()); err != nil {
+func (s *durables) nameEphemeralGroup(stream *Stream, stored string) (string, error) {
+	if err := checkEphemeralLimits(s.catalog.Groups()); err != nil {
 		return "", localOnly(err)
 	}
 	name := group.EphemeralName(stream.namespace(), stored)
-	if s.cfg.Catalog.Group(name) != nil {
+	if s.catalog.Group(name) != nil {
 		return "", localOnly(fmt.Errorf("the name %s belongs to another group", name))
 	}
 	return name, nil
@@ -94,8 +95,8 @@ func checkEphemeralLimits(groups []*group.Definition) error {
 
 // createAtLeader forwards a request that creates or updates a group. It then waits briefly until this broker has read
 // the definition, because the client's next requests arrive here.
-func (s durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error) {
-	response, err := s.toLeader(ctx, r)
+func (s *durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error) {
+	response, err := s.peers.toLeader(ctx, r)
 	info := groupInfoIn(response)
 	if err != nil || info == nil {
 		return response, err
@@ -104,10 +105,10 @@ func (s durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error
 	defer cancel()
 	name := r.Caller.stored(r.Consumer)
 	sys.Poll(ctx, applyInterval, func() bool {
-		g := s.groupOf(&r.Stream, name)
+		g := groupOf(s.catalog, &r.Stream, name)
 		return g != nil && (g.Client == nil || info.Created.Equal(time.Unix(0, g.Client.Created)))
 	})
-	if one := s.session(&r.Stream, name); one != nil { // if it belongs to a deleted group, it would end the client's first request
+	if one := s.sessions.get(&r.Stream, name); one != nil { // if it belongs to a deleted group, it would end the client's first request
 		one.tick()
 	}
 	return response, nil
@@ -124,24 +125,6 @@ func groupInfoIn(response any) *server.ConsumerInfo {
 		return nil
 	}
 	return decoded.ConsumerInfo
-}
-
-// checkEphemeralGroupRead returns an error if a consumer's ephemeral group exists on a part, but another broker of the
-// cluster has created it so recently that this one has not read its definition.
-func (s durables) checkEphemeralGroupRead(ctx context.Context, stream *Stream, part geo.CommitLog, stored string) error {
-	name := group.EphemeralName(stream.namespace(), stored)
-	if s.cfg.API.Standalone || s.isLeader() || orderedName.MatchString(stored) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, groupLookupTimeout)
-	defer cancel()
-	if _, err := s.backingInfo(ctx, part.Stream(), name); err != nil {
-		return nil
-	}
-	if !sys.Poll(ctx, applyInterval, func() bool { return s.isKnown(name) }) {
-		return fmt.Errorf("this broker has not read the definition of group %s yet", name)
-	}
-	return nil
 }
 
 // accessName returns the name that decides which teams may use a group.

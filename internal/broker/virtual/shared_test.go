@@ -39,7 +39,7 @@ func TestEphemeralGroupsHaveTheirOwnLimits(t *testing.T) {
 			}
 			catalog.all = append(catalog.all, g)
 		}
-		groups := New(Config{Catalog: catalog}).groups
+		groups := &durables{catalog: catalog}
 		if _, err := groups.nameGroup(stream, "next"); (err != nil) != test.refusesDurable {
 			t.Errorf("%+v: a durable consumer: %v", test, err)
 		}

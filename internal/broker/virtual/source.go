@@ -105,8 +105,8 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	subject := jsapi.Prefix + jsapi.NextEndpoint + src.stream + "." + src.consumer
 	inbox := s.inboxFor(src, &request)
 	reply := inbox + strconv.FormatUint(c.id, 10)
-	inProcess := s.srv.cfg.API.Standalone || inbox == src.backlogInbox
-	if inProcess && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
+	inProcess := s.relay.api.Standalone || inbox == src.backlogInbox
+	if inProcess && !s.relay.broker.Holds(src.stream, src.consumer) {
 		s.sender.Send(subject, "", reply, nil, body) // in process, and past the mapping to gate.HeldPulls
 	} else {
 		_ = s.conn.Publish(subject, reply, nil, body)
@@ -119,12 +119,12 @@ const minBacklog = 32
 // inboxFor returns the prefix of a request's reply subject. A backlog bypasses the connection, at the price that its pull times
 // out if the part has no leader.
 func (s *session) inboxFor(src *source, request *server.JSApiConsumerGetNextRequest) string {
-	if s.srv.cfg.API.Standalone || s.group == nil || request.MaxBytes == 1 || src.pending < minBacklog {
+	if s.relay.api.Standalone || s.group == nil || request.MaxBytes == 1 || src.pending < minBacklog {
 		return src.inbox
 	}
 	if src.backlogInbox == "" {
 		inbox := jsapi.NewInbox() + "."
-		unsubscribe, err := s.srv.subscribeInProcess(inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
+		unsubscribe, err := s.relay.subscribeInProcess(inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
 		if err != nil {
 			return src.inbox
 		}
@@ -150,7 +150,7 @@ func (s *session) inspect(src *source) {
 	id := src.check.id
 	src.check.inspectAt = time.Time{}
 	go func() {
-		blocked := s.srv.groups.isBlocked(src.stream, src.consumer)
+		blocked := s.relay.reader.isBlocked(src.stream, src.consumer)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if src.check.id != id {
@@ -315,7 +315,7 @@ func (src *source) emptySince(t time.Time) bool {
 
 // observeAcks subscribes to the acknowledgements of a backing consumer.
 func (s *session) observeAcks(src *source) (unsubscribe func(), err error) {
-	return s.srv.subscribe(s.conn, "$JS.ACK."+src.stream+"."+src.consumer+".>", func(m *wire.Msg) {
+	return s.relay.subscribe(s.conn, "$JS.ACK."+src.stream+"."+src.consumer+".>", func(m *wire.Msg) {
 		d, ok := jsapi.ParseDelivery(m.Subject)
 		if !ok || bytes.HasPrefix(m.Body, server.AckNak) || bytes.Equal(m.Body, server.AckProgress) {
 			return
@@ -362,14 +362,14 @@ func (s *session) tryPull(src *source, messages, clientBytes int, now time.Time)
 // reserve sets src.batchBytes, and returns how many of the wanted messages may be pulled. If that is 0, the session is
 // resumed later.
 func (s *session) reserve(src *source, messages int, now time.Time) int {
-	memory := s.srv.cfg.Memory
+	memory := s.relay.memory
 	src.batchBytes = maxBatchBytes
 	if memory == nil {
 		return messages
 	}
 	src.releaseMemory() // the previous pull may have just timed out
 	if s.merges() {     // it keeps a batch of each source until the client asks for it
-		src.batchBytes = memory.ReadAhead(s.srv.countEphemerals()*len(s.sources), maxBatchBytes)
+		src.batchBytes = memory.ReadAhead(s.relay.sessions.countEphemerals()*len(s.sources), maxBatchBytes)
 	}
 	for _, r := range s.waiting {
 		if r.demand(now) == 0 {
@@ -382,7 +382,7 @@ func (s *session) reserve(src *source, messages int, now time.Time) int {
 		batchBytes := min(src.batchBytes, to.Window())
 		bytes := batchBytes
 		if src.oversize || s.ephemeral != nil { // a JetStream consumer loads a message before it compares the size
-			bytes = int(s.srv.cfg.MaxPayload)
+			bytes = int(s.relay.maxPayload)
 		}
 		if !to.Reserve(bytes, s) {
 			continue

@@ -26,13 +26,13 @@ func momentAt(p sequence.Position) geo.Moment {
 func (r *partReader) requestedStart(ctx context.Context, stream *Stream, parts []geo.CommitLog, cfg *server.ConsumerConfig, topics geo.Topics) (geo.Moment, error) {
 	switch cfg.DeliverPolicy {
 	case server.DeliverNew:
-		return r.cfg.Catalog.Now(ctx, stream.Log), nil
+		return r.catalog.Now(ctx, stream.Log), nil
 	case server.DeliverByStartTime:
 		older, err := r.beforeTime(ctx, parts, *cfg.OptStartTime) // JetStream's search reads only one block
 		if err != nil {
 			return geo.Moment{}, err
 		}
-		return r.cfg.Catalog.At(ctx, stream.Log, *cfg.OptStartTime, older)
+		return r.catalog.At(ctx, stream.Log, *cfg.OptStartTime, older)
 	case server.DeliverLast:
 		p, err := r.beforeLast(ctx, parts, topics)
 		return momentAt(p), err
@@ -76,7 +76,7 @@ func errNotASequence(stream *Stream, number uint64, example geo.CommitLog) error
 // beforeSum returns a position that is not after any position with that sum of offsets. A reader cannot be further in a
 // part than the part's origin, so the rest of the sum must be in the other parts.
 func (r *partReader) beforeSum(ctx context.Context, stream *Stream, parts []geo.CommitLog, sum uint64) sequence.Position {
-	now := r.cfg.Catalog.Now(ctx, stream.Log)
+	now := r.catalog.Now(ctx, stream.Log)
 	ends := sequence.Position{}
 	for _, part := range parts {
 		end := now.Floor(part.Stream())

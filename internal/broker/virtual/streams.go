@@ -21,9 +21,18 @@ const (
 )
 
 // streamAPI serves the requests about streams.
-type streamAPI struct{ *Server }
+type streamAPI struct {
+	api        *jsapi.Client
+	catalog    Catalog
+	maxPayload int64
+	consumers  *consumerAPI
+	names      *streamNames
+	peers      *peers
+	reader     *partReader
+	sessions   *sessionTable
+}
 
-func (s streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
+func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 	var request struct {
 		server.JSApiStreamInfoRequest
 		geo.MomentRequest
@@ -32,18 +41,18 @@ func (s streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 		return nil, err
 	}
 	if request.Now {
-		if _, err := s.parts(&r.Stream); err != nil {
+		if _, err := s.reader.parts(&r.Stream); err != nil {
 			return nil, err
 		}
-		now := s.cfg.Catalog.Now(ctx, r.Stream.Log)
+		now := s.catalog.Now(ctx, r.Stream.Log)
 		return geo.MomentResponse{Now: &now}, nil
 	}
 	info, err := s.streamInfo(ctx, &r.Stream, false, func(ctx context.Context, part string) (*server.StreamInfo, error) {
 		if request.SubjectsFilter == "" {
-			return s.cfg.API.Current(ctx, part)
+			return s.api.Current(ctx, part)
 		}
 		var response server.JSApiStreamInfoResponse
-		err := s.cfg.API.Read(ctx, "STREAM.INFO."+part, server.JSApiStreamInfoRequest{SubjectsFilter: request.SubjectsFilter}, &response)
+		err := s.api.Read(ctx, "STREAM.INFO."+part, server.JSApiStreamInfoRequest{SubjectsFilter: request.SubjectsFilter}, &response)
 		return response.StreamInfo, err
 	})
 	if err != nil {
@@ -58,8 +67,10 @@ func (s streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 
 // streamInfo combines the infos of a stream's parts, which get returns. Parts that do not answer are named in the metadata.
 // With asSums, the first and last sequence are sums of offsets, like the sequences in the info of a durable consumer.
-func (s streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool, get func(context.Context, string) (*server.StreamInfo, error)) (*server.StreamInfo, error) {
-	parts, err := s.parts(stream)
+func (s *streamAPI) streamInfo(
+	ctx context.Context, stream *Stream, asSums bool, get func(context.Context, string) (*server.StreamInfo, error),
+) (*server.StreamInfo, error) {
+	parts, err := s.reader.parts(stream)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +97,7 @@ func (s streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool, 
 		state := info.State
 		extents[parts[i]] = extentOf(&state)
 		if stream.Partial {
-			if n, ok := s.count(parts[i], stream.Topics, 0); ok {
+			if n, ok := s.reader.count(parts[i], stream.Topics, 0); ok {
 				state.Msgs = n
 			}
 		}
@@ -95,7 +106,7 @@ func (s streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool, 
 	if total.State.LastSeq > 0 {
 		total.State.FirstSeq++
 	}
-	if order := s.orderOf(stream.Log); !asSums && order.inUse(ctx) {
+	if order := s.reader.orderOf(stream.Log); !asSums && order.inUse(ctx) {
 		total.State.FirstSeq, total.State.LastSeq, err = order.Bounds(ctx, extents)
 		if err != nil { // the other counts are still useful
 			unavailable = append(unavailable, string(stream.Log.OrderLog()))
@@ -104,7 +115,7 @@ func (s streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool, 
 			total.State.FirstSeq = 1 // an unavailable part may have older messages
 		}
 	}
-	total.State.Consumers = len(s.groups.groupsOf(stream)) + s.ephemerals.countEphemerals(stream)
+	total.State.Consumers = len(groupsOf(s.catalog, stream)) + s.sessions.countEphemeralsOf(stream)
 	if len(unavailable) > 0 {
 		total.Config.Metadata[metaUnavailable] = strings.Join(unavailable, " ")
 	}
@@ -136,10 +147,10 @@ func addState(total, part *server.StreamState, topics geo.Topics) {
 }
 
 // config returns a stream's configuration, including its declaration.
-func (s streamAPI) config(stream *Stream) server.StreamConfig {
+func (s *streamAPI) config(stream *Stream) server.StreamConfig {
 	cfg := stream.config()
 	var declared declaration
-	if json.Unmarshal(s.cfg.Catalog.Declaration(stream.Name), &declared) == nil {
+	if json.Unmarshal(s.catalog.Declaration(stream.Name), &declared) == nil {
 		declared.applyTo(&cfg)
 	}
 	cfg.Metadata[serverMetadata+metaVirtual] = string(stream.Log)
