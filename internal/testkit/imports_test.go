@@ -37,7 +37,7 @@ var exceptions = []string{
 }
 
 // sharedBrokerPackages are the packages in internal/broker that other layers may import.
-var sharedBrokerPackages = []string{"datadir", "native", "sequence", "snapshot", "wire"}
+var sharedBrokerPackages = []string{"datadir", "native", "rpc", "sequence", "snapshot", "wire"}
 
 // private is the only package that may use nats-server's internals.
 const private = "geomq/internal/broker/private"
