@@ -26,6 +26,7 @@ var layers = []struct{ name, dirs, imports string }{
 	{"tool", "internal/tool", "admin backup broker client configs feature mirror node service"},
 	{"clienttest", "client/clienttest", "admin configs node tool"},
 	{"cmd", "cmd", "admin backup client configs feature mirror node tool"},
+	{"testbase", "internal/testkit/must internal/testkit/natstest", ""},
 	{"test", "test internal/testkit", "admin client configs tool"},
 	{"deploy", "deploy", ""},
 }
@@ -62,8 +63,8 @@ var privateUsers = []string{
 
 // foreign lists the layers that may import each third-party library.
 var foreign = map[string][]string{
-	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "service", "feature", "test", "tool"},
+	"github.com/nats-io/nats-server":   {"broker", "testbase"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "service", "feature", "test", "testbase", "tool"},
 	"github.com/hashicorp/memberlist":  {"base"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},
