@@ -9,6 +9,7 @@ import (
 
 	"geomq/internal/testkit"
 
+	"geomq/internal/testkit/must"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -22,20 +23,20 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	c, replies := pendingMessages(t, s, 4)
 	conn := s.js.Conn()
 	observer, err := conn.SubscribeSync("$JS.ACK." + stream + ".c.>")
-	must(t, err)
+	must.NoError(t, err)
 	selective, err := conn.SubscribeSync("$JS.*.*.c.*.4.>") // by its stream sequence
-	must(t, err)
+	must.NoError(t, err)
 
-	must(t, conn.Publish(mapped, nil)) // has no effect
+	must.NoError(t, conn.Publish(mapped, nil)) // has no effect
 	_, err = conn.RequestMsg(&nats.Msg{Subject: replies[2], Header: nats.Header{"K": {"v"}}, Data: []byte("+ACK")}, time.Minute)
-	must(t, err)
-	must(t, conn.Publish(replies[0], nil))
+	must.NoError(t, err)
+	must.NoError(t, conn.Publish(replies[0], nil))
 	awaitAcks(t, c, 1, 2)
-	must(t, conn.Publish(replies[3], []byte("-NAK")))
+	must.NoError(t, conn.Publish(replies[3], []byte("-NAK")))
 	nextDelivery(t, c, 2)
 
 	m, err := observer.NextMsg(time.Minute)
-	must(t, err)
+	must.NoError(t, err)
 	if m.Subject != replies[2] || m.Reply == "" || m.Header.Get("K") != "v" || string(m.Data) != "+ACK" {
 		t.Errorf("a subscriber received %+v", m)
 	}
@@ -48,8 +49,8 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	}
 
 	witness, err := conn.SubscribeSync(mapped)
-	must(t, err)
-	must(t, conn.Publish(replies[1], nil))
+	must.NoError(t, err)
+	must.NoError(t, conn.Publish(replies[1], nil))
 	if _, err := witness.NextMsg(5 * time.Second); err != nil {
 		t.Errorf("the acknowledgement did not take the shortcut: %v", err)
 	}

@@ -3,6 +3,8 @@ package private
 import (
 	"reflect"
 	"testing"
+
+	"geomq/internal/testkit/natstest"
 )
 
 // The store has already counted the batch's earlier entries when the write fails.
@@ -20,7 +22,7 @@ func TestFailedBatchWriteIsRolledBack(t *testing.T) {
 	if last := w.End(); last != 300 {
 		t.Errorf("it ends at %d", last)
 	}
-	stop(s)
+	natstest.Stop(s)
 	s, _ = startServer(t, dir)
 	w = writerOf(t, s)
 	if err := w.Write(unchanged{}, makeEntries(301, 400)); err != nil {

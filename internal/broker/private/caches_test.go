@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // Without collections, the heap grows by every block whose buffer is not reused.
@@ -18,7 +20,7 @@ func TestRecentBlocksBoundMemory(t *testing.T) {
 	s.mu.Unlock()
 	for range blocks * perBlock {
 		_, _, err := s.StoreMsg("events.a", nil, make([]byte, blockSize/perBlock-100), 0)
-		must(t, err)
+		must.NoError(t, err)
 	}
 	s.server.Shutdown()
 	s.server.WaitForShutdown()
@@ -33,7 +35,7 @@ func TestRecentBlocksBoundMemory(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for seq := uint64(perBlock / 2); seq < blocks*perBlock; seq += perBlock {
 		_, err := s.LoadMsg(seq, nil)
-		must(t, err)
+		must.NoError(t, err)
 		recent.Used(s.StreamStore, seq)
 	}
 	runtime.ReadMemStats(&after)
@@ -59,16 +61,16 @@ func TestBlocksThatWereReadWhileWrittenCanBeCollected(t *testing.T) {
 	before := liveHeap()
 
 	var caches WriteCaches
-	must(t, caches.Refresh(s.server))
+	must.NoError(t, caches.Refresh(s.server))
 	for i := range blocks * perBlock {
 		seq, _, err := s.StoreMsg("events.a", nil, make([]byte, blockSize/perBlock-100), 0)
-		must(t, err)
+		must.NoError(t, err)
 		if i%perBlock == 0 {
 			_, err = s.LoadMsg(seq, nil)
-			must(t, err)
+			must.NoError(t, err)
 		}
 		if i%10 == 0 {
-			must(t, caches.Weaken())
+			must.NoError(t, caches.Weaken())
 		}
 	}
 	// A buffer passes through a cleanup and a pool, which takes several collections.
@@ -79,6 +81,6 @@ func TestBlocksThatWereReadWhileWrittenCanBeCollected(t *testing.T) {
 	}
 	for seq := uint64(1); seq <= blocks*perBlock; seq++ {
 		_, err := s.LoadMsg(seq, nil)
-		must(t, err)
+		must.NoError(t, err)
 	}
 }

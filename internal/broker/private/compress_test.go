@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // stoppedWithCompressedBlocks returns a stopped server with 100 messages, whose full blocks are compressed.
@@ -15,7 +17,7 @@ func stoppedWithCompressedBlocks(t *testing.T) *fileServer {
 	s.Compress()
 	s.publish(t, 100)
 	s.awaitCompressed(t, 1)
-	stop(s.server)
+	natstest.Stop(s.server)
 	return s
 }
 
@@ -27,13 +29,13 @@ func (s *fileServer) checkAppends(t *testing.T) {
 	s.publish(t, 100)
 	s.awaitCompressed(t, newest)
 	end := EndOf(s)
-	stop(s.server)
+	natstest.Stop(s.server)
 	numbers, err := s.files.Blocks()
-	must(t, err)
+	must.NoError(t, err)
 	var offsets []geo.Offset
 	for _, number := range numbers {
 		file, err := s.files.read(s.files.msgs(), number)
-		must(t, err)
+		must.NoError(t, err)
 		for _, r := range file.records {
 			offsets = append(offsets, geo.Offset(r.seq))
 		}
@@ -48,15 +50,15 @@ func TestTruncationKeepsCompressedMessages(t *testing.T) {
 		for _, early := range []bool{false, true} { // a client's stream has compression in its settings
 			t.Run(fmt.Sprint(name, ", compression on from the start ", early), func(t *testing.T) {
 				s := startFileServer(t, stoppedWithCompressedBlocks(t).dir, -1)
-				defer stop(s.server)
+				defer natstest.Stop(s.server)
 				if early {
 					s.Compress()
 				}
-				must(t, PrepareReplay(s.server))
+				must.NoError(t, PrepareReplay(s.server))
 				if !early {
 					s.Compress()
 				}
-				must(t, s.Truncate(last))
+				must.NoError(t, s.Truncate(last))
 				s.checkAppends(t)
 			})
 		}
@@ -72,18 +74,18 @@ func TestNothingIsAppendedToACompressedFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := stoppedWithCompressedBlocks(t)
 			numbers, err := s.files.Blocks()
-			must(t, err)
+			must.NoError(t, err)
 			newest := numbers[len(numbers)-1]
-			must(t, DecompressNewest(s.files))
+			must.NoError(t, DecompressNewest(s.files))
 			if !s.files.Compressed(newest - 1) {
 				t.Fatal("a file with an intact successor was decompressed")
 			}
-			must(t, crash(blockPath(s.files.msgs(), newest)))
-			must(t, s.files.DropIndex())
+			must.NoError(t, crash(blockPath(s.files.msgs(), newest)))
+			must.NoError(t, s.files.DropIndex())
 
-			must(t, DecompressNewest(s.files))
+			must.NoError(t, DecompressNewest(s.files))
 			s = startFileServer(t, s.dir, -1)
-			defer stop(s.server)
+			defer natstest.Stop(s.server)
 			s.Compress()
 			s.checkAppends(t)
 		})

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 // fastMessage returns a message of a fast-ingest batch that asks for progress after each message.
@@ -62,17 +63,17 @@ func TestTapHoldsAcknowledgementsOfBatches(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", group commit ", groupCommit), func(t *testing.T) {
 				s := newSyncedStream(t, jetstream.StreamConfig{AllowBatchPublish: true, AllowAtomicPublish: name == "atomic"}, groupCommit)
 				_, err := s.js.Publish(t.Context(), "events.a", nil, jetstream.WithMsgID("earlier"))
-				must(t, err)
+				must.NoError(t, err)
 				h := &holder{held: make(chan HeldAck, 10)}
 				h.refusing.Store(c.refuse)
-				must(t, Tap{OwnInbox: "reply.own", Confirmer: h}.Install(s.Stream))
+				must.NoError(t, Tap{OwnInbox: "reply.own", Confirmer: h}.Install(s.Stream))
 
 				// The reply to the last message is not held, and follows all others.
 				replies := s.publishTogether(t, append(c.messages, &nats.Msg{Subject: "events.a", Reply: "reply.own"}))
 				var sent []string
 				for {
 					reply, err := replies.NextMsg(time.Minute)
-					must(t, err)
+					must.NoError(t, err)
 					if reply.Subject == "reply.own" {
 						break
 					}

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // A FileLoader returns exactly the server's messages from intact files, and never a wrong message from a damaged file.
@@ -14,9 +17,9 @@ func TestFileLoaderMatchesServer(t *testing.T) {
 		dir := t.TempDir()
 		defer os.RemoveAll(dir)
 		s := startFileServer(rt, dir, -1)
-		defer stop(s.server)
+		defer natstest.Stop(s.server)
 		s.publish(rt, 70)
-		must(rt, s.SkipMsgs(71, 3))
+		must.NoError(rt, s.SkipMsgs(71, 3))
 		s.publish(rt, 50)
 		for _, seq := range rapid.SliceOfN(rapid.Uint64Range(1, 123), 0, 5).Draw(rt, "deleted") {
 			_, _ = s.RemoveMsg(seq) // it may be skipped, or drawn twice

@@ -21,6 +21,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 const testBoot = "boot"
@@ -35,32 +37,25 @@ type fileServer struct {
 func startFileServer(t rapid.TB, dir string, maxMessages int64) *fileServer {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: dir})
-	must(t, err)
+	must.NoError(t, err)
 	s.Start()
 	if _, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream); err != nil {
 		conn, err := nats.Connect("", nats.InProcessServer(s))
-		must(t, err)
+		must.NoError(t, err)
 		defer conn.Close()
 		js, err := jetstream.New(conn)
-		must(t, err)
+		must.NoError(t, err)
 		_, err = js.CreateStream(context.Background(), jetstream.StreamConfig{Name: stream, Subjects: []string{"events.>"}, MaxMsgs: maxMessages})
-		must(t, err)
+		must.NoError(t, err)
 	}
 	found, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
-	must(t, err)
+	must.NoError(t, err)
 	store, err := OpenStore(found)
-	must(t, err)
+	must.NoError(t, err)
 	store.mu.Lock()
 	store.cfg.BlockSize = 4 << 10
 	store.mu.Unlock()
 	return &fileServer{store, s, dir}
-}
-
-func must(t rapid.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func testMessage(o geo.Offset) entry.Entry {
@@ -76,7 +71,7 @@ func (s *fileServer) publish(t rapid.TB, n int) {
 	for range n {
 		m := testMessage(EndOf(s) + 1)
 		_, _, err := s.StoreMsg(string(m.Subject), m.Header, m.Body, 0)
-		must(t, err)
+		must.NoError(t, err)
 	}
 }
 
@@ -86,7 +81,7 @@ func (s *fileServer) awaitCompressed(t rapid.TB, first uint32) {
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
 		if left, _ := filepath.Glob(filepath.Join(s.files.msgs(), "*.tmp")); len(left) == 0 {
 			numbers, err := s.files.Blocks()
-			must(t, err)
+			must.NoError(t, err)
 			if !slices.ContainsFunc(numbers[:len(numbers)-1], func(n uint32) bool {
 				info, err := s.files.Stat(n)
 				return n >= first && (err != nil || info.Size() > 0 && !s.files.Compressed(n))
@@ -130,7 +125,7 @@ func (s *fileServer) each(t rapid.TB, filter string, yield func(*Message)) {
 		if err == server.ErrStoreEOF {
 			return
 		}
-		must(t, err)
+		must.NoError(t, err)
 		yield(AsMessage(m))
 		next = seq + 1
 	}
@@ -149,25 +144,25 @@ func TestFilesMatchServer(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), -1)
 	s.publish(t, 100)
 	_, err := s.RemoveMsg(5)
-	must(t, err)
-	must(t, s.SkipMsgs(101, 10))
+	must.NoError(t, err)
+	must.NoError(t, s.SkipMsgs(101, 10))
 	_, uncompressed := s.BlockNumbers()
 	s.Compress()
 	s.publish(t, 100)
 	s.awaitCompressed(t, uncompressed)
-	stop(s.server)
+	natstest.Stop(s.server)
 	numbers, err := s.files.Blocks()
-	must(t, err)
+	must.NoError(t, err)
 	for _, number := range numbers {
 		data, err := os.ReadFile(blockPath(s.files.msgs(), number))
-		must(t, err)
+		must.NoError(t, err)
 		c := codecOf(stream, number)
 		if content, _ := decompress(data); !bytes.Equal(c.encode(c.decode(data).records), content) || len(content) == 0 {
 			t.Errorf("block %d is not reproduced: update blockfile.go", number)
 		}
 	}
 	data, err := os.ReadFile(s.files.indexPath())
-	must(t, err)
+	must.NoError(t, err)
 	x, err := decodeIndex(stream, data)
 	if err != nil || x.messages != 199 || !bytes.Equal(x.encode(stream), data) {
 		t.Errorf("the index is not reproduced (%v): update index.go", err)
@@ -194,8 +189,8 @@ func FuzzDecodeFiles(f *testing.F) {
 // copyTree copies a directory as a killed process leaves it, including modification times.
 func copyTree(t rapid.TB, from, to string) Files {
 	t.Helper()
-	must(t, os.CopyFS(to, os.DirFS(from)))
-	must(t, filepath.Walk(from, func(path string, info os.FileInfo, err error) error {
+	must.NoError(t, os.CopyFS(to, os.DirFS(from)))
+	must.NoError(t, filepath.Walk(from, func(path string, info os.FileInfo, err error) error {
 		if err != nil {
 			return err
 		}
@@ -223,14 +218,14 @@ func (s *fileServer) mutate(t *rapid.T) {
 	default:
 		s.publish(t, rapid.IntRange(1, 70).Draw(t, "publish"))
 	}
-	must(t, err)
+	must.NoError(t, err)
 }
 
 // A start from a checkpoint has the same result as the server's own rebuild from all blocks, under retention, deletions,
 // trimming, skipped offsets, compression and a torn last write.
 func TestReindexMatchesFullRebuild(t *testing.T) {
 	if testing.Short() { // rapid would run two cases, which are too few for the ratio below
-		must(t, flag.Set("test.short", "false"))
+		must.NoError(t, flag.Set("test.short", "false"))
 		defer flag.Set("test.short", "true")
 	}
 	tried, reindexed := 0, 0
@@ -238,12 +233,12 @@ func TestReindexMatchesFullRebuild(t *testing.T) {
 		dir := t.TempDir()
 		defer os.RemoveAll(dir)
 		s := startFileServer(rt, filepath.Join(dir, "live"), rapid.SampledFrom([]int64{-1, 200}).Draw(rt, "max messages"))
-		defer stop(s.server)
+		defer natstest.Stop(s.server)
 		s.publish(rt, 220)
 		for range rapid.IntRange(0, 4).Draw(rt, "before") {
 			s.mutate(rt)
 		}
-		must(rt, s.Checkpoint(testBoot))
+		must.NoError(rt, s.Checkpoint(testBoot))
 		for range rapid.IntRange(0, 6).Draw(rt, "after") {
 			s.mutate(rt)
 		}
@@ -258,20 +253,20 @@ func TestReindexMatchesFullRebuild(t *testing.T) {
 		if rapid.Bool().Draw(rt, "torn") {
 			m := testMessage(EndOf(s) + 1)
 			file, err := os.OpenFile(blockPath(s.files.msgs(), newest), os.O_APPEND|os.O_WRONLY, 0)
-			must(rt, err)
+			must.NoError(rt, err)
 			_, err = file.Write(codecOf(stream, newest).encode([]record{recordOf(&m)})[:rapid.IntRange(1, 80).Draw(rt, "bytes")])
-			must(rt, err)
-			must(rt, file.Close())
+			must.NoError(rt, err)
+			must.NoError(rt, file.Close())
 		}
-		must(rt, copyTree(rt, s.dir, filepath.Join(dir, "full")).DropIndex())
+		must.NoError(rt, copyTree(rt, s.dir, filepath.Join(dir, "full")).DropIndex())
 		files := copyTree(rt, s.dir, filepath.Join(dir, "quick"))
 		if tried++; files.Reindex(testBoot) != nil {
 			return
 		}
 		reindexed++
 		quick, full := startFileServer(rt, filepath.Join(dir, "quick"), 0), startFileServer(rt, filepath.Join(dir, "full"), 0)
-		defer stop(quick.server)
-		defer stop(full.server)
+		defer natstest.Stop(quick.server)
+		defer natstest.Stop(full.server)
 		if n := quick.loadedBlocks(); n > 0 {
 			rt.Fatalf("the server did not use the index, and scanned %d blocks", n)
 		}
@@ -322,19 +317,19 @@ func TestReindexRejectsDoubtfulCheckpoints(t *testing.T) {
 		"reboot": func(*testing.T, *fileServer) string { return "another boot" },
 		"purge": func(t *testing.T, s *fileServer) string {
 			_, err := s.Purge()
-			must(t, err)
+			must.NoError(t, err)
 			s.publish(t, 10)
-			stop(s.server)
-			must(t, os.RemoveAll(filepath.Join(string(s.files), "__msgs__"))) // the server does so in the background
+			natstest.Stop(s.server)
+			must.NoError(t, os.RemoveAll(filepath.Join(string(s.files), "__msgs__"))) // the server does so in the background
 			return testBoot
 		},
 		"truncation": func(t *testing.T, s *fileServer) string {
-			must(t, s.Truncate(1495))
+			must.NoError(t, s.Truncate(1495))
 			s.publish(t, 10)
 			return testBoot
 		},
 		"lost block without a link": func(t *testing.T, s *fileServer) string {
-			must(t, os.Remove(blockPath(s.files.msgs(), LinkedBlocks+2)))
+			must.NoError(t, os.Remove(blockPath(s.files.msgs(), LinkedBlocks+2)))
 			return testBoot
 		},
 		"corrupt new block": func(t *testing.T, s *fileServer) string {
@@ -346,10 +341,10 @@ func TestReindexRejectsDoubtfulCheckpoints(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := startFileServer(t, t.TempDir(), -1)
-			defer stop(s.server)
+			defer natstest.Stop(s.server)
 			s.publish(t, 1500)
-			must(t, s.Checkpoint(testBoot))
-			must(t, copyTree(t, s.dir, t.TempDir()).Reindex(testBoot))
+			must.NoError(t, s.Checkpoint(testBoot))
+			must.NoError(t, copyTree(t, s.dir, t.TempDir()).Reindex(testBoot))
 			boot := change(t, s)
 			if copyTree(t, s.dir, t.TempDir()).Reindex(boot) == nil {
 				t.Error("the checkpoint was used")
@@ -360,18 +355,18 @@ func TestReindexRejectsDoubtfulCheckpoints(t *testing.T) {
 
 func TestReindexEndsCrashLoop(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	s.publish(t, 100)
-	must(t, s.Checkpoint(testBoot))
+	must.NoError(t, s.Checkpoint(testBoot))
 	files := copyTree(t, s.dir, t.TempDir())
 	for range maxRecoveries {
-		must(t, files.Reindex(testBoot))
+		must.NoError(t, files.Reindex(testBoot))
 	}
 	if files.Reindex(testBoot) == nil {
 		t.Error("the checkpoint was used after every crash")
 	}
-	must(t, files.ResetRecoveries())
-	must(t, files.Reindex(testBoot))
+	must.NoError(t, files.ResetRecoveries())
+	must.NoError(t, files.Reindex(testBoot))
 }
 
 // crashesServer reports whether a record of an uncompressed file has a huge sequence number; see maxRecoveries.
@@ -393,9 +388,9 @@ func crashesServer(path string) bool {
 func flipBit(t rapid.TB, path string, bit int) {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	data[bit/8%len(data)] ^= 1 << (bit % 8)
-	must(t, os.WriteFile(path, data, 0o600))
+	must.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
 // damage removes a block file, truncates it, or flips a bit.
@@ -406,9 +401,9 @@ func damage(t *rapid.T, path string) {
 	}
 	switch rapid.IntRange(0, 2).Draw(t, "damage") {
 	case 0:
-		must(t, os.Remove(path))
+		must.NoError(t, os.Remove(path))
 	case 1:
-		must(t, os.Truncate(path, rapid.Int64Range(0, info.Size()-1).Draw(t, "size")))
+		must.NoError(t, os.Truncate(path, rapid.Int64Range(0, info.Size()-1).Draw(t, "size")))
 	case 2:
 		flipBit(t, path, rapid.IntRange(0, 8*int(info.Size())-1).Draw(t, "bit"))
 	}
@@ -421,15 +416,15 @@ func TestSalvageCompressedFileWithWrongChecksum(t *testing.T) {
 	s.Compress()
 	s.publish(t, 100)
 	s.awaitCompressed(t, 1)
-	stop(s.server)
+	natstest.Stop(s.server)
 	info, err := s.files.Stat(2)
-	must(t, err)
+	must.NoError(t, err)
 	flipBit(t, blockPath(s.files.msgs(), 2), 8*int(info.Size())-1)
-	must(t, s.files.DropIndex())
+	must.NoError(t, s.files.DropIndex())
 	_, err = s.files.Salvage(2, 0)
-	must(t, err)
+	must.NoError(t, err)
 	s = startFileServer(t, dir, -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	if n := len(s.contents(t).Messages); n != 99 {
 		t.Errorf("%d messages are readable, want 99", n)
 	}
@@ -439,16 +434,16 @@ func TestSalvageFileWithGapShorterThanARecord(t *testing.T) {
 	dir := t.TempDir()
 	s := startFileServer(t, dir, -1)
 	s.publish(t, 100)
-	stop(s.server)
+	natstest.Stop(s.server)
 	path := blockPath(s.files.msgs(), 2)
 	data, err := os.ReadFile(path)
-	must(t, err)
-	must(t, os.WriteFile(path, append(make([]byte, minRecord-3), data...), 0o600))
-	must(t, s.files.DropIndex())
+	must.NoError(t, err)
+	must.NoError(t, os.WriteFile(path, append(make([]byte, minRecord-3), data...), 0o600))
+	must.NoError(t, s.files.DropIndex())
 	_, err = s.files.Salvage(2, 0)
-	must(t, err)
+	must.NoError(t, err)
 	s = startFileServer(t, dir, -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	if n := len(s.contents(t).Messages); n != 100 {
 		t.Errorf("%d messages are readable, want 100", n)
 	}
@@ -461,24 +456,24 @@ func TestCheckFindsDamageOutsideOfMessages(t *testing.T) {
 	s := startFileServer(t, dir, -1)
 	s.publish(t, 100)
 	first, err := s.Check(1)
-	must(t, err)
+	must.NoError(t, err)
 	deleted := first.Last + 1
 	_, err = s.RemoveMsg(uint64(deleted))
-	must(t, err)
+	must.NoError(t, err)
 	want := s.contents(t)
 	flipBit(t, blockPath(s.files.msgs(), 2), timeBit)
 
 	if check, err := s.Check(deleted); err != nil || !check.Inconsistent || len(check.Corrupt) > 0 {
 		t.Errorf("the damaged file has the result %+v, %v", check, err)
 	}
-	must(t, s.Excise(deleted))
+	must.NoError(t, s.Excise(deleted))
 	if check, err := s.Check(deleted); err != nil || check.Inconsistent {
 		t.Errorf("the rewritten file has the result %+v, %v", check, err)
 	}
-	stop(s.server)
-	must(t, s.files.DropIndex())
+	natstest.Stop(s.server)
+	must.NoError(t, s.files.DropIndex())
 	s = startFileServer(t, dir, -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	if got := s.contents(t); !reflect.DeepEqual(got, want) {
 		t.Errorf("after a rebuild:\n%s\nwant:\n%s", got, want)
 	}
@@ -490,7 +485,7 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		dir := t.TempDir()
 		defer os.RemoveAll(dir)
 		s := startFileServer(rt, dir, -1)
-		defer func() { stop(s.server) }()
+		defer func() { natstest.Stop(s.server) }()
 		compress := rapid.IntRange(0, 3).Draw(rt, "compress") == 3
 		if compress {
 			s.Compress()
@@ -499,7 +494,7 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 			s.publish(rt, 950) // many blocks are searched differently
 		}
 		skip := rapid.SampledFrom([]uint64{3, 100_000}).Draw(rt, "skip")
-		must(rt, s.SkipMsgs(uint64(EndOf(s))+1, skip))
+		must.NoError(rt, s.SkipMsgs(uint64(EndOf(s))+1, skip))
 		s.publish(rt, 100)
 		for _, seq := range rapid.SliceOfN(rapid.Uint64Range(1, 150), 0, 3).Draw(rt, "deleted") {
 			_, _ = s.RemoveMsg(seq) // it may be drawn twice
@@ -509,9 +504,9 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 			s.awaitCompressed(rt, 1)
 		}
 		want := s.contents(rt)
-		stop(s.server)
+		natstest.Stop(s.server)
 		numbers, err := s.files.Blocks()
-		must(rt, err)
+		must.NoError(rt, err)
 		first := rapid.IntRange(0, len(numbers)-3).Draw(rt, "block")
 		crashes := false
 		for _, number := range numbers[first:min(first+rapid.IntRange(1, 3).Draw(rt, "blocks"), len(numbers)-2)] {
@@ -522,12 +517,12 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		// At its start, the server tries to read a corrupt compressed file once for each offset that is skipped before it.
 		spins := compress && skip > 3
 		if rapid.Bool().Draw(rt, "without index") || crashes || spins {
-			must(rt, s.files.DropIndex())
+			must.NoError(rt, s.files.DropIndex())
 		}
 		if state, _ := s.files.Index(); !state.Complete {
 			for _, number := range numbers {
 				if _, err := s.files.Salvage(number, 0); !errors.Is(err, fs.ErrNotExist) {
-					must(rt, err)
+					must.NoError(rt, err)
 				}
 			}
 		}
@@ -544,11 +539,11 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		var corrupt geo.Ranges
 		var inconsistent []geo.Offset // the ends of the blocks that Fill gets in that state, although they have no corrupt message
 		for check, err := s.Check(1); err != server.ErrStoreEOF; check, err = s.Check(check.Last + 1) {
-			must(rt, err)
+			must.NoError(rt, err)
 			corrupt = geo.Union(corrupt, check.Corrupt)
 			switch {
 			case excise && (len(check.Corrupt) > 0 || check.Inconsistent):
-				must(rt, s.Excise(check.Last))
+				must.NoError(rt, s.Excise(check.Last))
 			case len(check.Corrupt) == 0 && check.Inconsistent:
 				inconsistent = append(inconsistent, check.Last)
 			}
@@ -561,7 +556,7 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 			found, err := s.LoadMsg(uint64(m.Offset), nil)
 			return err == nil && bytes.Equal(AsMessage(found).Body, m.Body)
 		})
-		must(rt, s.Fill(needed, func(geo.Offset) bool { return true }))
+		must.NoError(rt, s.Fill(needed, func(geo.Offset) bool { return true }))
 		same := func(when string, exact bool) {
 			got := s.contents(rt)
 			if !exact { // subjects may be counted twice
@@ -577,20 +572,20 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		}
 		s.publish(rt, 40)
 		want = s.contents(rt)
-		stop(s.server)
+		natstest.Stop(s.server)
 		s = startFileServer(rt, dir, 0)
 		same("after a restart", true)
 		// If the corrupt bytes of a file belong to no message, Fill has no reason to rewrite it, but a rebuild would truncate it.
 		for _, last := range inconsistent {
 			number := s.block(s.Store.search(uint64(last))).number
 			data, err := os.ReadFile(blockPath(s.files.msgs(), number))
-			must(rt, err)
+			must.NoError(rt, err)
 			if file := codecOf(s.files.stream(), number).decode(data); file.corrupt() {
-				must(rt, s.Excise(last))
+				must.NoError(rt, s.Excise(last))
 			}
 		}
-		stop(s.server)
-		must(rt, s.files.DropIndex())
+		natstest.Stop(s.server)
+		must.NoError(rt, s.files.DropIndex())
 		s = startFileServer(rt, dir, 0)
 		same("after a rebuild", false)
 	})
@@ -599,17 +594,17 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 // The block that is being written can be repaired, and so can a file that is lost while the server runs.
 func TestFillWhileRunning(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	s.publish(t, 100)
 	want := s.contents(t)
 	_, newest := s.BlockNumbers()
 	flipBit(t, blockPath(s.files.msgs(), newest), 8*40)
-	must(t, os.Remove(blockPath(s.files.msgs(), 1)))
+	must.NoError(t, os.Remove(blockPath(s.files.msgs(), 1)))
 	b := s.block(0)
 	b.mu.Lock()
 	lost, _, err := reloadBlock(b.at) // as when a reader finds the file missing
 	b.mu.Unlock()
-	must(t, err)
+	must.NoError(t, err)
 	sumBlocks(s.at, lost)
 	front := s.LostFront()
 	check, err := s.Check(100)
@@ -624,7 +619,7 @@ func TestFillWhileRunning(t *testing.T) {
 	for i := range needed {
 		needed[i].Time = time.Now().Add(time.Hour).UnixNano()
 	}
-	must(t, s.Fill(needed, func(geo.Offset) bool { return false }))
+	must.NoError(t, s.Fill(needed, func(geo.Offset) bool { return false }))
 	got := s.contents(t)
 	if got.String() != want.String() || !slices.IsSortedFunc(got.Messages, func(a, b entry.Entry) int { return int(a.Time - b.Time) }) {
 		t.Errorf("after the repair:\n%s\nwant, with ascending times:\n%s", got, want)

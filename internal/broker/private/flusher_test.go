@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // startFlusher returns a Flusher for a store with at least this many blocks, all of which are synced.
 func startFlusher(t testing.TB, blocks uint32) (*fileServer, *Flusher) {
 	s := startFileServer(t, t.TempDir(), -1)
-	t.Cleanup(func() { stop(s.server) })
+	t.Cleanup(func() { natstest.Stop(s.server) })
 	for newest := uint32(0); newest < blocks; _, newest = s.BlockNumbers() {
 		s.publish(t, 10)
 	}
@@ -17,7 +20,7 @@ func startFlusher(t testing.TB, blocks uint32) (*fileServer, *Flusher) {
 	s.cfg.SyncAlways = true
 	s.mu.Unlock()
 	f := FlusherOf(s.StreamStore)
-	must(t, f.Flush(EndOf(s)))
+	must.NoError(t, f.Flush(EndOf(s)))
 	return s, f
 }
 
@@ -40,7 +43,7 @@ func TestFlushSyncsEveryWrittenBlock(t *testing.T) {
 	for _, messages := range []int{1, 100, 1, 30} {
 		s.publish(t, messages)
 		before := s.unsyncedBlocks()
-		must(t, f.Flush(EndOf(s)))
+		must.NoError(t, f.Flush(EndOf(s)))
 		if after := s.unsyncedBlocks(); before == 0 || after > 0 {
 			t.Fatalf("%d messages left %d blocks unsynced, and a flush %d", messages, before, after)
 		}
@@ -59,7 +62,7 @@ func TestFlushDoesNotWaitForOldBlocks(t *testing.T) {
 	go func() { flushed <- f.Flush(end) }()
 	select {
 	case err := <-flushed:
-		must(t, err)
+		must.NoError(t, err)
 	case <-time.After(30 * time.Second):
 		t.Fatal("the flush waits for a block that has not changed")
 	}
@@ -70,7 +73,7 @@ func TestFailedFlushStopsTheStore(t *testing.T) {
 	s, f := startFlusher(t, 1)
 	s.publish(t, 1)
 	b := s.block(0)
-	must(t, (*b.file).Close())
+	must.NoError(t, (*b.file).Close())
 	for attempt := range 2 {
 		if f.Flush(EndOf(s)) == nil {
 			t.Fatalf("flush %d succeeded", attempt+1)
@@ -90,7 +93,7 @@ func BenchmarkFlush(b *testing.B) {
 			s, f := startFlusher(b, blocks)
 			for b.Loop() {
 				s.publish(b, 1)
-				must(b, f.Flush(EndOf(s)))
+				must.NoError(b, f.Flush(EndOf(s)))
 			}
 		})
 	}

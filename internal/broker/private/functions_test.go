@@ -21,6 +21,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/internal/testkit/must"
 )
 
 var update = flag.Bool("update", false, "record the server's source as reviewed")
@@ -139,7 +141,7 @@ var serverSource = sync.OnceValues(func() (map[string]declaration, error) {
 // linkedFunctions returns this package's declarations of the server's functions, by the server's names.
 func linkedFunctions(t *testing.T) map[string]declaration {
 	own, err := parseDeclarations(".")
-	must(t, err)
+	must.NoError(t, err)
 	unused := "Old"
 	if oldServer {
 		unused = "New"
@@ -162,7 +164,7 @@ func TestServerFunctionSignatures(t *testing.T) {
 		t.Error(err)
 	}
 	source, err := serverSource()
-	must(t, err)
+	must.NoError(t, err)
 	for name, own := range linkedFunctions(t) {
 		if got, want := own.signature(), source[name].signature(); got != want {
 			t.Errorf("%s: the signature is %s, but that of the server's %s is %s", own.position, got, name, want)
@@ -173,7 +175,7 @@ func TestServerFunctionSignatures(t *testing.T) {
 // readTable returns the remaining words of a file's lines by their first word.
 func readTable(t *testing.T, path string) map[string][]string {
 	text, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	table := map[string][]string{}
 	for line := range strings.Lines(string(text)) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] != "#" {
@@ -191,7 +193,7 @@ func dependents(t *testing.T) map[string][]string {
 	}
 	for file, names := range readTable(t, "testdata/imitated.txt") {
 		_, err := os.Stat(filepath.Join("..", file))
-		must(t, err)
+		must.NoError(t, err)
 		for _, name := range names {
 			files[name] = append(files[name], file)
 		}
@@ -206,7 +208,7 @@ func reviewedPath(version string) string { return "testdata/reviewed-" + version
 func TestServerSourceIsReviewed(t *testing.T) {
 	const absent = "absent"
 	source, err := serverSource()
-	must(t, err)
+	must.NoError(t, err)
 	files := dependents(t)
 	names := slices.Sorted(maps.Keys(files))
 	hashes := map[string]string{}
@@ -219,7 +221,7 @@ func TestServerSourceIsReviewed(t *testing.T) {
 		record = fmt.Appendln(record, name, hashes[name])
 	}
 	if *update {
-		must(t, os.WriteFile(reviewedPath(server.VERSION), record, 0o644))
+		must.NoError(t, os.WriteFile(reviewedPath(server.VERSION), record, 0o644))
 		return
 	}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // syncedStream is a stream on a server that syncs every message.
@@ -245,7 +246,7 @@ func TestCopyNotifiesOfWritesAndShutdown(t *testing.T) {
 			t.Fatalf("notified before the write: %t, after it: %t, %v", early, closed(written), err)
 		}
 	}
-	if stop(s.server); !closed(local.Stopped) {
+	if natstest.Stop(s.server); !closed(local.Stopped) {
 		t.Error("no notification of the shutdown")
 	}
 }

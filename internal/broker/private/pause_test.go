@@ -9,6 +9,8 @@ import (
 	"weak"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestDeletedConsumerIsFreedAfterStopPauseTimer(t *testing.T) {
@@ -19,12 +21,12 @@ func TestDeletedConsumerIsFreedAfterStopPauseTimer(t *testing.T) {
 	for i := range count {
 		name := fmt.Sprint("c", i)
 		_, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: name, PauseUntil: &until})
-		must(t, err)
+		must.NoError(t, err)
 		r, err := returnsOf(s.Stream, name)
-		must(t, err)
+		must.NoError(t, err)
 		deleted = append(deleted, weak.Make((*byte)(r.at)))
-		must(t, GroupConsumer{Stream: s.Stream, Name: name}.StopPauseTimer())
-		must(t, s.js.DeleteConsumer(t.Context(), stream, name))
+		must.NoError(t, GroupConsumer{Stream: s.Stream, Name: name}.StopPauseTimer())
+		must.NoError(t, s.js.DeleteConsumer(t.Context(), stream, name))
 	}
 
 	// The runtime discards stopped timers in batches, so a few consumers may remain.

@@ -15,6 +15,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/natstest"
 )
 
 const stream = "EVENTS"
@@ -22,17 +23,8 @@ const stream = "EVENTS"
 // startServer starts a server with its store in dir and a stream for "events.>".
 func startServer(t *testing.T, dir string) (*server.Server, jetstream.JetStream) {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: dir, SyncAlways: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { stop(s) })
-	conn, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
+	s := natstest.Start(t, &server.Options{DontListen: true, JetStream: true, StoreDir: dir, SyncAlways: true})
+	conn := natstest.Connect(t, s)
 	js, err := jetstream.New(conn)
 	if err != nil {
 		t.Fatal(err)
@@ -41,11 +33,6 @@ func startServer(t *testing.T, dir string) (*server.Server, jetstream.JetStream)
 		t.Fatal(err)
 	}
 	return s, js
-}
-
-func stop(s *server.Server) {
-	s.Shutdown()
-	s.WaitForShutdown()
 }
 
 func makeEntries(first, last geo.Offset) (entries []entry.Entry) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestReturnedDeliveryIsNotCounted(t *testing.T) {
@@ -14,19 +16,19 @@ func TestReturnedDeliveryIsNotCounted(t *testing.T) {
 		t.Run("tap "+tap, func(t *testing.T) {
 			s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 			c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxDeliver: 3, MaxAckPending: 1})
-			must(t, err)
+			must.NoError(t, err)
 			_, err = s.js.Publish(t.Context(), "events.a", nil)
-			must(t, err)
+			must.NoError(t, err)
 			refuseAll := Tap{OwnInbox: "own.", Check: func(string, func(string) string) Verdict { return Verdict{Refusal: []byte("{}")} }}
 			if tap == "before" {
-				must(t, refuseAll.Install(s.Stream))
+				must.NoError(t, refuseAll.Install(s.Stream))
 			}
 			m := nextDelivery(t, c, 1)
 			for count := uint64(1); count <= 3; count++ {
 				for range 2 {
-					must(t, (GroupConsumer{s.Stream, "c"}).Return([]Delivery{{1, count}, {1, count}, {2, 1}})) // repeated and unknown ones have no effect
+					must.NoError(t, (GroupConsumer{s.Stream, "c"}).Return([]Delivery{{1, count}, {1, count}, {2, 1}})) // repeated and unknown ones have no effect
 					if tap == "after" {
-						must(t, refuseAll.Install(s.Stream))
+						must.NoError(t, refuseAll.Install(s.Stream))
 					}
 					probe, err := s.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+stream+".c", []byte(`{"batch":1,"max_bytes":1}`), time.Minute)
 					if err != nil || probe.Header.Get("Status") != "409" {
@@ -35,7 +37,7 @@ func TestReturnedDeliveryIsNotCounted(t *testing.T) {
 					m = nextDelivery(t, c, count)
 				}
 				if count < 3 {
-					must(t, m.Nak())
+					must.NoError(t, m.Nak())
 					nextDelivery(t, c, count+1)
 				}
 			}
@@ -83,47 +85,47 @@ func nextDelivery(t *testing.T, c jetstream.Consumer, count uint64) jetstream.Ms
 func TestLimitStopsAtAnExactOffset(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 1})
-	must(t, err)
+	must.NoError(t, err)
 	for range 3 {
 		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		must(t, err)
+		must.NoError(t, err)
 	}
 	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	must(t, limited.Limit(2))
-	must(t, nextDelivery(t, c, 1).DoubleAck(t.Context()))
+	must.NoError(t, limited.Limit(2))
+	must.NoError(t, nextDelivery(t, c, 1).DoubleAck(t.Context()))
 	_, err = s.js.Conn().Request(nextDelivery(t, c, 1).Reply(), []byte("-NAK"), time.Minute)
-	must(t, err)
-	must(t, limited.Limit(2))
-	must(t, nextDelivery(t, c, 2).DoubleAck(t.Context()))
+	must.NoError(t, err)
+	must.NoError(t, limited.Limit(2))
+	must.NoError(t, nextDelivery(t, c, 2).DoubleAck(t.Context()))
 	if m, err := c.Next(jetstream.FetchMaxWait(100 * time.Millisecond)); err == nil {
 		t.Fatalf("%s was delivered beyond the limit", m.Reply())
 	}
-	must(t, limited.Limit(0))
+	must.NoError(t, limited.Limit(0))
 	nextDelivery(t, c, 1)
 }
 
 func TestLimitAllowsAllRedeliveriesOfAWindow(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 8})
-	must(t, err)
+	must.NoError(t, err)
 	for range 5 {
 		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		must(t, err)
+		must.NoError(t, err)
 	}
 	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	must(t, limited.Limit(3))
+	must.NoError(t, limited.Limit(3))
 	for range 3 {
 		nextDelivery(t, c, 1)
 	}
 
-	must(t, limited.Return([]Delivery{{1, 1}, {2, 1}}))
-	must(t, limited.Limit(3))
+	must.NoError(t, limited.Return([]Delivery{{1, 1}, {2, 1}}))
+	must.NoError(t, limited.Limit(3))
 	batch, err := c.Fetch(5, jetstream.FetchMaxWait(time.Second))
-	must(t, err)
+	must.NoError(t, err)
 	var offsets []uint64
 	for m := range batch.Messages() {
 		meta, err := m.Metadata()
-		must(t, err)
+		must.NoError(t, err)
 		offsets = append(offsets, meta.Sequence.Stream)
 	}
 	if want := []uint64{1, 2}; !slices.Equal(offsets, want) {

@@ -14,22 +14,24 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // overwrite replaces bytes of a file in place, as a failing disk does.
 func overwrite(t rapid.TB, path string, at int64, data []byte) {
 	t.Helper()
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	must(t, err)
+	must.NoError(t, err)
 	defer file.Close()
 	_, err = file.WriteAt(data, at)
-	must(t, err)
+	must.NoError(t, err)
 }
 
 // untouched returns the messages whose records are still in a file byte for byte, or were never in it.
 func untouched(t rapid.TB, all []entry.Entry, number uint32, before []byte, path string) []entry.Entry {
 	after, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	return slices.DeleteFunc(slices.Clone(all), func(m entry.Entry) bool {
 		encoded := codecOf(stream, number).encode([]record{recordOf(&m)})
 		return bytes.Contains(before, encoded) && !bytes.Contains(after, encoded)
@@ -45,12 +47,12 @@ func TestSalvageKeepsIntactMessages(t *testing.T) {
 		s.publish(rt, 80)
 		all := s.contents(rt).Messages
 		_, newest := s.BlockNumbers()
-		stop(s.server)
+		natstest.Stop(s.server)
 
 		number := rapid.Uint32Range(1, newest).Draw(rt, "block")
 		path := blockPath(s.files.msgs(), number)
 		before, err := os.ReadFile(path)
-		must(rt, err)
+		must.NoError(rt, err)
 		at := rapid.IntRange(0, len(before)-64).Draw(rt, "position")
 		size := rapid.IntRange(64, min(1024, len(before)-at)).Draw(rt, "size")
 		fill := rapid.SampledFrom([]byte{0, 0x77, 0xff}).Draw(rt, "fill")
@@ -58,10 +60,10 @@ func TestSalvageKeepsIntactMessages(t *testing.T) {
 		want := untouched(rt, all, number, before, path)
 
 		_, err = s.files.Salvage(number, 0)
-		must(rt, err)
-		must(rt, s.files.DropIndex())
+		must.NoError(rt, err)
+		must.NoError(rt, s.files.DropIndex())
 		s = startFileServer(rt, dir, 0)
-		defer stop(s.server)
+		defer natstest.Stop(s.server)
 		if got := s.contents(rt); !reflect.DeepEqual(got.Messages, want) {
 			rt.Fatalf("got %s\nwant %s", got, contents{Messages: want})
 		}
@@ -102,16 +104,16 @@ func (s *fileServer) dropCaches() {
 func TestServerReportsCorruptFileBeforeTruncation(t *testing.T) {
 	for name, damage := range map[string]func(path string){
 		"sector in the middle": func(path string) { overwrite(t, path, 1000, make([]byte, 512)) },
-		"truncated file":       func(path string) { must(t, os.Truncate(path, 1000)) },
+		"truncated file":       func(path string) { must.NoError(t, os.Truncate(path, 1000)) },
 	} {
 		s := startFileServer(t, t.TempDir(), -1)
-		defer stop(s.server)
+		defer natstest.Stop(s.server)
 		s.server.SetLoggerV2(salvagingLogger{t: t, end: 25}, false, false, false)
 		s.publish(t, 25)
 		all := s.contents(t).Messages
 		path := blockPath(s.files.msgs(), 1)
 		before, err := os.ReadFile(path)
-		must(t, err)
+		must.NoError(t, err)
 		s.dropCaches()
 		damage(path)
 		want := untouched(t, all, 1, before, path)

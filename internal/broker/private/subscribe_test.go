@@ -6,20 +6,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/testkit/natstest"
 )
 
 func TestSubscribeReceivesMessagesInProcess(t *testing.T) {
-	s, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	defer s.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
+	s := natstest.Start(t, &server.Options{DontListen: true})
+	nc := natstest.Connect(t, s)
 	received := make(chan string, 2)
 	unsubscribe, err := Subscribe(s.GlobalAccount(), "a.*", func(subject, reply, header, body []byte) {
 		received <- fmt.Sprintf("%s %s %q %q", subject, reply, header, body)

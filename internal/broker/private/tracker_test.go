@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // recorder is a BoundsObserver that keeps the last notification.
@@ -27,10 +29,10 @@ func (r *recorder) EndReused(offset, _ geo.Offset) { r.reused <- offset }
 func (s *fileServer) track(t *testing.T) *recorder {
 	t.Helper()
 	found, err := StreamOf(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream)
-	must(t, err)
+	must.NoError(t, err)
 	r := &recorder{reused: make(chan geo.Offset, 1)}
 	r.Tracker, err = NewTracker(found, r)
-	must(t, err)
+	must.NoError(t, err)
 	r.Start()
 	return r
 }
@@ -39,13 +41,13 @@ func (s *fileServer) track(t *testing.T) *recorder {
 func (s *fileServer) connect(t *testing.T, n int) jetstream.JetStream {
 	t.Helper()
 	conn, err := nats.Connect("", nats.InProcessServer(s.server))
-	must(t, err)
+	must.NoError(t, err)
 	t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
-	must(t, err)
+	must.NoError(t, err)
 	for range n {
 		_, err := js.Publish(t.Context(), "events.a", make([]byte, 70))
-		must(t, err)
+		must.NoError(t, err)
 	}
 	return js
 }
@@ -53,7 +55,7 @@ func (s *fileServer) connect(t *testing.T, n int) jetstream.JetStream {
 // Before retention removes a file, the observer has recorded a floor that is beyond it.
 func TestTrackerFollowsRetention(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), 100)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	r := s.track(t)
 	removed := 0
 	for range 400 {
@@ -78,12 +80,12 @@ func TestTrackerFollowsRetention(t *testing.T) {
 func TestTruncatedStreamReusesNoSequence(t *testing.T) {
 	truncated := func(t *testing.T) (*recorder, jetstream.JetStream) {
 		s := startFileServer(t, t.TempDir(), -1)
-		t.Cleanup(func() { stop(s.server) })
+		t.Cleanup(func() { natstest.Stop(s.server) })
 		r, js := s.track(t), s.connect(t, 20)
 		s.dropCaches()
-		must(t, os.Truncate(blockPath(s.files.msgs(), 1), 5*int64(recordSize(len("events.a"), 0, 70))))
+		must.NoError(t, os.Truncate(blockPath(s.files.msgs(), 1), 5*int64(recordSize(len("events.a"), 0, 70))))
 		_, err := s.LoadMsg(1, nil)
-		must(t, err)
+		must.NoError(t, err)
 		s.recount()
 		if end := EndOf(s); end != 5 {
 			t.Fatalf("the store ends at %d", end)
@@ -93,7 +95,7 @@ func TestTruncatedStreamReusesNoSequence(t *testing.T) {
 	t.Run("the end is restored in time", func(t *testing.T) {
 		r, js := truncated(t)
 		lost, err := r.RestoreEnd()
-		must(t, err)
+		must.NoError(t, err)
 		ack, err := js.Publish(t.Context(), "events.a", nil)
 		if err != nil || ack.Sequence != 21 || lost != (geo.Range{First: 6, Last: 20}) {
 			t.Errorf("offsets %s were skipped, and the reply is %+v, %v", lost, ack, err)
@@ -102,7 +104,7 @@ func TestTruncatedStreamReusesNoSequence(t *testing.T) {
 	t.Run("a producer is faster", func(t *testing.T) {
 		r, js := truncated(t)
 		future, err := js.PublishAsync("events.a", nil)
-		must(t, err)
+		must.NoError(t, err)
 		select {
 		case ack := <-future.Ok():
 			t.Fatalf("offset %d was acknowledged again", ack.Sequence)
@@ -121,16 +123,16 @@ func TestTruncatedStreamReusesNoSequence(t *testing.T) {
 
 func TestHeldConsumerWaits(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	r, js := s.track(t), s.connect(t, 20)
 	fetch := func(cfg jetstream.ConsumerConfig) <-chan jetstream.Msg {
 		c, err := js.CreateConsumer(t.Context(), stream, cfg)
-		must(t, err)
-		must(t, r.HoldConsumers(10, "exempt"))
+		must.NoError(t, err)
+		must.NoError(t, r.HoldConsumers(10, "exempt"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		t.Cleanup(cancel)
 		batch, err := c.Fetch(1, jetstream.FetchContext(ctx))
-		must(t, err)
+		must.NoError(t, err)
 		return batch.Messages()
 	}
 	held := fetch(jetstream.ConsumerConfig{Name: "behind"})
@@ -144,7 +146,7 @@ func TestHeldConsumerWaits(t *testing.T) {
 		t.Fatal("a consumer before the damage was not held: update hold.go")
 	case <-time.After(100 * time.Millisecond):
 	}
-	must(t, r.HoldConsumers(0, ""))
+	must.NoError(t, r.HoldConsumers(0, ""))
 	if <-held == nil {
 		t.Error("the consumer was not resumed")
 	}

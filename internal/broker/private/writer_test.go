@@ -15,6 +15,8 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // The server counts some refusals, and then expects explicit sequences to include that count.
@@ -35,7 +37,7 @@ func TestDirectWritesFollowRefusedPublishes(t *testing.T) {
 					t.Fatalf("a publish with a false condition got %v", err)
 				}
 				end := w.End()
-				must(t, w.Write(unchanged{}, makeEntries(end+1, end+3)))
+				must.NoError(t, w.Write(unchanged{}, makeEntries(end+1, end+3)))
 				if m, err := s.store.LoadMsg(uint64(end+1), nil); err != nil || string(AsMessage(m).Body) != fmt.Sprint(end+1) {
 					t.Fatalf("offset %d has %+v, %v", end+1, m, err)
 				}
@@ -69,7 +71,7 @@ func TestWritesWaitForAChangeOfTheWriteMode(t *testing.T) {
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	w := writerOf(t, s.server)
 	var mode *sync.RWMutex
-	must(t, fieldPtr(s.at.Elem(), "writeMu", &mode))
+	must.NoError(t, fieldPtr(s.at.Elem(), "writeMu", &mode))
 	checkWaitsFor(t, mode, func() { _ = w.Write(unchanged{}, makeEntries(1, 3)) })
 	checkWaitsFor(t, mode, func() { _, _ = s.Skip(geo.Range{First: 4, Last: 9}) })
 	checkWaitsFor(t, mode, func() { _ = w.Propose(unchanged{}, &makeEntries(10, 10)[0], "") })
@@ -80,7 +82,7 @@ func TestWritesWaitForAChangeOfTheWriteMode(t *testing.T) {
 
 func TestCompressWaitsForBlocks(t *testing.T) {
 	s := startFileServer(t, t.TempDir(), -1)
-	defer stop(s.server)
+	defer natstest.Stop(s.server)
 	s.publish(t, 100)
 	checkWaitsFor(t, s.block(1).mu, s.Compress)
 }
@@ -91,22 +93,18 @@ func startReplicatedStream(t *testing.T) (leader *server.Server) {
 	var servers []*server.Server
 	for i, address := range addresses {
 		listen := netip.MustParseAddrPort(address)
-		s, err := server.NewServer(&server.Options{
-			ServerName: fmt.Sprint("broker-", i), Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
-			JetStream: true, StoreDir: t.TempDir(), SyncAlways: true,
+		s := natstest.Start(t, &server.Options{
+			ServerName: fmt.Sprint("broker-", i), JetStream: true, SyncAlways: true,
 			Cluster: server.ClusterOpts{Name: "us-east", Host: listen.Addr().String(), Port: int(listen.Port())},
 			Routes:  server.RoutesFromStr("nats://" + addresses[0]),
 		})
-		must(t, err)
-		s.Start()
-		t.Cleanup(func() { stop(s) })
 		servers = append(servers, s)
 	}
 	conn, err := nats.Connect("", nats.InProcessServer(servers[0]))
-	must(t, err)
+	must.NoError(t, err)
 	defer conn.Close()
 	js, err := jetstream.New(conn)
-	must(t, err)
+	must.NoError(t, err)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		for _, leader = range servers {
 			if _, err := WriterOf(leader, server.DEFAULT_GLOBAL_ACCOUNT, stream); err == nil {
@@ -137,9 +135,9 @@ func TestReplicatedStreamKeepsTheServersModes(t *testing.T) {
 	// While the server changes between one copy and several, it bypasses the stream's Raft group for a moment.
 	t.Run("local writes", func(t *testing.T) {
 		found, err := StreamOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
-		must(t, err)
+		must.NoError(t, err)
 		var local *bool
-		must(t, fieldPtr(found.at.Elem(), "local", &local))
+		must.NoError(t, fieldPtr(found.at.Elem(), "local", &local))
 		entries := makeEntries(1, 3)
 		if w.Write(unchanged{}, entries) == nil {
 			t.Fatal("a write bypassed Raft")
@@ -150,6 +148,6 @@ func TestReplicatedStreamKeepsTheServersModes(t *testing.T) {
 		if err := w.Propose(unchanged{}, &entries[0], ""); !errors.Is(err, ErrNotLeader) {
 			t.Fatalf("a proposal got %v", err)
 		}
-		must(t, w.Write(unchanged{}, entries))
+		must.NoError(t, w.Write(unchanged{}, entries))
 	})
 }
