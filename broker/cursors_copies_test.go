@@ -15,6 +15,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/copyrule"
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
 )
 
 // slowSibling implements cursors.Groups. Another broker has an unprocessed copy of the message with the ID 1, and answers slowly.
@@ -64,7 +65,7 @@ func TestLongCheckForCopiesDoesNotStarveShortRequests(t *testing.T) {
 	r.publish(1)
 	subject := "$JS.API.CONSUMER.MSG.NEXT." + orders.Stream() + "." + billing.Name
 	await(t, func() bool {
-		r.must(errOf(r.js.Conn().RequestWithContext(deadline(t), subject, []byte(`{"batch": 1, "max_bytes": 1}`))))
+		must.NoError(r.t, errOf(r.js.Conn().RequestWithContext(deadline(t), subject, []byte(`{"batch": 1, "max_bytes": 1}`))))
 		m, err := r.js.Conn().RequestWithContext(deadline(t), subject, []byte(`{"batch": 1, "expires": 20000000}`))
 		return err == nil && m.Reply != ""
 	})
@@ -75,21 +76,21 @@ func TestRemovedMessagesDoNotCountAsProcessed(t *testing.T) {
 	t.Parallel()
 	r := openWithSlowSibling(t)
 	c, err := r.js.Consumer(deadline(t), orders.Stream(), billing.Name)
-	r.must(err)
+	must.NoError(r.t, err)
 	next := func() jetstream.Msg {
 		m, err := c.Next()
-		r.must(err)
+		must.NoError(r.t, err)
 		return m
 	}
 	r.publish(1, 2, 3)
-	r.must(next().DoubleAck(deadline(t)))
+	must.NoError(r.t, next().DoubleAck(deadline(t)))
 	next() // offset 2 is in flight, and the cursor knows of 3
 	r.publish(4, 5)
-	r.must(r.log.Trim(deadline(t), 5))
-	r.must(next().DoubleAck(deadline(t)))
+	must.NoError(r.t, r.log.Trim(deadline(t), 5))
+	must.NoError(r.t, next().DoubleAck(deadline(t)))
 	r.publish(6, 7) // it has no reason to read their subjects
-	r.must(r.log.Trim(deadline(t), 7))
-	r.must(next().DoubleAck(deadline(t)))
+	must.NoError(r.t, r.log.Trim(deadline(t), 7))
+	must.NoError(r.t, next().DoubleAck(deadline(t)))
 
 	acked, err := r.log.Acked(billing.Name)
 	if got := geo.OffsetsOf(geo.Ranges(acked.Processed.Offsets)); err != nil || len(acked.Open) > 0 || !slices.Equal(got, []geo.Offset{1, 5, 7}) {

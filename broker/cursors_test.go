@@ -24,6 +24,7 @@ import (
 	"geomq/internal/broker/consumers/legacy"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // testNode implements consumers.Node.
@@ -74,10 +75,10 @@ func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Cat
 	var err error
 	for _, b := range slices.Backward(r.brokers) {
 		r.log, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
-		r.must(err)
+		must.NoError(r.t, err)
 	}
 	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))
-	r.must(err)
+	must.NoError(r.t, err)
 	cfg := billing
 	cfg.AckWait = time.Hour
 	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), cfg)) == nil })
@@ -86,13 +87,6 @@ func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Cat
 		return errors.Join(r.log.MarkConsumer(deadline(t), cfg.Name, Marks{Life: 3, Turn: 4}), r.log.ResumeConsumer(deadline(t), cfg.Name)) == nil
 	})
 	return r
-}
-
-func (r *groupRegion) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
 }
 
 func (r *groupRegion) await(condition func(Consumer) bool) {
@@ -119,10 +113,10 @@ func (r *groupRegion) publish(offsets ...uint64) {
 // consume starts a member that misses a heartbeat, and pulls again by itself, only after a minute.
 func (r *groupRegion) consume() <-chan jetstream.Msg {
 	c, err := r.js.Consumer(deadline(r.t), orders.Stream(), billing.Name)
-	r.must(err)
+	must.NoError(r.t, err)
 	messages := make(chan jetstream.Msg, 100)
 	consuming, err := c.Consume(func(m jetstream.Msg) { messages <- m }, jetstream.PullExpiry(time.Hour), jetstream.PullHeartbeat(30*time.Second))
-	r.must(err)
+	must.NoError(r.t, err)
 	r.t.Cleanup(consuming.Stop)
 	return messages
 }
@@ -144,10 +138,10 @@ func (r *groupRegion) expect(messages <-chan jetstream.Msg, offset, deliveries u
 // leavePending has the member acknowledge offset 2, and hold offset 1 in its second delivery.
 func (r *groupRegion) leavePending(messages <-chan jetstream.Msg) (jetstream.Msg, group.Pending) {
 	r.publish(1)
-	r.must(r.expect(messages, 1, 1).Nak())
+	must.NoError(r.t, r.expect(messages, 1, 1).Nak())
 	held := r.expect(messages, 1, 2)
 	r.publish(2)
-	r.must(r.expect(messages, 2, 1).DoubleAck(deadline(r.t)))
+	must.NoError(r.t, r.expect(messages, 2, 1).DoubleAck(deadline(r.t)))
 	return held, r.onlyPending()
 }
 
@@ -184,9 +178,9 @@ func TestConversionKeepsMembersAndPendingMessages(t *testing.T) {
 				r.await(func(c Consumer) bool { return c.Cursor == cursor && !c.Paused && c.Marks == Marks{Life: 3, Turn: 4} })
 				r.checkPending(pending)
 				r.publish(uint64(3 + i))
-				r.must(r.expect(messages, uint64(3+i), 1).DoubleAck(deadline(t)))
+				must.NoError(r.t, r.expect(messages, uint64(3+i), 1).DoubleAck(deadline(t)))
 			}
-			r.must(held.Nak())
+			must.NoError(r.t, held.Nak())
 			r.expect(messages, 1, 3)
 			if _, err := r.brokers[0].consumers.JetStreamInfo(deadline(t), orders, billing.Name); !errors.Is(err, ErrNoConsumer) {
 				t.Errorf("looking up the JetStream consumer: %v", err)
@@ -200,7 +194,7 @@ func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	r.publish(1, 2, 3)
-	r.must(r.log.ResetConsumer(deadline(t), billing.Name, 3))
+	must.NoError(r.t, r.log.ResetConsumer(deadline(t), billing.Name, 3))
 	cfg := r.brokers[0].cfg
 	r.brokers[0].Close()
 
@@ -208,8 +202,8 @@ func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
 	bare.Catalog = nil
 	b := openBroker(t, bare)
 	old := legacy.New(orders, b.api)
-	r.must(errOf(old.Create(deadline(t), billing)))
-	r.must(old.Mark(deadline(t), billing.Name, Marks{Life: 9}))
+	must.NoError(r.t, errOf(old.Create(deadline(t), billing)))
+	must.NoError(r.t, old.Mark(deadline(t), billing.Name, Marks{Life: 9}))
 	b.Close()
 
 	r.log = openOrigin(t, openBroker(t, cfg))
@@ -236,9 +230,9 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	held, pending := r.leavePending(messages)
 	leader.server().Shutdown() // the cursors cannot write any more
 	r.publish(3)
-	r.must(r.expect(messages, 3, 1).DoubleAck(deadline(t)))
+	must.NoError(r.t, r.expect(messages, 3, 1).DoubleAck(deadline(t)))
 	r.checkPending(pending)
-	r.must(held.Nak())
+	must.NoError(r.t, held.Nak())
 	r.expect(messages, 1, 3)
 }
 
@@ -250,8 +244,8 @@ func TestFencedLeaderDeliversOnlyAfterLoadingAgain(t *testing.T) {
 	held, _ := r.leavePending(messages)
 	before := r.log.AckedStamp(billing.Name)
 	_, err := r.brokers[0].Conn().Request("geomq.j."+access.Token(secret, jsapi.CursorsStream)+"."+orders.Stream(), nil, testkit.RequestTimeout)
-	r.must(err)
-	r.must(held.Nak())
+	must.NoError(r.t, err)
+	must.NoError(r.t, held.Nak())
 	r.expect(messages, 1, 3)
 	if r.log.AckedStamp(billing.Name).Load == before.Load {
 		t.Error("the leader has delivered without loading the state again")
@@ -287,7 +281,7 @@ func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	r.publish(1, 2, 3)
-	r.must(r.log.DeleteEntries(deadline(t), []geo.Offset{2}))
+	must.NoError(r.t, r.log.DeleteEntries(deadline(t), []geo.Offset{2}))
 	messages := r.consume()
 	r.expect(messages, 1, 1)
 	r.await(func(c Consumer) bool { return c.Unreadable == 2 && c.Delivered == 1 })
@@ -298,8 +292,8 @@ func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
 func TestMessageChangesOnlyMatchingCursors(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
-	r.must(errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "REFUNDS", Topic: "orders.refunded"})))
-	r.must(r.log.ResumeConsumer(deadline(t), "REFUNDS"))
+	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "REFUNDS", Topic: "orders.refunded"})))
+	must.NoError(r.t, r.log.ResumeConsumer(deadline(t), "REFUNDS"))
 	matching, other := r.log.AckedStamp(billing.Name), r.log.AckedStamp("REFUNDS")
 	r.publish(1)
 	if r.log.AckedStamp(billing.Name) == matching || r.log.AckedStamp("REFUNDS") != other {
@@ -312,13 +306,13 @@ func TestSnapshotsBoundTheStateStream(t *testing.T) {
 	r := openGroupRegion(t, false)
 	const writes = 1000
 	for turn := range uint64(writes) {
-		r.must(r.log.MarkConsumer(deadline(t), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, Marks{Life: 1, Turn: turn + 1}))
 	}
 	await(t, func() bool {
 		info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
 		return err == nil && info.State.Msgs < writes/3
 	})
-	r.must(r.brokers[0].Restart(deadline(t)))
+	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c Consumer) bool { return c.Marks.Turn == writes })
 }
 
@@ -327,7 +321,7 @@ func TestNewLogDoesNotInheritCursors(t *testing.T) {
 	r := openGroupRegion(t, false)
 	cfg := r.brokers[0].cfg
 	r.brokers[0].Close()
-	r.must(Discard(cfg.Data, orders))
+	must.NoError(r.t, Discard(cfg.Data, orders))
 	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, ErrNoConsumer) {
 		t.Errorf("the new log has %+v: %v", c, err)
 	}
@@ -337,10 +331,10 @@ func TestClientsSeeCursorsBesideTheirOwnConsumers(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, true)
 	_, err := r.js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})
-	r.must(err)
+	must.NoError(r.t, err)
 	for _, b := range r.brokers {
 		js, err := testkit.JetStream(connect(t, b))
-		r.must(err)
+		must.NoError(r.t, err)
 		testkit.Await(t, time.Minute, func(ctx context.Context) error {
 			stream, err := js.Stream(ctx, orders.Stream())
 			if err != nil {
@@ -385,8 +379,8 @@ func TestStartingBrokerHoldsConsumerRequests(t *testing.T) {
 	}
 	connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectHandler(lookUp))
 	for range 3 {
-		r.must(r.brokers[0].Restart(deadline(t)))
-		r.must(<-results)
+		must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
+		must.NoError(r.t, <-results)
 	}
 }
 
@@ -398,8 +392,8 @@ func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
 	openOrigin(t, b)
 	nc := connect(t, b)
 	js, err := testkit.JetStream(nc)
-	r.must(err)
-	r.must(errOf(js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})))
+	must.NoError(r.t, err)
+	must.NoError(r.t, errOf(js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})))
 	loading := cursors.NewService(t.Context(), cursors.Config{
 		Token: "token", MaxPayload: 1 << 20, Server: b.server, CheckInbox: func(string) error { return nil }, Damage: b.blocks, Log: b.cfg.Log,
 	})
@@ -407,14 +401,14 @@ func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
 	loading.Discover()
 
 	replies, err := nc.SubscribeSync("inbox")
-	r.must(err)
-	r.must(nc.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".own", "inbox", []byte(`{"no_wait":true}`)))
-	r.must(errOf(replies.NextMsg(testkit.RequestTimeout)))
-	r.must(js.DeleteConsumer(deadline(t), orders.Stream(), "own"))
+	must.NoError(r.t, err)
+	must.NoError(r.t, nc.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".own", "inbox", []byte(`{"no_wait":true}`)))
+	must.NoError(r.t, errOf(replies.NextMsg(testkit.RequestTimeout)))
+	must.NoError(r.t, js.DeleteConsumer(deadline(t), orders.Stream(), "own"))
 	loading.Start(b.api)
 	await(t, func() bool { return errOf(loading.Driver(orders).Consumers(deadline(t))) == nil })
 	sender, err := virtualBroker{b}.Sender()
-	r.must(err)
+	must.NoError(r.t, err)
 	sender.Send("inbox", "", "", nil, []byte("end"))
 	if m, err := replies.NextMsg(testkit.RequestTimeout); err != nil || string(m.Data) != "end" {
 		t.Errorf("the pull request was answered a second time: %v, %v", m, err)
@@ -426,13 +420,13 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	r := openGroupRegion(t, false)
 	const changes = 1000
 	for turn := range uint64(changes) {
-		r.must(r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+		must.NoError(r.t, r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, Marks{Life: 1, Turn: turn + 1}))
 	}
-	r.must(r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
-	r.must(r.brokers[0].Restart(deadline(t)))
+	must.NoError(r.t, r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
+	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c Consumer) bool { return c.Marks.Turn == changes })
 	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
-	r.must(err)
+	must.NoError(r.t, err)
 	if info.State.LastSeq >= changes {
 		t.Errorf("%d changes took %d writes", changes, info.State.LastSeq)
 	}
@@ -443,10 +437,10 @@ func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	r.publish(1)
-	r.must(r.log.PauseConsumer(deadline(t), billing.Name))
+	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name))
 	ctx := pipeline.Begin(deadline(t))
-	r.must(r.log.ResetConsumer(ctx, billing.Name, 1))
-	r.must(r.brokers[0].Restart(deadline(t)))
+	must.NoError(r.t, r.log.ResetConsumer(ctx, billing.Name, 1))
+	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, pipeline.ErrBroken) {
 		t.Errorf("resuming after the restart: %v", err)
 	}
@@ -457,14 +451,14 @@ func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	topics := geo.Topics{"orders.0"}
-	r.must(errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "SOME", Topics: topics})))
+	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "SOME", Topics: topics})))
 	const count = 300 // more matches than a cursor remembers
 	for i := range count {
-		r.must(errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))
+		must.NoError(r.t, errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))
 	}
 	for _, floor := range []geo.Offset{0, 250, 200} {
-		r.must(r.log.ResetConsumer(deadline(t), "SOME", floor))
-		r.must(errOf(r.log.Consumer(deadline(t), "SOME")))
+		must.NoError(r.t, r.log.ResetConsumer(deadline(t), "SOME", floor))
+		must.NoError(r.t, errOf(r.log.Consumer(deadline(t), "SOME")))
 		for i := range 2 * count {
 			offsets, limit := geo.Range{First: geo.Offset(i/2 + 1), Last: count}, 1+i%2*count
 			got := fmt.Sprint(r.log.Matching(topics, offsets, limit))

@@ -25,6 +25,7 @@ import (
 	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // leafConfig is testConfig with a leaf node listener.
@@ -52,20 +53,10 @@ func attached(t testing.TB, domain string, identity *certs.Identity, brokers ...
 
 func plainServer(t testing.TB, domain string, remotes ...*server.RemoteLeafOpts) *server.Server {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{
-		ServerName: "old-" + domain, Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
-		JetStream: true, JetStreamDomain: domain, StoreDir: t.TempDir(),
+	return natstest.Start(t, &server.Options{
+		ServerName: "old-" + domain, JetStream: true, JetStreamDomain: domain,
 		LeafNode: server.LeafNodeOpts{Remotes: remotes, ReconnectInterval: 50 * time.Millisecond},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(30 * time.Second) {
-		t.Fatal("a plain server does not start")
-	}
-	return s
 }
 
 // clientOf connects to a plain server, and returns JetStream contexts for its own domain and the region's.

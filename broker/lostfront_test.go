@@ -8,6 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/testkit/must"
 )
 
 // frontLog is an origin whose block files hold about 80 messages.
@@ -19,13 +20,6 @@ type frontLog struct {
 	origin *CommitLog
 }
 
-func (f *frontLog) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
-}
-
 func (f *frontLog) file(name string) string {
 	return filepath.Join(datadir.Stream(f.cfg.Data, orders.Stream()), "msgs", name)
 }
@@ -34,12 +28,12 @@ func (f *frontLog) open() {
 	var err error
 	f.broker = openBroker(f, f.cfg)
 	f.origin, err = f.broker.OpenOrigin(deadline(f), f.log)
-	f.must(err)
+	must.NoError(f, err)
 }
 
 func (f *frontLog) openAfterCrash() {
 	_, err := DropIndexes(f.cfg.Data)
-	f.must(err)
+	must.NoError(f, err)
 	f.open()
 }
 
@@ -49,7 +43,7 @@ func (f *frontLog) publish(more func(sent int) bool) {
 	defer conn.Close()
 	for sent := 0; more(sent); sent++ {
 		_, err := conn.Request("orders.created", make([]byte, 100_000), time.Minute)
-		f.must(err)
+		must.NoError(f, err)
 	}
 }
 
@@ -83,7 +77,7 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 			f.publish(func(sent int) bool { return sent < 200 })
 			f.broker.Close()
 			index, err := os.ReadFile(f.file("index.db"))
-			f.must(err)
+			must.NoError(f, err)
 			f.open() // writes a checkpoint
 			f.publish(func(sent int) bool { return c.more(f, sent) })
 			before := extentOf(t, f.origin)
@@ -92,11 +86,11 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 			if c.index != nil {
 				index = c.index(index)
 			}
-			if f.must(os.Remove(f.file("index.db"))); index != nil {
-				f.must(os.WriteFile(f.file("index.db"), index, 0o600))
+			if must.NoError(f, os.Remove(f.file("index.db"))); index != nil {
+				must.NoError(f, os.WriteFile(f.file("index.db"), index, 0o600))
 			}
 			if !c.retains {
-				f.must(os.Remove(f.file("1.blk")))
+				must.NoError(f, os.Remove(f.file("1.blk")))
 			}
 			f.openAfterCrash()
 			after := extentOf(t, f.origin)
@@ -120,7 +114,7 @@ func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
 	f.open()
 	f.publish(func(sent int) bool { return sent < 5 })
 	f.broker.Close()
-	f.must(os.Remove(f.file("1.blk")))
+	must.NoError(f, os.Remove(f.file("1.blk")))
 	f.open()
 	if extent := extentOf(t, f.origin); extent.First > 1 || !reported {
 		t.Errorf("the log has %s, and its loss was reported: %t", extent.Range(), reported)
@@ -133,7 +127,7 @@ func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
 	const maxAge = time.Hour
 	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Fenced: true, MaxAge: maxAge}}
 	f.open()
-	f.must(f.origin.BeginRestore(deadline(t), 100))
+	must.NoError(f, f.origin.BeginRestore(deadline(t), 100))
 	entries, expiry := makeEntries(1, 100), time.Now().Add(time.Second)
 	for i := range entries {
 		entries[i].Body = make([]byte, 100_000)
@@ -141,7 +135,7 @@ func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
 	entries[0].Kept = expiry.Add(-maxAge).UnixNano()
 	appendAll(t, f.origin, AppendConfig{}, entries)
 	f.broker.Close()
-	f.must(os.Remove(f.file("1.blk")))
+	must.NoError(f, os.Remove(f.file("1.blk")))
 	time.Sleep(time.Until(expiry))
 	f.openAfterCrash()
 	if extent := extentOf(t, f.origin); extent.First > 2 {

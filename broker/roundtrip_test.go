@@ -16,6 +16,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // writer is a method of writing a replica. The same tests run for each.
@@ -161,13 +162,7 @@ func stable(t *testing.T, l *CommitLog) geo.Offset {
 // await polls until holds returns true.
 func await(t testing.TB, holds func() bool) {
 	t.Helper()
-	for ctx := deadline(t); !holds(); {
-		select {
-		case <-ctx.Done():
-			t.Fatal("timed out waiting for a condition")
-		case <-time.After(2 * time.Millisecond):
-		}
-	}
+	must.WaitFor(t, time.Minute, "a condition", holds)
 }
 
 func TestReaderDeliversNewEntriesImmediately(t *testing.T) {

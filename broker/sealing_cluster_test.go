@@ -15,6 +15,7 @@ import (
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // sealCluster is a cluster that migrates seals.
@@ -44,13 +45,6 @@ func TestClusterSharesOneSealStream(t *testing.T) {
 	run("the stream of an earlier release is authoritative", sealCluster.checkUnpreparedDowngrade)
 }
 
-func (c sealCluster) must(err error) {
-	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
-}
-
 func (c sealCluster) setDowngrading(on bool) {
 	c.node.downgrading.Store(on)
 	for _, b := range c.brokers {
@@ -63,7 +57,7 @@ func (c sealCluster) open(name geo.LogName, blocks ...geo.Block) *CommitLog {
 	c.Helper()
 	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := c.brokers[0].OpenReplica(deadline(c.T), ReplicaConfig{ID: id, Replicas: 3})
-	c.must(err)
+	must.NoError(c, err)
 	l = atLeader(c.T, c.brokers, l)
 	for _, block := range blocks {
 		c.put(l, sealOf(block))
@@ -119,10 +113,10 @@ func (c sealCluster) checkIsolation() {
 	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, ErrSealed) {
 		c.Errorf("a different seal: %v, want ErrSealed", err)
 	}
-	c.must(a.TrimSeals(ctx, geo.BlockSize+1))
-	c.must(a.DropSeals(ctx, 3*geo.BlockSize))
+	must.NoError(c, a.TrimSeals(ctx, geo.BlockSize+1))
+	must.NoError(c, a.DropSeals(ctx, 3*geo.BlockSize))
 	c.expect(a.id, sealOf(1), sealOf(2))
-	c.must(c.brokers[0].Remove(ctx, a.id))
+	must.NoError(c, c.brokers[0].Remove(ctx, a.id))
 	c.expect(c.open("A").id)
 
 	var many []geo.Block // too many to remove individually
@@ -130,7 +124,7 @@ func (c sealCluster) checkIsolation() {
 		many = append(many, block)
 	}
 	large := c.open("LARGE", many...)
-	c.must(large.TrimSeals(deadline(c.T), 299*geo.BlockSize+1))
+	must.NoError(c, large.TrimSeals(deadline(c.T), 299*geo.BlockSize+1))
 	c.expect(large.id, sealOf(299))
 	c.expect(b.id, sealOf(0), sealOf(1), sealOf(2), sealOf(5000))
 }
@@ -145,7 +139,7 @@ func (c sealCluster) checkMigration() {
 	c.put(l, sealOf(901))
 	// This is how 0.4.0 reads a seal.
 	_, err := l.broker.api.NewestAt(deadline(c.T), "GEOMQ-SEALS-MOVES@eu-west", "geomq.seal.3")
-	c.must(err)
+	must.NoError(c, err)
 	c.expect(l.id, sealOf(3), sealOf(4), sealOf(900), sealOf(901))
 
 	c.setDowngrading(false)
@@ -174,13 +168,13 @@ func (c sealCluster) checkBackup() {
 		c.Fatalf("the backup has the streams %v", all)
 	}
 	stream, err := archives.Stream(ctx, "", storage.SealStream(l.id))
-	c.must(err)
+	must.NoError(c, err)
 	if stream.Range().Len()-stream.Gaps.Len() != 3 {
 		c.Errorf("three seals have the sequences %v without %v", stream.Range(), stream.Gaps)
 	}
 
 	single := sealCluster{T: c.T, brokers: openBrokers(c.T, []Config{testConfig(c.T, "us-east")})}
-	c.must(single.brokers[0].Archives().Restore(ctx, stream, func(yield func(*entry.Entry, error) bool) {
+	must.NoError(c, single.brokers[0].Archives().Restore(ctx, stream, func(yield func(*entry.Entry, error) bool) {
 		err := archives.Messages(ctx, "", stream.Name, stream.Range(), func(e *entry.Entry) error {
 			yield(e, nil)
 			return nil
@@ -190,7 +184,7 @@ func (c sealCluster) checkBackup() {
 		}
 	}))
 	restored, err := single.brokers[0].OpenReplica(ctx, ReplicaConfig{ID: l.id})
-	c.must(err)
+	must.NoError(c, err)
 	single.put(restored, sealOf(701))
 	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))
 }
@@ -203,12 +197,12 @@ func (c sealCluster) checkUnpreparedDowngrade() {
 		b.stopMigration()
 	}
 	shared, err := l.broker.api.StreamInfo(ctx, jsapi.SharedSeals)
-	c.must(err)
+	must.NoError(c, err)
 	cfg := shared.Config
 	cfg.Name = storage.SealStream(l.id)
 	cfg.Subjects = []string{"geomq.seal." + l.broker.token(cfg.Name) + ".>"}
 	cfg.SubjectTransform.Source = cfg.Subjects[0]
-	c.must(jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
+	must.NoError(c, jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
 	c.awaitDedicated(l.id, true)
 	c.expect(l.id)
 	if err := l.PutSeal(ctx, sealOf(2)); err == nil {

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // The snippet is applied to a server without geomq.
@@ -34,21 +34,7 @@ func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	opts.NoSigs, opts.NoLog = true, true
-	plain, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	plain.Start()
-	defer plain.Shutdown()
-	if !plain.ReadyForConnections(10 * time.Second) {
-		t.Fatal("the server does not start")
-	}
-	c, err := testkit.Connect(plain.ClientURL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := natstest.Connect(t, natstest.Start(t, opts))
 	for line := range strings.Lines(snippet) {
 		stream, is := strings.CutPrefix(line, "# {")
 		if !is {

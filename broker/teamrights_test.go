@@ -15,6 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 var (
@@ -316,9 +317,9 @@ func TestTeamRightsCanChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, js = inTeam(t, b, "stock") // its password has another hash
-	before := extentOf(t, must(b.Lookup(deadline(t), orders)))
+	before := extentOf(t, must.Get(b.Lookup(deadline(t), orders))(t))
 	may("with more rights", "orders.x payments.x", orders.Stream())
-	if now := extentOf(t, must(b.Lookup(deadline(t), orders))); now.Last != before.Last+1 {
+	if now := extentOf(t, must.Get(b.Lookup(deadline(t), orders))(t)); now.Last != before.Last+1 {
 		t.Errorf("one message is stored %d times", now.Last-before.Last)
 	}
 	less := stock
@@ -338,13 +339,6 @@ func TestTeamRightsCanChange(t *testing.T) {
 	}
 	c, js := inTeam(t, b, "shop")
 	useLog(t, c, js)
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 func TestBlockedLogRejectsTeamImmediately(t *testing.T) {
