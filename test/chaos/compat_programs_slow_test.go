@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
 )
 
 // compatAckWait is shorter than the default of 30 s, which lengthens the pause after a failback: see docs/compatibility.md.
@@ -55,20 +56,9 @@ var compatPrograms = []compatProgram{
 	{"`nats` CLI", ephemeralSub, "", startCLIEphemeral},
 }
 
-// must fails the test if an application could not start: must(f())(t).
-func must[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
-}
-
 // connect uses the default options, apart from handlers that only record.
 func (a *application) connect(t *testing.T) *nats.Conn {
-	nc := must(nats.Connect(a.cli.url,
+	nc := must.Get(nats.Connect(a.cli.url,
 		nats.DisconnectErrHandler(func(*nats.Conn, error) { a.disconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { a.logf("%v", err) }),
 	))(t)
@@ -78,11 +68,11 @@ func (a *application) connect(t *testing.T) *nats.Conn {
 }
 
 func (a *application) jetStream(t *testing.T) jetstream.JetStream {
-	return must(jetstream.New(a.connect(t)))(t)
+	return must.Get(jetstream.New(a.connect(t)))(t)
 }
 
 func (a *application) legacyJetStream(t *testing.T) nats.JetStreamContext {
-	return must(a.connect(t).JetStream())(t)
+	return must.Get(a.connect(t).JetStream())(t)
 }
 
 func (a *application) consumerConfig() jetstream.ConsumerConfig {
@@ -114,13 +104,13 @@ func (a *application) repeat(t *testing.T, f func() error) {
 }
 
 func startConsume(t *testing.T, a *application) {
-	stream := must(a.jetStream(t).CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: Log, Subjects: []string{Topic}}))(t)
-	consumer := must(stream.CreateOrUpdateConsumer(t.Context(), a.consumerConfig()))(t)
-	t.Cleanup(must(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
+	stream := must.Get(a.jetStream(t).CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: Log, Subjects: []string{Topic}}))(t)
+	consumer := must.Get(stream.CreateOrUpdateConsumer(t.Context(), a.consumerConfig()))(t)
+	t.Cleanup(must.Get(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
 }
 
 func startFetch(t *testing.T, a *application) {
-	consumer := must(a.jetStream(t).CreateOrUpdateConsumer(t.Context(), Log, a.consumerConfig()))(t)
+	consumer := must.Get(a.jetStream(t).CreateOrUpdateConsumer(t.Context(), Log, a.consumerConfig()))(t)
 	a.repeat(t, func() error {
 		batch, err := consumer.Fetch(20, jetstream.FetchMaxWait(2*time.Second))
 		if err != nil {
@@ -136,25 +126,25 @@ func startFetch(t *testing.T, a *application) {
 func startPush(t *testing.T, a *application) {
 	cfg := a.consumerConfig()
 	cfg.DeliverSubject = "deliver." + a.durable
-	consumer := must(a.jetStream(t).CreateOrUpdatePushConsumer(t.Context(), Log, cfg))(t)
-	t.Cleanup(must(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
+	consumer := must.Get(a.jetStream(t).CreateOrUpdatePushConsumer(t.Context(), Log, cfg))(t)
+	t.Cleanup(must.Get(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
 }
 
 func startOrdered(t *testing.T, a *application) {
-	consumer := must(a.jetStream(t).OrderedConsumer(t.Context(), Log, jetstream.OrderedConsumerConfig{}))(t)
-	t.Cleanup(must(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
+	consumer := must.Get(a.jetStream(t).OrderedConsumer(t.Context(), Log, jetstream.OrderedConsumerConfig{}))(t)
+	t.Cleanup(must.Get(consumer.Consume(a.handle, a.logConsumeErrors()))(t).Stop)
 }
 
 func (a *application) handleLegacy(m *nats.Msg) { a.received(string(m.Data)) }
 
 func startLegacyQueue(t *testing.T, a *application) {
 	for range 2 {
-		must(a.legacyJetStream(t).QueueSubscribe(Topic, a.durable, a.handleLegacy, nats.AckWait(compatAckWait)))(t)
+		must.Get(a.legacyJetStream(t).QueueSubscribe(Topic, a.durable, a.handleLegacy, nats.AckWait(compatAckWait)))(t)
 	}
 }
 
 func startLegacyPull(t *testing.T, a *application) {
-	sub := must(a.legacyJetStream(t).PullSubscribe(Topic, a.durable, nats.AckWait(compatAckWait)))(t)
+	sub := must.Get(a.legacyJetStream(t).PullSubscribe(Topic, a.durable, nats.AckWait(compatAckWait)))(t)
 	a.repeat(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // the default of Fetch
 		defer cancel()
@@ -168,7 +158,7 @@ func startLegacyPull(t *testing.T, a *application) {
 }
 
 func startLegacyOrdered(t *testing.T, a *application) {
-	must(a.legacyJetStream(t).Subscribe(Topic, a.handleLegacy, nats.OrderedConsumer()))(t)
+	must.Get(a.legacyJetStream(t).Subscribe(Topic, a.handleLegacy, nats.OrderedConsumer()))(t)
 }
 
 func startJavaScript(t *testing.T, a *application) {

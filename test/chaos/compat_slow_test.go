@@ -22,6 +22,7 @@ import (
 	"geomq/configs"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -193,7 +194,7 @@ func (c *compatRun) allAtHome(ctx context.Context) error {
 	defer cancel()
 	for _, a := range c.apps {
 		for _, nc := range a.conns {
-			info, err := must(jetstream.New(nc))(c.t).AccountInfo(ctx)
+			info, err := must.Get(jetstream.New(nc))(c.t).AccountInfo(ctx)
 			if err != nil {
 				return fmt.Errorf("%s: %w", a, err)
 			}
@@ -366,7 +367,7 @@ func (c *compatRun) checkCommands(cli natsCLI) {
 // compatTable returns the cells of the table in docs/compatibility.md that has this first heading, including its headings.
 func compatTable(t *testing.T, heading string) (rows [][]string) {
 	t.Helper()
-	page := string(must(os.ReadFile("../../docs/compatibility.md"))(t))
+	page := string(must.Get(os.ReadFile("../../docs/compatibility.md"))(t))
 	start := strings.Index(page, "\n| "+heading+" |")
 	if start < 0 {
 		t.Fatalf("docs/compatibility.md has no table that begins with %q", heading)

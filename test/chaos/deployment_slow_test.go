@@ -9,13 +9,14 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 )
 
 func TestSlowDeploymentReplicatesOverTLSThroughProxies(t *testing.T) {
 	parallel.Deploy(t, 4)
-	d := must(lab.NewDeployment(lab.Options{
+	d := must.Get(lab.NewDeployment(lab.Options{
 		Topology: lab.Topology{Regions: []geo.Region{"us-east", "eu-west"}, BrokersIn: map[geo.Region]int{"us-east": 3}},
 		Program:  testkit.Binary(t), Dir: t.TempDir(), TLS: true, Proxy: true,
 	}))(t)
@@ -26,7 +27,7 @@ func TestSlowDeploymentReplicatesOverTLSThroughProxies(t *testing.T) {
 	}
 	origin := connect(t, Region{NATS: d.Nodes[1].NATS, Secure: d.ClientTLS})
 	replica := connect(t, Region{NATS: d.Nodes[3].NATS, Secure: d.ClientTLS})
-	ack := must(origin.Publish(t.Context(), "orders.created", nil))(t)
+	ack := must.Get(origin.Publish(t.Context(), "orders.created", nil))(t)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		s, err := replica.Stream(ctx, ack.Stream)
 		if err == nil {
@@ -38,7 +39,7 @@ func TestSlowDeploymentReplicatesOverTLSThroughProxies(t *testing.T) {
 		t.Error("the link bypassed the proxy")
 	}
 	for _, n := range d.Nodes {
-		if u := must(n.Usage(t.Context()))(t); u.CPU == 0 || u.Memory < 1<<20 || u.Memory > 1<<30 {
+		if u := must.Get(n.Usage(t.Context()))(t); u.CPU == 0 || u.Memory < 1<<20 || u.Memory > 1<<30 {
 			t.Errorf("implausible usage of %s: %+v", n.Name, u)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // byGossip makes regions discover each other's addresses only through gossip.
@@ -95,28 +96,22 @@ func TestDuplicateNodeKeepsLogsClosed(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: byGossip})
 	old := r.site(t, "us-east")
 	awaitJoined(t, r, "us-east", "eu-west") // eu-west has the control log, too
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(old.publish(t.Context(), "both have it ", 100))
+	must.NoError(t, old.publish(t.Context(), "both have it ", 100))
 	holds(t, r, NewHistory(), "eu-west", 100)
 	r.Kill(t, "eu-west")
-	must(old.publish(t.Context(), "only the old one has it ", 50))
+	must.NoError(t, old.publish(t.Context(), "only the old one has it ", 50))
 	r.Stop(t, "us-east")
 	r.Restart(t, "eu-west")
 	replacement := r.replace(t, "us-east")
 	replacement.awaitReady(t)
-	must(replacement.publish(t.Context(), "since then ", 200))
+	must.NoError(t, replacement.publish(t.Context(), "since then ", 200))
 
 	r.Continue(t, "us-east") // both are open
 	old.awaitClosed(t)
 	r.Kill(t, "us-east")
 	r.Launch(t, "us-east") // starts while the replacement is running
 	old.awaitClosed(t)
-	must(replacement.publish(t.Context(), "and on ", 100))
+	must.NoError(t, replacement.publish(t.Context(), "and on ", 100))
 	holds(t, r, NewHistory(), "eu-west", 400)
 	for _, admin := range []string{r.admin("eu-west"), old.Admin, replacement.Admin} {
 		awaitTextAt(t, admin, "SAFE to lose us-east: no, ≤ 50 entries of ORDERS@us-east are only in the process at "+old.Admin, "status")
@@ -134,6 +129,6 @@ func TestDuplicateNodeKeepsLogsClosed(t *testing.T) {
 	if err != nil || len(records) != 50 {
 		t.Errorf("the ledger has %d of the 50 entries that only the old machine had: %v", len(records), err)
 	}
-	must(old.publish(t.Context(), "again ", 1))
+	must.NoError(t, old.publish(t.Context(), "again ", 1))
 	verified(t, r)
 }

@@ -18,6 +18,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // TestSlowMigrationFromNATS runs the commands and server configuration in docs/from-nats.md: migrate a stream, abort,
@@ -68,8 +69,7 @@ func TestSlowMigrationFromNATS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		options.NoLog, options.NoSigs = true, true
-		return serve(t, options)
+		return natstest.Start(t, options)
 	}
 	old := startOld(alone)
 	there := dialTo(t, old.ClientURL())

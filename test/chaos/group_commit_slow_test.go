@@ -15,6 +15,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // The power fails while concurrent producers write, and after a reload has changed the log's stream. Every message that
@@ -56,7 +57,7 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 				consumer, err = js.CreateConsumer(ctx, stream("us-east"), jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckNonePolicy})
 				return err
 			})
-			messages := must(consumer.Messages())(t)
+			messages := must.Get(consumer.Messages())(t)
 			context.AfterFunc(ctx, messages.Stop)
 			clients.Go(func() {
 				for m, err := messages.Next(); err == nil; m, err = messages.Next() {

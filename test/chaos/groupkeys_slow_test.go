@@ -16,6 +16,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -46,7 +47,7 @@ func TestSlowGroupDeduplicatesAcrossRegions(t *testing.T) {
 	r.isolate(t, home[0].Name)
 	after(t, 300*time.Millisecond) // let in-flight messages arrive and be acknowledged
 	path.Lose(lab.Downward)
-	log := must(connect(t, home[0]).Stream(t.Context(), lost))(t)
+	log := must.Get(connect(t, home[0]).Stream(t.Context(), lost))(t)
 	before := log.CachedInfo().State.LastSeq
 	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		info, err := log.Info(ctx)

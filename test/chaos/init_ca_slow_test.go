@@ -13,13 +13,14 @@ import (
 	"time"
 
 	"geomq/geo/certs"
+	"geomq/internal/testkit/must"
 )
 
 // The operator replaces the CA in a copy of the generated directory, and then installs the files. Each step waits for
 // the last node and gateway. Afterwards, processes that were started with the old CA must open new connections.
 func TestSlowCAReplacement(t *testing.T) {
 	g := startGenerated(t, generatedOptions{edit: withTwoQueues})
-	g.must(os.CopyFS(filepath.Join(g.dir, "operator"), os.DirFS(g.path())))
+	must.NoError(g.t, os.CopyFS(filepath.Join(g.dir, "operator"), os.DirFS(g.path())))
 	gateway := g.gateway("west")
 	stragglers := []string{"east-2/", "gateway." + gateway.host + "/"}
 
@@ -79,9 +80,9 @@ func (g *generated) install(files []string, selected func(file string) bool) {
 			continue
 		}
 		text, err := os.ReadFile(filepath.Join(g.dir, "operator", file))
-		g.must(err)
-		g.must(os.WriteFile(g.path(file+".tmp"), text, 0o644))
-		g.must(os.Rename(g.path(file+".tmp"), g.path(file)))
+		must.NoError(g.t, err)
+		must.NoError(g.t, os.WriteFile(g.path(file+".tmp"), text, 0o644))
+		must.NoError(g.t, os.Rename(g.path(file+".tmp"), g.path(file)))
 	}
 }
 
@@ -103,16 +104,16 @@ func (g *generated) awaitRefusal(step, text string) {
 // would not show that they trust the new CA, because the routes that the restarted broker dials are enough.
 func (g *generated) checkRouteDialTrusts(stopped *daemon) {
 	id, err := certs.Load(certs.In(g.path(stopped.name), "node"))
-	g.must(err)
+	must.NoError(g.t, err)
 	listener, err := net.Listen("tcp", stopped.host+":6222")
-	g.must(err)
+	must.NoError(g.t, err)
 	defer listener.Close()
 	deadline := time.Now().Add(time.Minute)
-	g.must(listener.(*net.TCPListener).SetDeadline(deadline))
+	must.NoError(g.t, listener.(*net.TCPListener).SetDeadline(deadline))
 	conn, err := listener.Accept()
-	g.must(err)
+	must.NoError(g.t, err)
 	defer conn.Close()
-	g.must(conn.SetDeadline(deadline))
+	must.NoError(g.t, conn.SetDeadline(deadline))
 	if err := tls.Server(conn, id.Peers()).Handshake(); err != nil {
 		g.t.Fatalf("a running broker cannot open a route to %s: %v", stopped.name, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"geomq/admin"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 const (
@@ -54,7 +55,7 @@ func (l *initLab) changeMembership() fault {
 		m.awaitEntries("BRIEF@north", 0, "east", "west")
 		if l.rng.IntN(2) == 0 {
 			l.t.Log("north returns without its data")
-			m.must(os.RemoveAll(filepath.Join(m.dir, "data", m.north.name)))
+			must.NoError(m.t, os.RemoveAll(filepath.Join(m.dir, "data", m.north.name)))
 		}
 
 		m.add()
@@ -93,17 +94,10 @@ func (l *initLab) interruptions() (all []string) {
 	return all
 }
 
-func (g *generated) must(err error) {
-	g.t.Helper()
-	if err != nil {
-		g.t.Fatal(err)
-	}
-}
-
 // await waits until check succeeds. Each check starts a process.
 func (g *generated) await(check func() error) {
 	g.t.Helper()
-	g.must(testkit.Eventually(g.t, membershipTimeout, func(context.Context) error {
+	must.NoError(g.t, testkit.Eventually(g.t, membershipTimeout, func(context.Context) error {
 		err := check()
 		if err != nil {
 			time.Sleep(time.Second / 2)
@@ -115,7 +109,7 @@ func (g *generated) await(check func() error) {
 func (g *generated) reloadWithExtraLogs() {
 	for _, s := range append(g.nodes("east"), g.nodes("west")...) {
 		g.editFile(g.path(s.name, "geomq.yaml"), func(text string) string { return text + extraLogs })
-		g.must(s.process.Cmd.Process.Signal(syscall.SIGHUP))
+		must.NoError(g.t, s.process.Cmd.Process.Signal(syscall.SIGHUP))
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"geomq/configs"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -121,13 +122,6 @@ func fillLargeLog(b *testing.B, size int) *largeLog {
 
 func (l *largeLog) site(region string) *site { return l.regions.site(l, region) }
 
-func (l *largeLog) check(err error) {
-	l.Helper()
-	if err != nil {
-		l.Fatal(err)
-	}
-}
-
 // publish sends count events to the origin, and waits until they are acknowledged.
 func (l *largeLog) publish(count int, subject func(n int) string) {
 	js := connect(l, l.site(largeOrigin).Region)
@@ -135,7 +129,7 @@ func (l *largeLog) publish(count int, subject func(n int) string) {
 	var pending []jetstream.PubAckFuture
 	for n := range count {
 		ack, err := js.PublishAsync(subject(n), l.events[n%len(l.events)].Body)
-		l.check(err)
+		must.NoError(l, err)
 		if pending = append(pending, ack); len(pending) < 2000 && n < count-1 {
 			continue
 		}
@@ -155,7 +149,7 @@ func (l *largeLog) publish(count int, subject func(n int) string) {
 
 // entries returns the number of entries of a stream, once it is readable.
 func (l *largeLog) entries(region, name string) (count uint64) {
-	l.check(l.await(region, name, func(n uint64) bool { count = n; return true }))
+	must.NoError(l, l.await(region, name, func(n uint64) bool { count = n; return true }))
 	return count
 }
 
@@ -178,7 +172,7 @@ func (l *largeLog) await(region, name string, ok func(entries uint64) bool) erro
 func (l *largeLog) awaitCopies() uint64 {
 	want := l.entries(largeOrigin, stream(largeOrigin))
 	for _, name := range []string{stream(largeOrigin), stream("all")} {
-		l.check(l.await(largeReplica, name, func(n uint64) bool { return n == want }))
+		must.NoError(l, l.await(largeReplica, name, func(n uint64) bool { return n == want }))
 	}
 	return want
 }
@@ -191,7 +185,7 @@ func (l *largeLog) run(args ...string) (output string, cpu time.Duration) {
 			if errors.Is(err, os.ErrNotExist) {
 				l.Skip("no /proc: ", err)
 			}
-			l.check(err)
+			must.NoError(l, err)
 			sum += usage.CPU
 		}
 		return sum
@@ -212,7 +206,7 @@ func (l *largeLog) verifyQuick() string {
 // purge restarts the origin first, so that the server has cached no block file.
 func (l *largeLog) purge(subject string) string {
 	l.stop()
-	l.check(l.launch())
+	must.NoError(l, l.launch())
 	before := l.awaitCopies()
 	output, cpu := l.run("log", "purge", stream(largeOrigin), "--subject", subject, "--yes")
 	if left := l.awaitCopies(); left != before-10 {
@@ -225,7 +219,7 @@ func (l *largeLog) leaveView() string {
 	before, began := l.awaitCopies(), time.Now()
 	offset := l.size/scatteredDeletions*66_666 + 1 // two thirds into the log, and of none of the purged subjects
 	l.run("log", "delete", stream(largeOrigin), strconv.Itoa(offset), "--yes")
-	l.check(l.await(largeReplica, stream("all"), func(n uint64) bool { return n == before-1 }))
+	must.NoError(l, l.await(largeReplica, stream("all"), func(n uint64) bool { return n == before-1 }))
 	return inSeconds(time.Since(began))
 }
 
@@ -244,7 +238,7 @@ func (l *largeLog) stop() { shutDown(l, l.regions, largeOrigin) }
 func (l *largeLog) restartAfterKill() string {
 	l.publish(5000, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 	l.regions.Kill(l, largeOrigin)
-	l.check(l.launch())
+	must.NoError(l, l.launch())
 	return inMegabytes(bytesRead(l, l.site(largeOrigin)))
 }
 
@@ -252,12 +246,12 @@ func (l *largeLog) restartAfterKill() string {
 func (l *largeLog) browse(query string) string {
 	api, began := l.site(largeOrigin).Admin+"/api/v1/", time.Now()
 	_, err := lab.Get(l.Context(), insecureClient, api+"catalog")
-	l.check(err)
+	must.NoError(l, err)
 	text, err := lab.Get(l.Context(), insecureClient, api+"messages?stream="+stream(largeOrigin)+query)
 	took := time.Since(began)
-	l.check(err)
+	must.NoError(l, err)
 	var page admin.MessagePage
-	l.check(json.Unmarshal(text, &page))
+	must.NoError(l, json.Unmarshal(text, &page))
 	if len(page.Messages) != 50 || took > time.Second {
 		l.Errorf("got %d messages after %s", len(page.Messages), took)
 	}
@@ -282,10 +276,10 @@ func (l *largeLog) repairBlock() string {
 	l.stop()
 	dir := filepath.Join(datadir.Stream(l.site(largeOrigin).data, stream(largeOrigin)), "msgs")
 	files, err := filepath.Glob(filepath.Join(dir, "*.blk"))
-	l.check(err)
+	must.NoError(l, err)
 	lost := filepath.Join(dir, fmt.Sprintf("%d.blk", len(files)/2))
 	info, err := os.Stat(lost)
-	l.check(errors.Join(err, os.Remove(lost)))
+	must.NoError(l, errors.Join(err, os.Remove(lost)))
 	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)
 	if err = l.launch(); err == nil {
 		l.timeout /= 5
@@ -305,7 +299,7 @@ func (l *largeLog) purgeScattered() string {
 		l.Fatalf("%d entries were deleted", deleted)
 	}
 	usage, err := l.site(largeOrigin).process.Usage()
-	l.check(err)
+	must.NoError(l, err)
 	return inMegabytes(usage.PeakMemory)
 }
 
@@ -313,7 +307,7 @@ func (l *largeLog) purgeScattered() string {
 func (l *largeLog) openWithDeletions() string {
 	l.stop()
 	began := time.Now()
-	l.check(l.launch())
+	must.NoError(l, l.launch())
 	return inSeconds(time.Since(began))
 }
 
@@ -328,14 +322,14 @@ func BenchmarkCompression(b *testing.B) {
 		began := time.Now()
 		l.publish(l.size, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 		rate = float64(l.size) / time.Since(began).Seconds()
-		l.check(l.await(largeReplica, stream(largeOrigin), func(n uint64) bool { return n == uint64(l.size) }))
+		must.NoError(l, l.await(largeReplica, stream(largeOrigin), func(n uint64) bool { return n == uint64(l.size) }))
 		for _, region := range []string{largeOrigin, largeReplica} {
 			shutDown(b, l.regions, region)
 			files, err := filepath.Glob(filepath.Join(datadir.Stream(l.site(region).data, stream(largeOrigin)), "msgs", "*"))
-			l.check(err)
+			must.NoError(l, err)
 			for _, file := range files {
 				info, err := os.Stat(file)
-				l.check(err)
+				must.NoError(l, err)
 				disk += float64(info.Size())
 			}
 		}

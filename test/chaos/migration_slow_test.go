@@ -23,6 +23,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // us-east migrates a stream with gaps, is killed midway, and cuts over while a publisher continues. Every acknowledged
@@ -92,24 +93,7 @@ func TestSlowStreamMigrationSurvivesKill(t *testing.T) {
 // startOld starts a plain NATS server that requires a password.
 func startOld(t *testing.T) *server.Server {
 	t.Helper()
-	return serve(t, &server.Options{
-		ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true, Username: "ops", Password: "secret",
-	})
-}
-
-// serve runs a plain NATS server until the test ends.
-func serve(t *testing.T, options *server.Options) *server.Server {
-	t.Helper()
-	s, err := server.NewServer(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(30 * time.Second) {
-		t.Fatal("the old server does not start")
-	}
-	return s
+	return natstest.Start(t, &server.Options{ServerName: "old", JetStream: true, Username: "ops", Password: "secret"})
 }
 
 func asOps(t *testing.T, s *server.Server) jetstream.JetStream {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/must"
 )
 
 // After a reconnect, nats.js asks once for its ordered consumer. It recreates a consumer that is not found, but waits
@@ -20,7 +22,7 @@ func TestSlowOrderedConsumerOfAKilledBrokerIsNotFound(t *testing.T) {
 	var names []string
 	for i := range 12 { // JetStream places backing consumers at random, and some must be on the killed broker
 		cfg := jetstream.ConsumerConfig{Name: fmt.Sprintf("%022d_1", i), AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: failbackTimeout}
-		names = append(names, must(owner.CreateConsumer(t.Context(), Log, cfg))(t).CachedInfo().Name)
+		names = append(names, must.Get(owner.CreateConsumer(t.Context(), Log, cfg))(t).CachedInfo().Name)
 	}
 	r.Kill(t, "us-east-1")
 	var lookups sync.WaitGroup

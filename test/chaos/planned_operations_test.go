@@ -14,6 +14,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // plannedOperation is a procedure of docs/operating.md or docs/security.md.
@@ -120,7 +121,7 @@ func (g *generated) upgrade() {
 
 func (g *generated) terminate(s *daemon) {
 	g.logStep("SIGTERM to %s", s.name)
-	g.must(s.process.Cmd.Process.Signal(syscall.SIGTERM))
+	must.NoError(g.t, s.process.Cmd.Process.Signal(syscall.SIGTERM))
 	s.process.Wait(g.t, stepTimeout)
 	g.logStep("%s has exited with code %d", s.name, s.process.ExitCode())
 }
@@ -181,7 +182,7 @@ func (g *generated) awaitCertificates() {
 			continue
 		}
 		installed, err := tls.LoadX509KeyPair(g.path(s.name, "node.crt"), g.path(s.name, "node.key"))
-		g.must(err)
+		must.NoError(g.t, err)
 		testkit.Await(g.t, stepTimeout, func(context.Context) error {
 			presented, err := g.probe(s)
 			if err == nil && !presented.Equal(installed.Leaf) {

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 var rocketMQBehaviors = []behavior{plainApp, retryingApp, orderedApp}
@@ -40,7 +42,7 @@ func (g *generated) startTrackedGoApps() []*trackedApp {
 
 func (g *generated) startTrackedJavaApps() []*trackedApp {
 	installed, err := filepath.Abs("../rocketmq/java/.installed/v5")
-	g.must(err)
+	must.NoError(g.t, err)
 	if _, err := os.Stat(filepath.Join(installed, "Driver.class")); err != nil {
 		g.t.Fatalf("run test/rocketmq/java/install v5 first, or omit java from -planned.clients: %v", err)
 	}
@@ -71,11 +73,11 @@ func (g *generated) startDriver(client string, cmd *exec.Cmd) (apps []*trackedAp
 	cmd.Env = append(os.Environ(), "HOME="+g.t.TempDir()) // the client writes its log there
 	cmd.Stderr = os.Stderr
 	input, err := cmd.StdinPipe()
-	g.must(err)
+	must.NoError(g.t, err)
 	d.input = input
 	output, err := cmd.StdoutPipe()
-	g.must(err)
-	g.must(cmd.Start())
+	must.NoError(g.t, err)
+	must.NoError(g.t, cmd.Start())
 	go d.read(output)
 	g.t.Cleanup(func() {
 		_ = cmd.Process.Kill() // fails only if it has exited

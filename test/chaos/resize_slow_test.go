@@ -19,6 +19,7 @@ import (
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/copies"
 )
 
@@ -40,13 +41,6 @@ func startResizeLab(t *testing.T, brokers int, mode configs.Mode) resizeLab {
 		}
 	}})
 	return resizeLab{r, t}
-}
-
-func (l resizeLab) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }
 
 // expect runs a command until it exits with code, and its output contains text.
@@ -79,7 +73,7 @@ func (l resizeLab) stop(node string) {
 
 func (l resizeLab) configOf(node string) *configs.Config {
 	c, err := configs.Load(l.site(l.t, node).config)
-	l.must(err)
+	must.NoError(l.t, err)
 	return c
 }
 
@@ -110,7 +104,7 @@ func (l resizeLab) verifyBrokers(want int) {
 	testkit.Await(l.t, 2*time.Minute, func(context.Context) error {
 		var report struct{ Logs []copies.Verification }
 		out := l.expect(0, "", "verify --brokers --json "+Log)
-		l.must(json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &report))
+		must.NoError(l.t, json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &report))
 		for _, part := range report.Logs {
 			read := slices.DeleteFunc(part.Brokers, func(c copies.BrokerCopy) bool { return c.Region != "us-east" || !c.Read })
 			if len(read) != want {
@@ -213,7 +207,7 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 	l.expect(refusedCode, "is still running", "broker remove us-east-5 --yes")
 	l.expect(refusedCode, "requires us-east-5", "broker evacuate us-east-5 --yes")
 	_, err := js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: own})
-	l.must(err)
+	must.NoError(l.t, err)
 
 	l.stopWithBrokers("us-east-5", 4)
 	l.expectRefusedStart(l.site(t, "us-east-5").config, "removing a broker")
@@ -234,7 +228,7 @@ func TestSlowClusterShrinksFromFiveBrokersToThree(t *testing.T) {
 		}
 		return nil
 	})
-	l.must(js.DeleteStream(t.Context(), own)) // it may have moved to the broker that is lost next
+	must.NoError(l.t, js.DeleteStream(t.Context(), own)) // it may have moved to the broker that is lost next
 
 	l.Kill(t, "us-east-4")
 	l.expect(0, "has 3 brokers", "broker remove us-east-4 --region us-east --yes")
@@ -389,7 +383,7 @@ func growToCluster(t *testing.T, brokers int) {
 	}
 	l.expectThreeReplicas(js, Log+"@all", "KV_conf")
 	mirror, err := js.Stream(t.Context(), "KV_conf")
-	l.must(err)
+	must.NoError(l.t, err)
 	l.Kill(t, mirror.CachedInfo().Cluster.Leader)
 	bucket = l.bucket(t, "us-east")
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // The brokers share a machine that runs them for a tenth of the time.
@@ -19,7 +21,7 @@ func TestSlowStarvedClusterKeepsItsLeaders(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		r.Master(t, "us-east")
-		if since := must(js.Stream(ctx, stream("us-east")))(t).CachedInfo().Cluster.LeaderSince; since == nil || !since.Equal(last) {
+		if since := must.Get(js.Stream(ctx, stream("us-east")))(t).CachedInfo().Cluster.LeaderSince; since == nil || !since.Equal(last) {
 			if elections++; since != nil {
 				last = *since
 			}

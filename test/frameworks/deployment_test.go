@@ -18,6 +18,7 @@ import (
 	"geomq/admin"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -25,13 +26,6 @@ import (
 const orders = "orders"
 
 func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A deployment runs the files of `geomq init`: the regions east and west, a witness, a gateway for each region, and mTLS.
 type deployment struct {
@@ -88,12 +82,12 @@ func (d *deployment) path(names ...string) string {
 
 func (d *deployment) editFile(path string, edit func(string) string) {
 	text, err := os.ReadFile(path)
-	check(d.t, err)
+	must.NoError(d.t, err)
 	edited := edit(string(text))
 	if edited == string(text) {
 		d.t.Fatalf("the edit has not changed %s:\n%s", path, text)
 	}
-	check(d.t, os.WriteFile(path, []byte(edited), 0o600))
+	must.NoError(d.t, os.WriteFile(path, []byte(edited), 0o600))
 }
 
 func (d *deployment) startNode(name string) {
@@ -139,7 +133,7 @@ func (d *deployment) credentials() []nats.Option {
 // connect connects to a region's gateway until the test ends.
 func (d *deployment) connect(t *testing.T, region string) *nats.Conn {
 	conn, err := nats.Connect(d.gateway(region), d.credentials()...)
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(conn.Close)
 	return conn
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // The programs of this test acknowledge each message after 3 s, or every fifth with the ack policy all. Those whose names
@@ -29,7 +30,7 @@ func TestDrainRepeatsNothingAndHidesNoReconnect(t *testing.T) {
 		for range 5 {
 			body := fmt.Sprint(len(bodies))
 			_, err := west.Request(orders, []byte(body), testkit.RequestTimeout)
-			check(t, err)
+			must.NoError(t, err)
 			bodies = append(bodies, body)
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -42,7 +43,7 @@ func TestDrainRepeatsNothingAndHidesNoReconnect(t *testing.T) {
 	// operate publishes while a command moves the clients to a region, and until lost acknowledgements would have shown.
 	operate := func(region string, args ...string) {
 		command := d.command(t.Context(), args...)
-		check(t, command.Start())
+		must.NoError(t, command.Start())
 		testkit.Await(t, failbackTimeout, func(context.Context) error {
 			publishFive()
 			return checkRegion(east, region)
@@ -50,7 +51,7 @@ func TestDrainRepeatsNothingAndHidesNoReconnect(t *testing.T) {
 		publishFor(settleTime)
 		recent := bodies[len(bodies)-1]
 		publishFor(ackWait)
-		check(t, command.Wait())
+		must.NoError(t, command.Wait())
 		for _, app := range r.apps {
 			switch {
 			case len(app.deliveries()[recent]) > 0:

@@ -19,6 +19,7 @@ import (
 
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -31,18 +32,18 @@ func TestExporterReportsLag(t *testing.T) {
 	})
 	metrics := d.startExporter("west-1")
 	east, err := jetstream.New(d.connect(t, "east"))
-	check(t, err)
+	must.NoError(t, err)
 	west, err := jetstream.New(d.connect(t, "west"))
-	check(t, err)
+	must.NoError(t, err)
 	publish := func(js jetstream.JetStream, count int) {
 		for range count {
 			_, err := js.Publish(t.Context(), orders, nil)
-			check(t, err)
+			must.NoError(t, err)
 		}
 	}
 
 	billing, err := west.CreateConsumer(t.Context(), orders, jetstream.ConsumerConfig{Durable: "billing"})
-	check(t, err)
+	must.NoError(t, err)
 	publish(east, 30)
 	publish(west, 12)
 	awaitSeries(t, metrics, 42, 42)
@@ -52,7 +53,7 @@ func TestExporterReportsLag(t *testing.T) {
 	awaitSeries(t, metrics, 50, 50)
 
 	consuming, err := billing.Consume(func(m jetstream.Msg) { _ = m.Ack() }) // after an error, the message is redelivered
-	check(t, err)
+	must.NoError(t, err)
 	defer consuming.Stop()
 	awaitSeries(t, metrics, 50, 0)
 }
@@ -62,7 +63,7 @@ func (d *deployment) startExporter(node string) string {
 	t := d.t
 	// The exporter cannot present a client certificate, so it reads the node through a proxy that does.
 	client, err := certs.Load(certs.Files{Cert: d.path("client", "client.crt"), Key: d.path("client", "client.key"), CA: d.path("client", "ca.crt")})
-	check(t, err)
+	must.NoError(t, err)
 	monitor := &url.URL{Scheme: "https", Host: net.JoinHostPort(d.hosts[node], monitorPort)}
 	proxy := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(monitor) },
@@ -71,10 +72,10 @@ func (d *deployment) startExporter(node string) string {
 	t.Cleanup(proxy.Close)
 
 	program, err := exec.Command("go", "tool", "-n", "prometheus-nats-exporter").Output()
-	check(t, err)
+	must.NoError(t, err)
 	address := testkit.FreePort(t)
 	host, port, err := net.SplitHostPort(address)
-	check(t, err)
+	must.NoError(t, err)
 	d.processes["exporter"] = testkit.StartCommand(t, exec.Command(strings.TrimSpace(string(program)), "-addr", host, "-port", port, "-jsz=all", proxy.URL))
 	return "http://" + address + "/metrics"
 }

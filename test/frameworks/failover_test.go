@@ -17,6 +17,7 @@ import (
 
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -47,9 +48,9 @@ func testKilledRegion(t *testing.T, brokers int) {
 
 	eastConn := d.connect(t, "east")
 	east, err := wmjetstream.NewPublisher(wmjetstream.PublisherConfig{Conn: eastConn})
-	check(t, err)
+	must.NoError(t, err)
 	west, err := wmnats.NewPublisher(wmnats.PublisherConfig{URL: d.gateway("west"), NatsOptions: d.credentials()}, nil)
-	check(t, err)
+	must.NoError(t, err)
 	defer west.Close()
 	publishers.Go(func() { r.publish(publishing, "east", east) })
 	publishers.Go(func() { r.publish(publishing, "west", west) })

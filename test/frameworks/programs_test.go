@@ -16,6 +16,8 @@ import (
 	wmjetstream "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/jetstream"
 	wmnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"geomq/internal/testkit/must"
 )
 
 // A program is a way to use a framework. It runs behind the gateway of east.
@@ -139,9 +141,9 @@ func (a *application) startProcess(region, command string, args ...string) {
 func (a *application) startCommand(region string, cmd *exec.Cmd) {
 	d := a.deployment
 	output, err := cmd.StdoutPipe()
-	check(d.t, err)
+	must.NoError(d.t, err)
 	cmd.Stderr = cmd.Stdout
-	check(d.t, cmd.Start())
+	must.NoError(d.t, cmd.Start())
 	var running sync.WaitGroup
 	d.t.Cleanup(running.Wait)
 	running.Go(func() {
@@ -160,7 +162,7 @@ func watermillNATS(group string) func(*application, string) {
 			QueueGroupPrefix: group,
 			JetStream:        wmnats.JetStreamConfig{DurablePrefix: group},
 		}, app.watermillLogger(region))
-		check(d.t, err)
+		must.NoError(d.t, err)
 		app.subscribe(region, subscriber)
 	}
 }
@@ -174,7 +176,7 @@ func watermillJetStream(initializer wmjetstream.ResourceInitializer) func(*appli
 			Logger:              app.watermillLogger(region),
 			ResourceInitializer: initializer,
 		})
-		check(d.t, err)
+		must.NoError(d.t, err)
 		app.subscribe(region, subscriber)
 	}
 }
@@ -183,7 +185,7 @@ func watermillJetStream(initializer wmjetstream.ResourceInitializer) func(*appli
 func (a *application) subscribe(region string, subscriber message.Subscriber) {
 	// Package jetstream can panic if it is cancelled while a message arrives, so the subscription ends with its connection.
 	messages, err := subscriber.Subscribe(context.Background(), orders)
-	check(a.deployment.t, err)
+	must.NoError(a.deployment.t, err)
 	go func() {
 		for m := range messages {
 			a.record(region, "received "+string(m.Payload))

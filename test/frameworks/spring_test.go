@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // springTarget has the compiled example.
@@ -59,7 +60,7 @@ func TestSpringBootExampleThroughKilledRegionAndDrill(t *testing.T) {
 // startSpringBoot runs the example with the access key of `geomq init`, and with the TLS settings of docs/rocketmq.md.
 func (d *deployment) startSpringBoot() *application {
 	secret, err := os.ReadFile(d.path("east-1", "rocketmq.secret"))
-	check(d.t, err)
+	must.NoError(d.t, err)
 	east, west := d.hosts["east-1"]+":9876", d.hosts["west-1"]+":9876"
 	cmd := exec.CommandContext(d.t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
 		"-Duser.home="+d.t.TempDir(),

@@ -13,6 +13,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/pubsub/tests"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/testkit/must"
 )
 
 // These tests run Watermill's conformance suite with the features and settings that its NATS packages use in their own
@@ -27,13 +29,13 @@ func TestWatermillNATSConformance(t *testing.T) {
 			DurablePrefix:    group,
 		}
 		publisher, err := wmnats.NewPublisher(wmnats.PublisherConfig{URL: d.gateway("west"), NatsOptions: d.credentials(), JetStream: js}, nil)
-		check(t, err)
+		must.NoError(t, err)
 		config := wmnats.SubscriberConfig{URL: d.gateway("east"), NatsOptions: d.credentials(), JetStream: js, QueueGroupPrefix: group}
 		if group != "" {
 			config.SubscribersCount = 2
 		}
 		subscriber, err := wmnats.NewSubscriber(config, nil)
-		check(t, err)
+		must.NoError(t, err)
 		return publisher, subscriber
 	}
 	withoutGroup := func(t *testing.T) (message.Publisher, message.Subscriber) { return withGroup(t, "") }
@@ -46,14 +48,14 @@ func TestWatermillJetStreamConformance(t *testing.T) {
 	features.RequireSingleInstance = true
 	open := func(t *testing.T, initializer wmjetstream.ResourceInitializer) (message.Publisher, message.Subscriber) {
 		publisher, err := wmjetstream.NewPublisher(wmjetstream.PublisherConfig{Conn: d.connect(t, "west")})
-		check(t, err)
+		must.NoError(t, err)
 		subscriber, err := wmjetstream.NewSubscriber(wmjetstream.SubscriberConfig{
 			Conn:                d.connect(t, "east"),
 			Logger:              watermill.NopLogger{},
 			AckWaitTimeout:      time.Second,
 			ResourceInitializer: initializer,
 		})
-		check(t, err)
+		must.NoError(t, err)
 		return publisher, subscriber
 	}
 	withoutGroup := func(t *testing.T) (message.Publisher, message.Subscriber) { return open(t, nil) }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -75,12 +76,12 @@ func BenchmarkAgainstNATS(b *testing.B) {
 		// All three consumers read the same messages.
 		receiving("nats-receive", func(received func()) func() {
 			c, err := js.CreateConsumer(b.Context(), "RMQ", jetstream.ConsumerConfig{Durable: topic, FilterSubject: "rmq." + topic + ".>"})
-			check(b, err)
+			must.NoError(b, err)
 			running, err := c.Consume(func(m jetstream.Msg) {
 				_ = m.Ack() // fails only if the connection is closed
 				received()
 			})
-			check(b, err)
+			must.NoError(b, err)
 			return running.Stop
 		})
 		for _, name := range []string{"rmq-receive", "rmq-orderly"} {
@@ -89,7 +90,7 @@ func BenchmarkAgainstNATS(b *testing.B) {
 					received()
 					return consumer.ConsumeSuccess
 				}, consumer.WithConsumerOrder(name == "rmq-orderly"))
-				return func() { check(b, c.Shutdown()) }
+				return func() { must.NoError(b, c.Shutdown()) }
 			})
 		}
 	}

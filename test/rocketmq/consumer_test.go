@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -60,7 +61,7 @@ func groupReportsLagAndResumes(t *testing.T, d *deployment, topic string) {
 	sendEach(t, p, topic, numbers(0, 10)...)
 	in.expect(t, numbers(0, 10)...)
 	d.awaitGroup(t, "G--"+topic, 0)
-	check(t, c.Shutdown())
+	must.NoError(t, c.Shutdown())
 
 	sendEach(t, p, topic, numbers(10, 17)...)
 	d.awaitGroup(t, "G--"+topic, 7)
@@ -74,21 +75,21 @@ func pullConsumerPollsAndCommits(t *testing.T, d *deployment, topic string) {
 	for _, bodies := range [][]string{numbers(0, 20), numbers(20, 40)} {
 		sendEach(t, p, topic, bodies...)
 		c, err := rmq.NewPullConsumer(d.consumerOptions("G")...)
-		check(t, err)
-		check(t, c.Subscribe(topic, everything))
+		must.NoError(t, err)
+		must.NoError(t, c.Subscribe(topic, everything))
 		start(t, c)
 		in := new(inbox)
 		for len(in.all()) < len(bodies) {
 			batch, err := c.Poll(t.Context(), timeout)
-			check(t, err)
+			must.NoError(t, err)
 			for _, m := range batch.GetMsgList() {
 				in.accept(t.Context(), m)
 			}
 			c.ACK(t.Context(), batch, consumer.ConsumeSuccess)
 		}
 		in.expect(t, bodies...)
-		check(t, c.PersistOffset(t.Context(), topic))
-		check(t, c.Shutdown())
+		must.NoError(t, c.PersistOffset(t.Context(), topic))
+		must.NoError(t, c.Shutdown())
 	}
 }
 
@@ -99,11 +100,11 @@ func pullConsumerReadsAtOffsets(t *testing.T, d *deployment, topic string) {
 		results = append(results, send(t, p, message(topic, body).WithShardingKey("key")))
 	}
 	c, err := rmq.NewPullConsumer(d.consumerOptions("G")...)
-	check(t, err)
-	check(t, c.Subscribe(topic, everything))
+	must.NoError(t, err)
+	must.NoError(t, c.Subscribe(topic, everything))
 	start(t, c)
 	pulled, err := c.PullFrom(t.Context(), results[3].MessageQueue, results[3].QueueOffset, 1)
-	check(t, err)
+	must.NoError(t, err)
 	if got := pulled.GetMessageExts(); len(got) != 1 || string(got[0].Body) != "3" || got[0].QueueOffset != results[3].QueueOffset {
 		t.Errorf("offset %d has %v, want message 3", results[3].QueueOffset, got)
 	}

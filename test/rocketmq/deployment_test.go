@@ -17,6 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -40,18 +41,18 @@ func TestAdminClientCreatesAndListsTopics(t *testing.T) {
 	t.Parallel()
 	d := deploy(t, lab.Options{Topology: oneRegion})
 	a, err := rmqadmin.NewAdmin(rmqadmin.WithResolver(d.resolver()))
-	check(t, err)
+	must.NoError(t, err)
 	defer a.Close()
 	// CreateTopic ignores the response code, so the route is the only evidence of success.
-	check(t, a.CreateTopic(t.Context(), rmqadmin.WithTopicCreate("invoices"), rmqadmin.WithBrokerAddrCreate(d.nameServers[0])))
+	must.NoError(t, a.CreateTopic(t.Context(), rmqadmin.WithTopicCreate("invoices"), rmqadmin.WithBrokerAddrCreate(d.nameServers[0])))
 	route, err := a.FetchPublishMessageQueues(t.Context(), "invoices")
-	check(t, err)
+	must.NoError(t, err)
 	if len(route) != queues || route[0].BrokerName != "us-east" {
 		t.Errorf("the route is %v, want %d queues of us-east", route, queues)
 	}
 	sendEach(t, d.producer(t), "invoices", "body")
 	list, err := a.FetchAllTopicList(t.Context())
-	check(t, err)
+	must.NoError(t, err)
 	if !slices.Contains(list.TopicList, "invoices") {
 		t.Errorf("the topics are %v, without invoices", list.TopicList)
 	}
@@ -62,9 +63,9 @@ func TestAccessKeysOverTLS(t *testing.T) {
 		return
 	}
 	hash, err := users.Hash("unused")
-	check(t, err)
+	must.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	check(t, os.WriteFile(file, []byte(`
+	must.NoError(t, os.WriteFile(file, []byte(`
 users: [{name: ann, password: "`+hash+`"}, {name: bob, password: "`+hash+`", team: shop}]
 teams: [{name: shop, publish: [rmq.carts.>], read: [RMQ], groups: [shop--carts], create_groups: true}]
 `), 0o600))
@@ -93,8 +94,8 @@ teams: [{name: shop, publish: [rmq.carts.>], read: [RMQ], groups: [shop--carts],
 			t.Errorf("%s: the send succeeded", name)
 		}
 	}
-	check(t, sendAs(ann, "salaries", "from ann"))
-	check(t, sendAs(bob, "carts", "from bob"))
+	must.NoError(t, sendAs(ann, "salaries", "from ann"))
+	must.NoError(t, sendAs(bob, "carts", "from bob"))
 	d.consume(t, "audit", "salaries", consumer.WithCredentials(ann)).expect(t, "from ann")
 	d.consume(t, "shop", "carts", consumer.WithCredentials(bob), consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset)).expect(t, "from bob")
 	time.Sleep(3 * time.Second) // the client's retry interval after a failed pull

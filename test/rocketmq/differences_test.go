@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 const differencesFile = "java/differences.txt"
@@ -17,7 +19,7 @@ type difference struct {
 // readDifferences returns the known differences by scenario.
 func readDifferences(t *testing.T) map[string]difference {
 	text, err := os.ReadFile(differencesFile)
-	check(t, err)
+	must.NoError(t, err)
 	differences := map[string]difference{}
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, "#") {
@@ -37,7 +39,7 @@ func readDifferences(t *testing.T) map[string]difference {
 
 func TestDifferencesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/rocketmq.md")
-	check(t, err)
+	must.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Differences\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	section = strings.Join(strings.Fields(section), " ")

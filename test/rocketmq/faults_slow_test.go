@@ -19,6 +19,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -29,7 +30,7 @@ const (
 )
 
 func TestSlowKilledRegionLosesNothing(t *testing.T) {
-	runFault(t, func(n *lab.Node) { n.Kill() }, func(n *lab.Node) { check(t, n.Launch()) })
+	runFault(t, func(n *lab.Node) { n.Kill() }, func(n *lab.Node) { must.NoError(t, n.Launch()) })
 }
 
 func TestSlowStalledRegionLosesNothing(t *testing.T) {
@@ -39,7 +40,7 @@ func TestSlowStalledRegionLosesNothing(t *testing.T) {
 func TestSlowDrainedRegionLosesNothing(t *testing.T) {
 	do := func(n *lab.Node, op admin.Operation) {
 		api, err := admin.NewClient(n.Admin)
-		check(t, err)
+		must.NoError(t, err)
 		defer api.Close()
 		testkit.Await(t, timeout, func(ctx context.Context) error {
 			_, err := api.Do(ctx, op, func(admin.Step) {})
@@ -150,7 +151,7 @@ func runFault(t *testing.T, fail, restore func(*lab.Node)) {
 	fail(victim)
 	time.Sleep(outage)
 	restore(victim)
-	check(t, victim.AwaitReady(t.Context()))
+	must.NoError(t, victim.AwaitReady(t.Context()))
 	time.Sleep(10 * time.Second) // keeps the load on during the failback
 	stop()
 

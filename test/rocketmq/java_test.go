@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -80,7 +81,7 @@ func compareWithRocketMQ(t *testing.T, topology lab.Topology, profile, tier stri
 // readOutcomes returns the outcomes by scenario and server.
 func readOutcomes(t *testing.T, file string) map[string]map[string]outcome {
 	text, err := os.ReadFile(file)
-	check(t, err)
+	must.NoError(t, err)
 	outcomes := map[string]map[string]outcome{}
 	for line := range strings.Lines(string(text)) {
 		columns := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 4)
@@ -116,7 +117,7 @@ func startRocketMQ(t *testing.T) (nameServer string) {
 // the JVM gets a default.
 func startJava(t *testing.T, profile, defaultNameServers string, properties []string, class string, args ...string) *testkit.Process {
 	installed, err := filepath.Abs(filepath.Join("java", ".installed", profile))
-	check(t, err)
+	must.NoError(t, err)
 	if _, err := os.Stat(filepath.Join(installed, class+".class")); err != nil {
 		t.Fatalf("run test/rocketmq/java/install first: %v", err)
 	}

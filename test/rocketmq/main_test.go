@@ -23,6 +23,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 )
@@ -56,15 +57,8 @@ func TestMain(m *testing.M) {
 // isolate is parallel.Isolate with a child process that does not build geomq again.
 func isolate(t *testing.T) (done bool) {
 	t.Helper()
-	check(t, os.Setenv("GEOMQ_BINARY", testkit.Binary(t)))
+	must.NoError(t, os.Setenv("GEOMQ_BINARY", testkit.Binary(t)))
 	return parallel.Isolate(t)
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A deployment is a set of nodes with RocketMQ listeners. The log RMQ stores all RocketMQ topics except orders.
@@ -89,14 +83,14 @@ func launch(t testing.TB, o lab.Options) *deployment {
 	}
 	var err error
 	d.Deployment, err = lab.NewDeployment(o)
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		for _, n := range d.Nodes {
 			if parallel.Failed(t) && n.Process != nil {
 				t.Logf("output of %s:\n%s", n.Name, n.ShortOutput())
 			}
 		}
-		check(t, d.Close())
+		must.NoError(t, d.Close())
 	})
 	if err := d.Start(t.Context()); err != nil {
 		parallel.FailedStart(t, "%v", err)
@@ -173,14 +167,14 @@ type service interface {
 // start runs a client until the test ends.
 func start(t testing.TB, client service) {
 	t.Helper()
-	check(t, client.Start())
+	must.NoError(t, client.Start())
 	t.Cleanup(func() { _ = client.Shutdown() }) // it may have been shut down already
 }
 
 func (d *deployment) producer(t testing.TB, options ...producer.Option) rmq.Producer {
 	t.Helper()
 	p, err := rmq.NewProducer(d.producerOptions(options...)...)
-	check(t, err)
+	must.NoError(t, err)
 	start(t, p)
 	return p
 }
@@ -188,10 +182,10 @@ func (d *deployment) producer(t testing.TB, options ...producer.Option) rmq.Prod
 func (d *deployment) jetStream(t testing.TB) jetstream.JetStream {
 	t.Helper()
 	nc, err := testkit.Connect(d.Nodes[0].NATS)
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(nc.Close)
 	js, err := testkit.JetStream(nc)
-	check(t, err)
+	must.NoError(t, err)
 	return js
 }
 
@@ -199,7 +193,7 @@ func (d *deployment) jetStream(t testing.TB) jetstream.JetStream {
 func (d *deployment) awaitGroup(t testing.TB, name string, lag uint64) (group admin.Group) {
 	t.Helper()
 	api, err := admin.NewClient(d.Nodes[0].Admin)
-	check(t, err)
+	must.NoError(t, err)
 	defer api.Close()
 	testkit.Await(t, timeout, func(ctx context.Context) error {
 		groups, err := api.Groups(ctx)
@@ -244,7 +238,7 @@ func trySend(ctx context.Context, p rmq.Producer, batch ...*primitive.Message) (
 func send(t testing.TB, p rmq.Producer, batch ...*primitive.Message) *primitive.SendResult {
 	t.Helper()
 	result, err := trySend(t.Context(), p, batch...)
-	check(t, err)
+	must.NoError(t, err)
 	return result
 }
 
@@ -264,8 +258,8 @@ var everything = consumer.MessageSelector{Type: consumer.TAG, Expression: "*"}
 func (d *deployment) push(t testing.TB, group, topic string, filter consumer.MessageSelector, handle handler, options ...consumer.Option) rmq.PushConsumer {
 	t.Helper()
 	c, err := rmq.NewPushConsumer(d.consumerOptions(group, options...)...)
-	check(t, err)
-	check(t, c.Subscribe(topic, filter, func(ctx context.Context, batch ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	must.NoError(t, err)
+	must.NoError(t, c.Subscribe(topic, filter, func(ctx context.Context, batch ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		return handle(ctx, batch[0]), nil // the default batch size is 1
 	}))
 	start(t, c)
@@ -335,7 +329,7 @@ func checkOrder(t testing.TB, all []delivery, origin func(body string) string) {
 		}
 		seen[string(m.Body)] = true
 		n, err := strconv.Atoi(string(m.Body))
-		check(t, err)
+		must.NoError(t, err)
 		key := [2]string{m.GetShardingKey(), origin(string(m.Body))}
 		if n < last[key] {
 			t.Fatalf("I13: message %d of key and origin %v was first delivered after message %d", n, key, last[key])

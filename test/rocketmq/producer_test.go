@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -57,10 +58,10 @@ func asyncSendsAreAcknowledged(t *testing.T, d *deployment, topic string) {
 	p, bodies := d.producer(t), numbers(0, 50)
 	results := make(chan error, len(bodies))
 	for _, body := range bodies {
-		check(t, p.SendAsync(t.Context(), func(_ context.Context, _ *primitive.SendResult, err error) { results <- err }, message(topic, body)))
+		must.NoError(t, p.SendAsync(t.Context(), func(_ context.Context, _ *primitive.SendResult, err error) { results <- err }, message(topic, body)))
 	}
 	for range bodies {
-		check(t, <-results)
+		must.NoError(t, <-results)
 	}
 	d.consume(t, "G", topic).expect(t, bodies...)
 }
@@ -68,7 +69,7 @@ func asyncSendsAreAcknowledged(t *testing.T, d *deployment, topic string) {
 func oneWaySendsAreStored(t *testing.T, d *deployment, topic string) {
 	p, bodies := d.producer(t), numbers(0, 20)
 	for _, body := range bodies {
-		check(t, p.SendOneWay(t.Context(), message(topic, body)))
+		must.NoError(t, p.SendOneWay(t.Context(), message(topic, body)))
 	}
 	d.consume(t, "G", topic).expect(t, bodies...)
 }
@@ -115,9 +116,9 @@ func selectorChoosesTheQueue(t *testing.T, d *deployment, topic string) {
 func (d *deployment) next(t *testing.T, log, subject string) jetstream.Msg {
 	t.Helper()
 	c, err := d.jetStream(t).OrderedConsumer(t.Context(), log, jetstream.OrderedConsumerConfig{FilterSubjects: []string{subject}})
-	check(t, err)
+	must.NoError(t, err)
 	m, err := c.Next(jetstream.FetchMaxWait(timeout))
-	check(t, err)
+	must.NoError(t, err)
 	return m
 }
 
@@ -166,11 +167,11 @@ func (s *scriptedTransactions) CheckLocalTransaction(m *primitive.MessageExt) pr
 func onlyCommittedTransactionsAreDelivered(t *testing.T, d *deployment, topic string) {
 	transactions, in := new(scriptedTransactions), d.consume(t, "G", topic)
 	p, err := rmq.NewTransactionProducer(transactions, d.producerOptions(producer.WithGroupName("payments"))...)
-	check(t, err)
+	must.NoError(t, err)
 	start(t, p)
 	for _, body := range []string{"rollback", "commit", "late rollback", "late commit"} {
 		_, err := p.SendMessageInTransaction(t.Context(), message(topic, body))
-		check(t, err)
+		must.NoError(t, err)
 	}
 	transactions.checked.expect(t, "late rollback", "late commit")
 	in.expect(t, "commit", "late commit")
@@ -192,7 +193,7 @@ func requestReceivesReply(t *testing.T, d *deployment, topic string) {
 		return consumer.ConsumeSuccess
 	})
 	reply, err := d.producer(t).Request(t.Context(), 15*time.Second, message(topic, "ping"))
-	check(t, err)
+	must.NoError(t, err)
 	if string(reply.Body) != "re: ping" {
 		t.Errorf("the reply is %q", reply.Body)
 	}
@@ -210,7 +211,7 @@ func natsReceivesRocketMQMessage(t *testing.T, d *deployment, topic string) {
 
 func rocketMQReceivesNATSMessage(t *testing.T, d *deployment, topic string) {
 	_, err := d.jetStream(t).PublishMsg(t.Context(), &nats.Msg{Subject: "rmq." + topic + ".paid.42", Data: []byte("body"), Header: nats.Header{"color": {"red"}}})
-	check(t, err)
+	must.NoError(t, err)
 	if got := d.consume(t, "G", topic).expect(t, "body")[0]; got.GetTags() != "paid" || got.GetProperty("color") != "red" {
 		t.Errorf("received %v", got)
 	}

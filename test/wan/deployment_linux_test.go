@@ -23,6 +23,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
 	"geomq/internal/testkit/parallel"
 )
@@ -86,9 +87,9 @@ func generate(t *testing.T, options string, brokers ...int) *deployment {
 	d.Network = netlab.New(t, d.seed, brokers...)
 	var err error
 	d.dir, err = os.MkdirTemp("/var/tmp", "geomq-wan") // other users cannot enter t.TempDir
-	d.check(err)
+	must.NoError(d.t, err)
 	t.Cleanup(func() { os.RemoveAll(d.dir) })
-	d.check(exec.Command("install", testkit.Binary(t), d.path("geomq")).Run())
+	must.NoError(d.t, exec.Command("install", testkit.Binary(t), d.path("geomq")).Run())
 
 	command := "./geomq init --dir files"
 	for region, hosts := range d.Sites {
@@ -104,7 +105,7 @@ func generate(t *testing.T, options string, brokers ...int) *deployment {
 
 	client := d.path("files", "client")
 	identity, err := certs.Load(certs.Files{Cert: client + "/client.crt", Key: client + "/client.key", CA: client + "/ca.crt"})
-	d.check(err)
+	must.NoError(d.t, err)
 	d.tls = identity.Client()
 	logs := fmt.Sprintf(`logs:
   - {name: LIVE, topics: [LIVE.>]}
@@ -124,13 +125,6 @@ func generate(t *testing.T, options string, brokers ...int) *deployment {
 	return d
 }
 
-func (d *deployment) check(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-}
-
 func (d *deployment) path(names ...string) string {
 	return filepath.Join(d.dir, filepath.Join(names...))
 }
@@ -139,8 +133,8 @@ func (d *deployment) config(n *node) string { return d.path("files", n.name, "ge
 
 func (d *deployment) edit(file string, change func(string) string) {
 	text, err := os.ReadFile(file)
-	d.check(err)
-	d.check(os.WriteFile(file, []byte(change(string(text))), 0))
+	must.NoError(d.t, err)
+	must.NoError(d.t, os.WriteFile(file, []byte(change(string(text))), 0))
 }
 
 func (d *deployment) startAll() {
@@ -170,7 +164,7 @@ func (d *deployment) startServer(n *node, args ...string) *testkit.Process {
 func (d *deployment) enableBBR(region int) {
 	for _, n := range d.nodes[region] {
 		d.edit(d.config(n), func(text string) string { return strings.Replace(text, withoutBBR, "", 1) })
-		d.check(n.process.Cmd.Process.Signal(syscall.SIGHUP))
+		must.NoError(d.t, n.process.Cmd.Process.Signal(syscall.SIGHUP))
 	}
 }
 
@@ -190,7 +184,7 @@ func (d *deployment) run(region int, command string) (output string, err error) 
 func (d *deployment) mustRun(region int, command string) string {
 	d.t.Helper()
 	output, err := d.run(region, command)
-	d.check(err)
+	must.NoError(d.t, err)
 	return output
 }
 
@@ -256,7 +250,7 @@ func (d *deployment) awaitMetric(text string) {
 func (d *deployment) link(log string) admin.Link {
 	d.t.Helper()
 	status, err := d.nodes[west][0].status(admin.ScopeLocal)
-	d.check(err)
+	must.NoError(d.t, err)
 	i := slices.IndexFunc(status.Links, func(l admin.Link) bool { return l.Stream == log+"@east" })
 	if i < 0 {
 		d.t.Fatalf("west has no link of %s", log)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
 	"geomq/internal/testkit/parallel"
 )
@@ -61,7 +62,7 @@ func TestSlowDeploymentWorksAcross400Milliseconds(t *testing.T) {
 	d := deploy(t, netlab.Path{RoundTrip: 400 * time.Millisecond, Rate: typical.Rate}, "", 1, 1, 1)
 	origin := d.nodes[east][0]
 	configs, err := filepath.Glob(d.path("files", "gateway.*", "gateway.yaml"))
-	d.check(err)
+	must.NoError(d.t, err)
 	d.startServer(origin, "gateway", "-c", configs[0])
 	client := d.connectToPort(east, gatewayPort)
 

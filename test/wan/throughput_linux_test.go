@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
 	"geomq/internal/testkit/parallel"
 )
@@ -111,7 +112,7 @@ func TestSlowRateLimitCoversARebuild(t *testing.T) {
 	d.awaitOutput(west, "geomq verify BULK@east", "equal up to offset 2,000")
 	origin := d.nodes[east][0]
 	origin.process.Kill()
-	d.check(os.RemoveAll(d.path(origin.name)))
+	must.NoError(d.t, os.RemoveAll(d.path(origin.name)))
 	before := d.Carried(west, east)
 	began := time.Now()
 	d.start(origin)

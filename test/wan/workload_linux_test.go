@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // connect connects a client on the first host of a region.
@@ -31,7 +32,7 @@ func (d *deployment) connectToPort(region, port int) jetstream.JetStream {
 	})
 	d.t.Cleanup(conn.Close)
 	js, err := testkit.JetStream(conn)
-	d.check(err)
+	must.NoError(d.t, err)
 	return js
 }
 
@@ -50,7 +51,7 @@ func (d *deployment) fill(log string, bytes float64) {
 	js := d.connect(east)
 	for range int(bytes / bodySize) {
 		_, err := js.Publish(d.t.Context(), log+".x", incompressible(bodySize))
-		d.check(err)
+		must.NoError(d.t, err)
 	}
 }
 
@@ -80,9 +81,9 @@ func (d *deployment) produce(log string, interval time.Duration, body func() []b
 	tr := &traffic{d: d, pending: map[int]bool{}}
 	subject := log + "." + rand.Text()
 	consumer, err := d.connect(west).OrderedConsumer(d.t.Context(), log+"@east", jetstream.OrderedConsumerConfig{FilterSubjects: []string{subject}})
-	d.check(err)
+	must.NoError(d.t, err)
 	consuming, err := consumer.Consume(tr.receive)
-	d.check(err)
+	must.NoError(d.t, err)
 	d.t.Cleanup(consuming.Stop)
 
 	js := d.connect(east)
@@ -188,12 +189,12 @@ func (tr *traffic) finishWithoutFailures() {
 // the bytes that have arrived.
 func (d *deployment) transfer() *atomic.Int64 {
 	listener, err := d.nodes[west][0].Listen()
-	d.check(err)
+	must.NoError(d.t, err)
 	defer listener.Close()
 	sender, err := d.nodes[east][0].Dial("tcp", listener.Addr().String())
-	d.check(err)
+	must.NoError(d.t, err)
 	receiver, err := listener.Accept()
-	d.check(err)
+	must.NoError(d.t, err)
 	d.t.Cleanup(func() {
 		sender.Close()
 		receiver.Close()
