@@ -27,6 +27,7 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/feature/export"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
@@ -68,20 +69,10 @@ func startAll(t testing.TB, cfgs []*configs.Config) (all []*region) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for i, r := range all {
-		r.Node = must(runners[i].AwaitReady(ctx))(t)
-		r.js = must(testkit.JetStream(must(testkit.Connect(r.NATS()))(t)))(t)
+		r.Node = must.Get(runners[i].AwaitReady(ctx))(t)
+		r.js = must.Get(testkit.JetStream(must.Get(testkit.Connect(r.NATS()))(t)))(t)
 	}
 	return all
-}
-
-func must[T any](value T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
 }
 
 // singleRegion returns the configuration of a one-region deployment.
@@ -106,7 +97,7 @@ func regionConfigs(t testing.TB, topology lab.Topology) []*configs.Config {
 func (r *region) publish(t *testing.T, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
-		must(r.js.PublishMsgAsync(&nats.Msg{Subject: fmt.Sprintf("orders.%d", i%7), Data: fmt.Appendf(nil, "order %d", i), Header: nats.Header{"Number": {fmt.Sprint(i)}}}))(t)
+		must.Get(r.js.PublishMsgAsync(&nats.Msg{Subject: fmt.Sprintf("orders.%d", i%7), Data: fmt.Appendf(nil, "order %d", i), Header: nats.Header{"Number": {fmt.Sprint(i)}}}))(t)
 		if i%1000 != 0 && i != last {
 			continue
 		}
@@ -121,9 +112,9 @@ func (r *region) publish(t *testing.T, first, last int) {
 // as connects as the given user.
 func (r *region) as(t *testing.T, user string) jetstream.JetStream {
 	t.Helper()
-	nc := must(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
+	nc := must.Get(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
 	t.Cleanup(nc.Close)
-	return must(testkit.JetStream(nc))(t)
+	return must.Get(testkit.JetStream(nc))(t)
 }
 
 // work consumes n messages as the group BILLING, and returns the last offset.
@@ -136,27 +127,27 @@ func (r *region) work(t *testing.T, n int) (last uint64) {
 		return err == nil
 	})
 	for range n {
-		m := must(member.Next(jetstream.FetchMaxWait(time.Minute)))(t)
+		m := must.Get(member.Next(jetstream.FetchMaxWait(time.Minute)))(t)
 		if err := m.DoubleAck(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		last = must(m.Metadata())(t).Sequence.Stream
+		last = must.Get(m.Metadata())(t).Sequence.Stream
 	}
 	return last
 }
 
 func (r *region) source(t testing.TB) *backup.Nodes {
-	return &backup.Nodes{Client: must(admin.NewClient(r.Admin()))(t)}
+	return &backup.Nodes{Client: must.Get(admin.NewClient(r.Admin()))(t)}
 }
 
 func openStore(t testing.TB, path string) store.Store {
-	return must(store.Open(t.Context(), path))(t)
+	return must.Get(store.Open(t.Context(), path))(t)
 }
 
 func (r *region) backUp(t testing.TB, to string, keep int) *backup.Index {
 	t.Helper()
 	in := openStore(t, to)
-	index := must(backup.Make(t.Context(), backup.Config{Source: r.source(t), Store: in, Keep: keep}))(t)
+	index := must.Get(backup.Make(t.Context(), backup.Config{Source: r.source(t), Store: in, Keep: keep}))(t)
 	if err := in.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +166,7 @@ func copyOf(t testing.TB, dir, at string, index *backup.Index) *configs.Config {
 
 func check(t testing.TB, at string, index *backup.Index) *backup.Report {
 	t.Helper()
-	return must(backup.Check(t.Context(), openStore(t, at), index, nil))(t)
+	return must.Get(backup.Check(t.Context(), openStore(t, at), index, nil))(t)
 }
 
 // TestStandaloneCopyIsCompleteAndIsolated backs up a running region twice, and restores a copy beside it.
@@ -185,30 +176,30 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	parallel.Deploy(t, 1)
 	cfg := singleRegion(t)
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
-	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must(users.Hash("secret"))(t))
+	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must.Get(users.Hash("secret"))(t))
 	if err := os.WriteFile(cfg.UsersFile, []byte(listed), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	live := start(t, cfg)
 	live.publish(t, 1, 3000)
-	cart := must(live.as(t, "buyer").CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "cart"}))(t)
-	must(cart.PutString(t.Context(), "item", "book"))(t)
-	reader := must(live.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
-	batch := must(reader.Fetch(10))(t)
+	cart := must.Get(live.as(t, "buyer").CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "cart"}))(t)
+	must.Get(cart.PutString(t.Context(), "item", "book"))(t)
+	reader := must.Get(live.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	batch := must.Get(reader.Fetch(10))(t)
 	for m := range batch.Messages() {
 		if err := m.DoubleAck(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	bucket := must(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
-	must(bucket.PutString(t.Context(), "color", "red"))(t)
-	client := must(admin.NewClient(live.Admin()))(t)
-	must(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	bucket := must.Get(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
+	must.Get(bucket.PutString(t.Context(), "color", "red"))(t)
+	client := must.Get(admin.NewClient(live.Admin()))(t)
+	must.Get(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	awaitSeals(t, live, "ORDERS@us-east", 2048)
 	if got := live.work(t, 20); got != 20 {
 		t.Fatalf("the group has processed up to %d", got)
 	}
-	guest := must(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
+	guest := must.Get(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
 	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
 		t.Errorf("a user without the admin role can take a backup: %v", err)
 	}
@@ -218,9 +209,9 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if r := check(t, at, first); len(r.Damage) > 0 || r.Sealed != 2 {
 		t.Errorf("%+v", r)
 	}
-	must(client.Do(t.Context(), admin.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
+	must.Get(client.Do(t.Context(), admin.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
 	live.publish(t, 3001, 3010)
-	must(bucket.PutString(t.Context(), "color", "blue"))(t)
+	must.Get(bucket.PutString(t.Context(), "color", "blue"))(t)
 	second := live.backUp(t, at, 0)
 	if second.Written > first.Written/10 {
 		t.Errorf("%d bytes were read again of %d", second.Written, first.Written)
@@ -236,10 +227,10 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 		t.Errorf("the copy has no key of its own, or the backup has one of the deployment:\n%s", written)
 	}
 	again := start(t, cfg)
-	stream := must(again.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	stream := must.Get(again.js.Stream(t.Context(), "ORDERS@us-east"))(t)
 	for _, offset := range []uint64{1, 4, 7, 1024, 3000, 3010} {
-		m := must(stream.GetMsg(t.Context(), offset))(t)
-		was := must(must(live.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), offset))(t)
+		m := must.Get(stream.GetMsg(t.Context(), offset))(t)
+		was := must.Get(must.Get(live.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), offset))(t)
 		if string(m.Data) != fmt.Sprintf("order %d", offset) || !m.Time.Equal(was.Time) || m.Header.Get("Number") != fmt.Sprint(offset) {
 			t.Errorf("offset %d has %v", offset, m)
 		}
@@ -247,20 +238,20 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if _, err := stream.GetMsg(t.Context(), 5); err == nil {
 		t.Error("a deleted entry is back")
 	}
-	if e := must(must(again.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "color"))(t); string(e.Value()) != "blue" || e.Revision() != 2 {
+	if e := must.Get(must.Get(again.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "color"))(t); string(e.Value()) != "blue" || e.Revision() != 2 {
 		t.Errorf("the key has %q at revision %d", e.Value(), e.Revision())
 	}
-	next := must(must(must(again.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t).Metadata())(t)
+	next := must.Get(must.Get(must.Get(again.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t).Metadata())(t)
 	if next.Sequence.Stream != 11 {
 		t.Errorf("the consumer resumes at %d", next.Sequence.Stream)
 	}
 	if got := again.work(t, 1); got != 21 {
 		t.Errorf("the group resumes at %d", got)
 	}
-	if e := must(must(again.as(t, "buyer").KeyValue(t.Context(), "cart"))(t).Get(t.Context(), "item"))(t); string(e.Value()) != "book" {
+	if e := must.Get(must.Get(again.as(t, "buyer").KeyValue(t.Context(), "cart"))(t).Get(t.Context(), "item"))(t); string(e.Value()) != "book" {
 		t.Errorf("the team's bucket has %q", e.Value())
 	}
-	if ack := must(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
+	if ack := must.Get(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
 		t.Errorf("the copy's log continues at %d", ack.Sequence)
 	}
 	if _, _, err := restoring.Standalone(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
@@ -282,14 +273,14 @@ func expectIsolated(t *testing.T, live, again *region) {
 	live, again = start(t, live.cfg), start(t, again.cfg)
 	for _, pair := range [][2]*region{{live, again}, {again, live}} {
 		one, other := pair[0], pair[1]
-		secret := must(other.cfg.Gossip.Key.Derived())(t)
+		secret := must.Get(other.cfg.Gossip.Key.Derived())(t)
 		if nc, err := testkit.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
 			nc.Close()
 			t.Error("one deployment accepts a link from the other")
 		}
-		client := must(admin.NewClient(one.Admin()))(t)
+		client := must.Get(admin.NewClient(one.Admin()))(t)
 		await(t, "the status reports the rejected gossip", func() bool {
-			st := must(client.Status(t.Context(), admin.ScopeAll))(t)
+			st := must.Get(client.Status(t.Context(), admin.ScopeAll))(t)
 			if n := len(st.Regions[0].Nodes); n != 1 {
 				t.Fatalf("%d nodes are one region", n)
 			}
@@ -326,14 +317,14 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 	at := t.TempDir()
 	whole := live.backUp(t, at, 0)
 	live.publish(t, 1501, 9000)
-	must(live.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
-	must(live.js.Publish(t.Context(), "stock", []byte("of a client's own stream, which comes behind ORDERS")))(t)
+	must.Get(live.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
+	must.Get(live.js.Publish(t.Context(), "stock", []byte("of a client's own stream, which comes behind ORDERS")))(t)
 
 	cut := &failing{Nodes: live.source(t), in: "STOCK"}
 	if x, err := backup.Make(t.Context(), backup.Config{Source: cut, Store: openStore(t, at)}); err == nil {
 		t.Fatalf("a backup that was cut off is there: %v", x)
 	}
-	if all := must(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || len(check(t, at, whole).Damage) > 0 {
+	if all := must.Get(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || len(check(t, at, whole).Damage) > 0 {
 		t.Fatalf("the earlier backup has changed: %v", all)
 	}
 	taken := live.backUp(t, at, 1)
@@ -343,12 +334,12 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 	if r := check(t, at, taken); len(r.Damage) > 0 || r.Messages < 9000 {
 		t.Errorf("%+v", r)
 	}
-	if all := must(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || all[0].ID != taken.ID {
+	if all := must.Get(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || all[0].ID != taken.ID {
 		t.Errorf("%v were kept", all)
 	}
 
 	file := filepath.Join(at, largest(taken))
-	bytes := must(os.ReadFile(file))(t)
+	bytes := must.Get(os.ReadFile(file))(t)
 	bytes[len(bytes)/2] ^= 1
 	if err := os.WriteFile(file, bytes, 0o600); err != nil {
 		t.Fatal(err)
@@ -409,7 +400,7 @@ func TestBackupDoesNotReuseMessagesThatContradictTheirSeal(t *testing.T) {
 	live.publish(t, 1, 1500)
 	awaitSeals(t, live, "ORDERS@us-east", 1024)
 	at := t.TempDir()
-	wrong := must(backup.Make(t.Context(), backup.Config{Source: altering{live.source(t), "ORDERS@us-east", 7}, Store: openStore(t, at)}))(t)
+	wrong := must.Get(backup.Make(t.Context(), backup.Config{Source: altering{live.source(t), "ORDERS@us-east", 7}, Store: openStore(t, at)}))(t)
 	if r := check(t, at, wrong); len(r.Damage) != 1 {
 		t.Fatalf("got the damage %q, want one block", r.Damage)
 	}
@@ -456,7 +447,7 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	lost.publish(t, 1, 100)
 	other.publish(t, 1, 1100)
 	awaitSeals(t, lost, "ORDERS@eu-west", 1024)
-	must(must(lost.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t).PutString(t.Context(), "a", "b"))(t)
+	must.Get(must.Get(lost.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t).PutString(t.Context(), "a", "b"))(t)
 	at := t.TempDir()
 	index := lost.backUp(t, at, 0)
 	lost.publish(t, 101, 150)
@@ -478,17 +469,17 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	}
 	east.Broker.OpenWait = time.Minute // long enough to discover the other region
 	back := start(t, east)
-	stream := must(back.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	stream := must.Get(back.js.Stream(t.Context(), "ORDERS@us-east"))(t)
 	for _, offset := range []uint64{1, 100, 101, 150} {
-		if m := must(stream.GetMsg(t.Context(), offset))(t); !strings.HasSuffix(string(m.Data), fmt.Sprint(" ", offset)) {
+		if m := must.Get(stream.GetMsg(t.Context(), offset))(t); !strings.HasSuffix(string(m.Data), fmt.Sprint(" ", offset)) {
 			t.Errorf("offset %d has %q", offset, m.Data)
 		}
 	}
-	ack := must(back.js.Publish(t.Context(), "orders.1", []byte("new")))(t)
+	ack := must.Get(back.js.Publish(t.Context(), "orders.1", []byte("new")))(t)
 	if ack.Sequence <= r.Skip {
 		t.Errorf("I2: offset %d may have been used before the loss", ack.Sequence)
 	}
-	if e := must(must(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
+	if e := must.Get(must.Get(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
 		t.Errorf("the bucket has %q", e.Value())
 	}
 	await(t, "the other region replicates the new message", func() bool {
@@ -501,13 +492,13 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	awaitSeals(t, other, "ORDERS@us-east", geo.Offset(ack.Sequence))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	origin, replica := must(admin.NewClient(back.Admin()))(t), must(admin.NewClient(other.Admin()))(t)
-	orders := must(geo.ParseCommitLog("ORDERS@us-east"))(t)
-	if report := must(verify.Verify(ctx, orders, []verify.Holder{origin.Holder("us-east"), replica.Holder("eu-west")}, nil))(t); report.Outcome != verify.Clean {
+	origin, replica := must.Get(admin.NewClient(back.Admin()))(t), must.Get(admin.NewClient(other.Admin()))(t)
+	orders := must.Get(geo.ParseCommitLog("ORDERS@us-east"))(t)
+	if report := must.Get(verify.Verify(ctx, orders, []verify.Holder{origin.Holder("us-east"), replica.Holder("eu-west")}, nil))(t); report.Outcome != verify.Clean {
 		t.Error(report)
 	}
-	must(other.js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}}))(t)
-	repaired := must(replica.Do(ctx, admin.RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
+	must.Get(other.js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}}))(t)
+	repaired := must.Get(replica.Do(ctx, admin.RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
 	if !strings.Contains(fmt.Sprint(repaired), "a second time in COPY") {
 		t.Errorf("the repair does not report its effect on a client's stream: %+v", repaired)
 	}
@@ -527,9 +518,9 @@ func await(t *testing.T, what string, condition func() bool) {
 // awaitSeals waits until a region's copy of a log is sealed up to an offset.
 func awaitSeals(t *testing.T, r *region, stream string, to geo.Offset) {
 	t.Helper()
-	client := must(admin.NewClient(r.Admin()))(t)
+	client := must.Get(admin.NewClient(r.Admin()))(t)
 	await(t, "the log is sealed", func() bool {
-		logs := must(client.Status(t.Context(), admin.ScopeLocal))(t).Logs
+		logs := must.Get(client.Status(t.Context(), admin.ScopeLocal))(t).Logs
 		return slices.ContainsFunc(logs, func(l admin.Log) bool { return l.Stream == stream && l.SealedTo >= to })
 	})
 }

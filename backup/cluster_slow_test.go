@@ -15,6 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 	"geomq/internal/tool/restoring"
@@ -25,7 +26,7 @@ import (
 func TestSlowClusterIsRestored(t *testing.T) {
 	parallel.Deploy(t, 3)
 	listed := filepath.Join(t.TempDir(), "users.yaml")
-	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must(users.Hash("secret"))(t))
+	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must.Get(users.Hash("secret"))(t))
 	if err := os.WriteFile(listed, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -58,16 +59,16 @@ func TestSlowClusterIsRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := startAll(t, fresh)
-	stream := must(restored[0].js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	stream := must.Get(restored[0].js.Stream(t.Context(), "ORDERS@us-east"))(t)
 	for _, offset := range []uint64{1, 1500, 3000} {
-		if m := must(stream.GetMsg(t.Context(), offset))(t); string(m.Data) != fmt.Sprintf("order %d", offset) {
+		if m := must.Get(stream.GetMsg(t.Context(), offset))(t); string(m.Data) != fmt.Sprintf("order %d", offset) {
 			t.Errorf("offset %d has %q", offset, m.Data)
 		}
 	}
 	for owner, js := range owners(restored) {
 		checkClientData(t, js, owner)
 	}
-	if ack := must(restored[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= uint64(geo.GrowthBound(0)) {
+	if ack := must.Get(restored[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= uint64(geo.GrowthBound(0)) {
 		t.Errorf("I2: offset %d may have been used before the loss", ack.Sequence)
 	}
 }
@@ -89,14 +90,14 @@ const readers = 30
 // object store. Each contains the owner's name.
 func createClientData(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
+	must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
 	for range 10 {
-		must(js.Publish(t.Context(), "stock", []byte(owner)))(t)
+		must.Get(js.Publish(t.Context(), "stock", []byte(owner)))(t)
 	}
-	reader := must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	reader := must.Get(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
 	acked := 0
 	await(t, "the reader has acknowledged 7 messages", func() bool { // a cluster can drop the first pull for a new consumer
-		for m := range must(reader.Fetch(7-acked, jetstream.FetchMaxWait(2*time.Second)))(t).Messages() {
+		for m := range must.Get(reader.Fetch(7-acked, jetstream.FetchMaxWait(2*time.Second)))(t).Messages() {
 			if err := m.DoubleAck(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +106,7 @@ func createClientData(t *testing.T, js jetstream.JetStream, owner string) {
 		return acked == 7
 	})
 	for i := range readers { // a cluster restores consumers one by one, after their stream
-		must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: fmt.Sprint("reader-", i), AckPolicy: jetstream.AckExplicitPolicy}))(t)
+		must.Get(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: fmt.Sprint("reader-", i), AckPolicy: jetstream.AckExplicitPolicy}))(t)
 	}
 	var bucket jetstream.KeyValue
 	await(t, "the brokers know each other", func() (known bool) {
@@ -113,15 +114,15 @@ func createClientData(t *testing.T, js jetstream.JetStream, owner string) {
 		bucket = made
 		return err == nil
 	})
-	must(bucket.PutString(t.Context(), "owner", owner))(t)
-	store := must(js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files", Replicas: 3}))(t)
-	must(store.PutString(t.Context(), "large", strings.Repeat(owner, 100_000)))(t)
+	must.Get(bucket.PutString(t.Context(), "owner", owner))(t)
+	store := must.Get(js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files", Replicas: 3}))(t)
+	must.Get(store.PutString(t.Context(), "large", strings.Repeat(owner, 100_000)))(t)
 }
 
 func checkClientData(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
-	next := must(must(js.Consumer(t.Context(), "STOCK", "reader"))(t).Next())(t)
-	if meta := must(next.Metadata())(t); meta.Sequence.Stream != 8 || string(next.Data()) != owner {
+	next := must.Get(must.Get(js.Consumer(t.Context(), "STOCK", "reader"))(t).Next())(t)
+	if meta := must.Get(next.Metadata())(t); meta.Sequence.Stream != 8 || string(next.Data()) != owner {
 		t.Errorf("the consumer of %s resumes at %d, with a message from %s", owner, meta.Sequence.Stream, next.Data())
 	}
 	for i := range readers {
@@ -129,12 +130,12 @@ func checkClientData(t *testing.T, js jetstream.JetStream, owner string) {
 			t.Errorf("consumer %d of %s: %v", i, owner, err)
 		}
 	}
-	if e := must(must(js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "owner"))(t); string(e.Value()) != owner {
+	if e := must.Get(must.Get(js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "owner"))(t); string(e.Value()) != owner {
 		t.Errorf("the bucket of %s has %q", owner, e.Value())
 	}
 	large := ""
 	await(t, "the object can be read", func() bool { // fails during leader election
-		text, err := must(js.ObjectStore(t.Context(), "files"))(t).GetString(t.Context(), "large")
+		text, err := must.Get(js.ObjectStore(t.Context(), "files"))(t).GetString(t.Context(), "large")
 		large = text
 		return err == nil
 	})

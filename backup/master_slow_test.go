@@ -11,6 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 	"geomq/internal/tool/restoring"
@@ -24,8 +25,8 @@ func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 	live := startAll(t, cfgs)
 	master := masterOf(t, live)
 	master.publish(t, 1, 3000)
-	reader := must(master.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
-	for m := range must(reader.Fetch(5))(t).Messages() {
+	reader := must.Get(master.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	for m := range must.Get(reader.Fetch(5))(t).Messages() {
 		if err := m.DoubleAck(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -57,14 +58,14 @@ func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 		}
 		return err == nil
 	})
-	if m := must(must(next.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t); string(m.Data()) != "order 6" {
+	if m := must.Get(must.Get(next.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t); string(m.Data()) != "order 6" {
 		t.Errorf("the consumer resumes with %q", m.Data())
 	}
 	for _, r := range back {
 		r.stop()
 	}
 	again := start(t, copyOf(t, t.TempDir(), at, index))
-	if m := must(must(again.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), 3000))(t); string(m.Data) != "order 3000" {
+	if m := must.Get(must.Get(again.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), 3000))(t); string(m.Data) != "order 3000" {
 		t.Errorf("the copy has %q", m.Data)
 	}
 }
@@ -74,7 +75,7 @@ func masterOf(t *testing.T, all []*region) (master *region) {
 	t.Helper()
 	await(t, "a master is elected", func() bool {
 		for _, r := range all {
-			if saved := must(must(admin.NewClient(r.Admin()))(t).Saved(t.Context(), admin.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
+			if saved := must.Get(must.Get(admin.NewClient(r.Admin()))(t).Saved(t.Context(), admin.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
 				master = r
 			}
 		}

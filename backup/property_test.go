@@ -19,6 +19,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/restoring"
 )
@@ -50,7 +51,7 @@ func checkRestores(t *testing.T, seed uint64, rounds int, nodes ...*configs.Conf
 	at := t.TempDir()
 	for round := range rounds {
 		c.probe()
-		if err := must(c.js.Stream(t.Context(), c.consumed))(t).Purge(t.Context()); err != nil {
+		if err := must.Get(c.js.Stream(t.Context(), c.consumed))(t).Purge(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		before := observe(t, c.js)
@@ -78,7 +79,7 @@ func checkRestores(t *testing.T, seed uint64, rounds int, nodes ...*configs.Conf
 			}
 		}
 		c.probe()
-		if n := len(messagesOf(t, must(c.js.Stream(t.Context(), c.consumed))(t))); n != 1 {
+		if n := len(messagesOf(t, must.Get(c.js.Stream(t.Context(), c.consumed))(t))); n != 1 {
 			t.Errorf("%s has %d messages, want only the new one", c.consumed, n)
 		}
 		await(t, "the control log continues at new offsets", func() bool {
@@ -87,10 +88,10 @@ func checkRestores(t *testing.T, seed uint64, rounds int, nodes ...*configs.Conf
 		})
 		for _, log := range []string{"ORDERS@us-east", "ORDERS@all"} {
 			await(t, log+" has a new entry", func() bool {
-				m, err := must(c.js.Stream(t.Context(), log))(t).GetLastMsgForSubject(t.Context(), "orders.probe")
+				m, err := must.Get(c.js.Stream(t.Context(), log))(t).GetLastMsgForSubject(t.Context(), "orders.probe")
 				return err == nil && string(m.Data) == fmt.Sprint("probe ", c.probes) && m.Sequence > used
 			})
-			if _, err := must(c.js.Stream(t.Context(), log))(t).Info(t.Context(), jetstream.WithDeletedDetails(true)); err == nil {
+			if _, err := must.Get(c.js.Stream(t.Context(), log))(t).Info(t.Context(), jetstream.WithDeletedDetails(true)); err == nil {
 				t.Errorf("%s lists the sequences that the restore skipped", log)
 			}
 		}
@@ -122,16 +123,16 @@ var streamKinds = []func(c *contents, name string){
 	},
 	func(c *contents, name string) {
 		s := c.create(name, func(*jetstream.StreamConfig) {})
-		must(s.CreateConsumer(c.t.Context(), jetstream.ConsumerConfig{Durable: "memory", MemoryStorage: true}))(c.t)
+		must.Get(s.CreateConsumer(c.t.Context(), jetstream.ConsumerConfig{Durable: "memory", MemoryStorage: true}))(c.t)
 		c.inMemory = append(c.inMemory, name)
 	},
 	func(c *contents, name string) { // limits that the contents exceed
 		s := c.create(name, func(*jetstream.StreamConfig) {})
-		must(c.js.Publish(c.t.Context(), name+".large", make([]byte, 2000)))(c.t)
-		must(s.CreateConsumer(c.t.Context(), jetstream.ConsumerConfig{Durable: "second"}))(c.t)
+		must.Get(c.js.Publish(c.t.Context(), name+".large", make([]byte, 2000)))(c.t)
+		must.Get(s.CreateConsumer(c.t.Context(), jetstream.ConsumerConfig{Durable: "second"}))(c.t)
 		cfg := s.CachedInfo().Config
 		cfg.MaxMsgSize, cfg.MaxConsumers, cfg.Sealed = 1000, 1, c.rng.IntN(2) == 0
-		must(c.js.UpdateStream(c.t.Context(), cfg))(c.t)
+		must.Get(c.js.UpdateStream(c.t.Context(), cfg))(c.t)
 	},
 	func(c *contents, name string) {
 		c.create(name, func(cfg *jetstream.StreamConfig) { cfg.Retention = jetstream.WorkQueuePolicy })
@@ -170,20 +171,20 @@ func (c *contents) create(name string, change func(*jetstream.StreamConfig)) jet
 	}
 	change(&cfg)
 	s := c.add(cfg)
-	reader := must(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", AckWait: time.Hour, MaxDeliver: 1 + rng.IntN(9)}))(t)
+	reader := must.Get(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", AckWait: time.Hour, MaxDeliver: 1 + rng.IntN(9)}))(t)
 	for range rng.IntN(30) {
 		m := &nats.Msg{Subject: fmt.Sprintf("%s.%d", name, rng.IntN(4)), Data: []byte(strings.Repeat("x", rng.IntN(200)))}
 		if rng.IntN(2) == 0 {
 			m.Header = nats.Header{"Trace": {fmt.Sprint(rng.Int())}}
 		}
-		if ack := must(c.js.PublishMsg(ctx, m))(t); rng.IntN(6) == 0 {
+		if ack := must.Get(c.js.PublishMsg(ctx, m))(t); rng.IntN(6) == 0 {
 			if err := s.DeleteMsg(ctx, ack.Sequence); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	if n := rng.IntN(5); n > 0 {
-		for m := range must(reader.FetchNoWait(n))(t).Messages() {
+		for m := range must.Get(reader.FetchNoWait(n))(t).Messages() {
 			if err := m.DoubleAck(ctx); err != nil {
 				t.Fatal(err)
 			}
@@ -230,7 +231,7 @@ func (c *contents) probe() {
 			return err == nil && string(m.Data) == body
 		})
 		seen := map[string]bool{}
-		for _, m := range messagesOf(t, must(c.js.Stream(ctx, name))(t)) {
+		for _, m := range messagesOf(t, must.Get(c.js.Stream(ctx, name))(t)) {
 			from := strings.Fields(m.Header.Get("Nats-Stream-Source"))
 			if len(from) == 0 {
 				continue
@@ -248,8 +249,8 @@ func (c *contents) probe() {
 func (c *contents) addExpiring() {
 	c.add(jetstream.StreamConfig{Name: "AGE", Subjects: []string{"age"}, MaxAge: shortAge})
 	c.add(jetstream.StreamConfig{Name: "TTL", Subjects: []string{"ttl"}, AllowMsgTTL: true})
-	must(c.js.Publish(c.t.Context(), "age", nil))(c.t)
-	must(c.js.Publish(c.t.Context(), "ttl", nil, jetstream.WithMsgTTL(shortAge)))(c.t)
+	must.Get(c.js.Publish(c.t.Context(), "age", nil))(c.t)
+	must.Get(c.js.Publish(c.t.Context(), "ttl", nil, jetstream.WithMsgTTL(shortAge)))(c.t)
 	c.expired = time.Now().Add(shortAge)
 }
 
@@ -283,11 +284,11 @@ func observe(t *testing.T, js jetstream.JetStream) map[string][]string {
 		if !strings.HasPrefix(name, "S") && !strings.HasPrefix(name, "ORDERS@") {
 			continue
 		}
-		s := must(js.Stream(ctx, name))(t)
+		s := must.Get(js.Stream(ctx, name))(t)
 		var lines []string
 		if cfg := s.CachedInfo().Config; strings.HasPrefix(name, "S") {
 			cfg.Storage = jetstream.FileStorage
-			lines = append(lines, string(must(json.Marshal(cfg))(t)))
+			lines = append(lines, string(must.Get(json.Marshal(cfg))(t)))
 		}
 		for _, m := range messagesOf(t, s) {
 			if from := strings.Fields(m.Header.Get("Nats-Stream-Source")); len(from) > 0 {
@@ -297,7 +298,7 @@ func observe(t *testing.T, js jetstream.JetStream) map[string][]string {
 		}
 		for _, durable := range []string{"reader", "second", "memory"} {
 			if c, err := s.Consumer(ctx, durable); !errors.Is(err, jetstream.ErrConsumerNotFound) {
-				info := must(c, err)(t).CachedInfo()
+				info := must.Get(c, err)(t).CachedInfo()
 				lines = append(lines, fmt.Sprintf("%s: max_deliver %d, %d to process", durable, info.Config.MaxDeliver, info.NumPending+uint64(info.NumAckPending)))
 			}
 		}
@@ -316,7 +317,7 @@ func messagesOf(t *testing.T, s jetstream.Stream) (all []*jetstream.RawStreamMsg
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return all
 		}
-		m = must(m, err)(t)
+		m = must.Get(m, err)(t)
 		maps.DeleteFunc(m.Header, func(name string, _ []string) bool { // added by a direct get
 			return slices.Contains([]string{"Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp"}, name)
 		})

@@ -15,6 +15,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 	"geomq/internal/tool/restoring"
@@ -29,7 +30,7 @@ func TestRestoreCompressesLog(t *testing.T) {
 	cfg.Logs[0].Compress = true
 	live := start(t, cfg)
 	for range messages {
-		must(live.js.Publish(t.Context(), "orders.0", bytes.Repeat([]byte("a"), size)))(t)
+		must.Get(live.js.Publish(t.Context(), "orders.0", bytes.Repeat([]byte("a"), size)))(t)
 	}
 	at := t.TempDir()
 	restored := copyOf(t, t.TempDir(), at, live.backUp(t, at, 0))
@@ -37,7 +38,7 @@ func TestRestoreCompressesLog(t *testing.T) {
 	var stored int64
 	err := filepath.WalkDir(restored.Data, func(path string, file fs.DirEntry, err error) error {
 		if err == nil && filepath.Ext(path) == ".blk" {
-			stored += must(file.Info())(t).Size()
+			stored += must.Get(file.Info())(t).Size()
 		}
 		return err
 	})
@@ -59,8 +60,8 @@ func TestCopyTakesOverAbsentRegions(t *testing.T) {
 		cfg.FillDefaults()
 	}
 	live := startAll(t, cfgs)
-	client := must(admin.NewClient(live[0].Admin()))(t)
-	must(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	client := must.Get(admin.NewClient(live[0].Admin()))(t)
+	must.Get(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	live[1].publish(t, 1, 3)
 	await(t, "us-east has the messages of eu-west", func() bool {
 		replica, err := live[0].js.Stream(t.Context(), "ORDERS@eu-west")
@@ -81,8 +82,8 @@ func TestCopyTakesOverAbsentRegions(t *testing.T) {
 	})
 
 	cfg, _, err := restoring.Standalone(t.Context(), dir, restoring.Config{Store: openStore(t, at), Index: west})
-	start(t, must(cfg, err)(t))
-	client = must(admin.NewClient(first.Admin()))(t)
+	start(t, must.Get(cfg, err)(t))
+	client = must.Get(admin.NewClient(first.Admin()))(t)
 	await(t, "eu-west has failed back", func() bool {
 		status, err := client.Status(t.Context(), admin.ScopeLocal)
 		return err == nil && slices.ContainsFunc(status.Regions, func(r admin.Region) bool {

@@ -10,6 +10,7 @@ import (
 
 	"geomq/backup"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // BenchmarkBackupOfAMillion times a full backup of a million events, an incremental backup of
@@ -19,7 +20,7 @@ func BenchmarkBackupOfAMillion(b *testing.B) {
 	live := start(b, singleRegion(b))
 	publish := func(n int) {
 		for i, e := range testkit.Events(b, n) {
-			must(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(b)
+			must.Get(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(b)
 			if i%2000 == 0 {
 				<-live.js.PublishAsyncComplete()
 			}

@@ -22,6 +22,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/saved"
 	"geomq/internal/feature/export"
+	"geomq/internal/testkit/must"
 )
 
 // generated is a source with one stream of ten messages, each of which fills a frame. If cutAfter is set, a
@@ -86,7 +87,7 @@ func expectGenerated(t *testing.T, from store.Store, x *backup.Index) {
 func TestBackupResumesInterruptedResponses(t *testing.T) {
 	for _, cause := range []error{io.ErrUnexpectedEOF, syscall.ECONNRESET} {
 		in := openStore(t, t.TempDir())
-		x := must(backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 400 << 10, cause: cause}, Store: in}))(t)
+		x := must.Get(backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 400 << 10, cause: cause}, Store: in}))(t)
 		expectGenerated(t, in, x)
 	}
 	_, err := backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 1000, cause: syscall.ECONNRESET}, Store: openStore(t, t.TempDir())})
@@ -103,7 +104,7 @@ type tiered struct {
 
 func (ts tiered) archive(t *testing.T, prefix string) {
 	for object, err := range ts.Store.List(t.Context(), prefix) {
-		ts.archived[must(object, err)(t).Name] = true
+		ts.archived[must.Get(object, err)(t).Name] = true
 	}
 }
 
@@ -128,10 +129,10 @@ func TestBackupDoesNotReuseArchivedObjects(t *testing.T) {
 	in := tiered{openStore(t, t.TempDir()), map[string]bool{}}
 	now := time.Now()
 	cfg := backup.Config{Source: generated{}, Store: in, Now: func() time.Time { now = now.Add(time.Minute); return now }}
-	must(backup.Make(t.Context(), cfg))(t)
+	must.Get(backup.Make(t.Context(), cfg))(t)
 	for _, prefix := range []string{"data/", ""} { // the second also covers the indexes
 		in.archive(t, prefix)
-		expectGenerated(t, in, must(backup.Make(t.Context(), cfg))(t))
+		expectGenerated(t, in, must.Get(backup.Make(t.Context(), cfg))(t))
 	}
 
 	cfg.Tell = func(backup.Progress) { in.archive(t, "data/") }
@@ -143,8 +144,8 @@ func TestBackupDoesNotReuseArchivedObjects(t *testing.T) {
 func TestBackupIncludesMessagesThatWereRepairedSinceTheLast(t *testing.T) {
 	t.Parallel()
 	in := openStore(t, t.TempDir())
-	must(backup.Make(t.Context(), backup.Config{Source: generated{hole: geo.Ranges{{First: 4, Last: 5}}}, Store: in}))(t)
-	expectGenerated(t, in, must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t))
+	must.Get(backup.Make(t.Context(), backup.Config{Source: generated{hole: geo.Ranges{{First: 4, Last: 5}}}, Store: in}))(t)
+	expectGenerated(t, in, must.Get(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t))
 }
 
 // interleaved calls meanwhile after the store's listing number at, as if another process ran then.
@@ -189,10 +190,10 @@ func TestPruneKeepsConcurrentBackup(t *testing.T) {
 	t.Parallel()
 	for at := 1; ; at++ {
 		in := openStore(t, t.TempDir())
-		must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t)
+		must.Get(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t)
 		var other *backup.Index
 		slow := &interleaved{Store: in, at: at, meanwhile: func() {
-			other = must(backup.Make(t.Context(), backup.Config{Source: renamed{region: "eu-west", stream: "CARTS"}, Store: in}))(t)
+			other = must.Get(backup.Make(t.Context(), backup.Config{Source: renamed{region: "eu-west", stream: "CARTS"}, Store: in}))(t)
 		}}
 		if err := backup.Prune(t.Context(), slow, "us-east", "", 1, time.Now()); err != nil {
 			t.Fatal(err)
@@ -200,7 +201,7 @@ func TestPruneKeepsConcurrentBackup(t *testing.T) {
 		if other == nil {
 			return
 		}
-		if report := must(backup.Check(t.Context(), in, other, nil))(t); len(report.Damage) > 0 {
+		if report := must.Get(backup.Check(t.Context(), in, other, nil))(t); len(report.Damage) > 0 {
 			t.Errorf("a backup made after listing %d: %v", at, report.Damage)
 		}
 	}
@@ -210,7 +211,7 @@ func TestPruneKeepsConcurrentBackup(t *testing.T) {
 func corrupt(t *testing.T, dir, object string) {
 	t.Helper()
 	file := filepath.Join(dir, object)
-	data := must(os.ReadFile(file))(t)
+	data := must.Get(os.ReadFile(file))(t)
 	data[len(data)/2] ^= 1
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		t.Fatal(err)
@@ -232,7 +233,7 @@ func TestBackupAfterCheckReplacesAllCorruptObjects(t *testing.T) {
 	for _, source := range []renamed{{stream: "STOCK"}, {stream: "GEOMQ-DELETIONS", role: saved.Journal}} {
 		dir := t.TempDir()
 		cfg := backup.Config{Source: oversized{source}, Store: openStore(t, dir)}
-		first := must(backup.Make(t.Context(), cfg))(t)
+		first := must.Get(backup.Make(t.Context(), cfg))(t)
 		segments := first.Streams[0].Segments
 		corrupt(t, dir, segments[0].Object)
 		corrupt(t, dir, segments[1].Object)
@@ -240,7 +241,7 @@ func TestBackupAfterCheckReplacesAllCorruptObjects(t *testing.T) {
 		if err != nil || len(report.Damage) != 2 {
 			t.Errorf("%s with two corrupt objects: %v, damage %q", source.stream, err, report.Damage)
 		}
-		report, err = backup.Check(t.Context(), cfg.Store, must(backup.Make(t.Context(), cfg))(t), nil)
+		report, err = backup.Check(t.Context(), cfg.Store, must.Get(backup.Make(t.Context(), cfg))(t), nil)
 		if err != nil || len(report.Damage) > 0 {
 			t.Errorf("the next backup of %s: %v, damage %q", source.stream, err, report.Damage)
 		}
@@ -266,10 +267,10 @@ func TestCorruptBackupDoesNotReplaceIntactOne(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in := openStore(t, dir)
-	intact := must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in, Keep: 1}))(t)
+	intact := must.Get(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in, Keep: 1}))(t)
 	_, err := backup.Make(t.Context(), backup.Config{Source: renamed{region: "us-east", stream: "CARTS"}, Store: corrupting{in, t, dir}, Keep: 1})
 	if !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("a backup whose object is corrupt: %v", err)
 	}
-	expectGenerated(t, in, must(backup.Open(t.Context(), in, intact.ID))(t))
+	expectGenerated(t, in, must.Get(backup.Open(t.Context(), in, intact.ID))(t))
 }

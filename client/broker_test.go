@@ -12,6 +12,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 const deadline = 30 * time.Second
@@ -35,32 +37,19 @@ func newBroker(t testing.TB) *testBroker {
 		t.Fatal(err)
 	}
 	b.start()
-	t.Cleanup(b.stop)
 	return b
 }
 
 func (b *testBroker) start() {
 	b.t.Helper()
-	s, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: b.port, JetStream: true, StoreDir: b.dir, NoLog: true, NoSigs: true,
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	s.Start()
-	if !s.ReadyForConnections(deadline) {
-		b.t.Fatal("the broker does not start")
-	}
+	s := natstest.Start(b.t, &server.Options{Port: b.port, JetStream: true, StoreDir: b.dir})
 	b.server = s
 	for _, nc := range b.own {
-		until(b.t, "the test's own connection", func() bool { return nc.ConnectedServerId() == s.ID() })
+		must.WaitFor(b.t, deadline, "the test's own connection", func() bool { return nc.ConnectedServerId() == s.ID() })
 	}
 }
 
-func (b *testBroker) stop() {
-	b.server.Shutdown()
-	b.server.WaitForShutdown()
-}
+func (b *testBroker) stop() { natstest.Stop(b.server) }
 
 func (b *testBroker) url() string { return b.server.ClientURL() }
 

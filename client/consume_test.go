@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
 )
 
 var (
@@ -159,7 +159,7 @@ func TestFollowNewSurvivesARestartBeforeTheFirstEntry(t *testing.T) {
 		cfg := FollowConfig{URL: b.url(), Log: "ORDERS", From: FromNew(), Max: 2}
 		ended <- Follow(context.Background(), cfg, func(next Received) error { got <- next; return nil })
 	}()
-	until(t, "a reader on each log", func() bool { return consumers(r, east) == 1 && consumers(r, west) == 1 })
+	must.WaitFor(t, deadline, "a reader on each log", func() bool { return consumers(r, east) == 1 && consumers(r, west) == 1 })
 	b.stop()
 	b.start()
 	r.publish("orders.new", "own")
@@ -178,15 +178,6 @@ func consumers(r *region, c geo.CommitLog) int {
 		return 0
 	}
 	return stream.CachedInfo().State.Consumers
-}
-
-func until(t testing.TB, what string, met func() bool) {
-	t.Helper()
-	for end := time.Now().Add(deadline); !met(); runtime.Gosched() {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 func TestFollowDecodesAllReplicaEncodings(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // uuidAt is a UUIDv7 that was made at t.
@@ -176,7 +177,7 @@ func TestFromNewCursorCoversIdleLogs(t *testing.T) {
 	r.replica(south)
 	var cursor Cursor
 	go func() {
-		until(t, "a reader on each log", func() bool { return consumers(r, east)*consumers(r, west)*consumers(r, south) == 1 })
+		must.WaitFor(t, deadline, "a reader on each log", func() bool { return consumers(r, east)*consumers(r, west)*consumers(r, south) == 1 })
 		r.publish("orders.new", "own")
 	}()
 	cfg := FollowConfig{URL: b.url(), Log: "ORDERS", From: FromNew(), Max: 1}

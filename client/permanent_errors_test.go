@@ -15,24 +15,17 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/confirm"
+	"geomq/internal/testkit/natstest"
 )
 
 // restrictedBroker starts a broker with one user, who may publish only to orders.>.
 func restrictedBroker(t *testing.T, secure *tls.Config) string {
 	t.Helper()
 	rights := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"orders.>"}}}
-	s, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: -1, NoLog: true, NoSigs: true, TLSConfig: secure, TLS: secure != nil, TLSTimeout: 5,
+	s := natstest.Start(t, &server.Options{
+		TLSConfig: secure, TLS: secure != nil, TLSTimeout: 5,
 		Users: []*server.User{{Username: "ann", Password: "secret", Permissions: rights}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(deadline) {
-		t.Fatal("the broker does not start")
-	}
 	return s.Addr().String()
 }
 

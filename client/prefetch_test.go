@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 const prefetchBacklog = 600
@@ -58,7 +59,7 @@ func TestWorkPrefetchesInOrder(t *testing.T) {
 				t.Errorf("got offset %d, want %d", r.Offset, next)
 			}
 		})
-		until(t, "all acknowledgements", func() bool {
+		must.WaitFor(t, deadline, "all acknowledgements", func() bool {
 			if last.Load() < prefetchBacklog {
 				return false
 			}
@@ -94,9 +95,9 @@ func TestPrefetchedMessagesGoToAnotherMember(t *testing.T) {
 				<-ctx.Done()
 			}
 		})
-		until(t, "a prefetch", interrupted.Load)
+		must.WaitFor(t, deadline, "a prefetch", interrupted.Load)
 		startMember(t.Context(), t, b, handle)
-		until(t, event+": all messages", func() bool { return count.Load() == prefetchBacklog })
+		must.WaitFor(t, deadline, event+": all messages", func() bool { return count.Load() == prefetchBacklog })
 	}
 }
 
@@ -118,5 +119,5 @@ func TestPrefetchDoesNotStallAtMaxAckPending(t *testing.T) {
 	}
 	var count atomic.Int32
 	startMember(t.Context(), t, b, func(Received) { count.Add(1) })
-	until(t, "the other messages", func() bool { return count.Load() == prefetchBacklog-pending })
+	must.WaitFor(t, deadline, "the other messages", func() bool { return count.Load() == prefetchBacklog-pending })
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/natstest"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -48,15 +49,7 @@ type stallableRegions struct {
 func newStallableRegions(t *testing.T, logs ...string) *stallableRegions {
 	f := &stallableRegions{t: t, regions: map[string]*server.Server{}, stalled: map[string]bool{}, changed: make(chan struct{})}
 	for i, log := range logs {
-		s, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Start()
-		if !s.ReadyForConnections(deadline) {
-			t.Fatal("the broker does not start")
-		}
-		t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+		s := natstest.Start(t, &server.Options{DontListen: true, JetStream: true})
 		f.regions[fmt.Sprint(i+1)] = s
 		f.js(i+1, func(js jetstream.JetStream) {
 			if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: log, Subjects: []string{"orders.>"}}); err != nil {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/testkit/natstest"
 )
 
 const (
@@ -26,15 +28,7 @@ const (
 // with the given replies in order, repeating the last one. An empty reply is not sent.
 func scriptedServer(t *testing.T, replies map[string][]string) (url string) {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(deadline) {
-		t.Fatal("the server did not start")
-	}
+	s := natstest.Start(t, &server.Options{})
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
 )
 
 func (r *region) createGroupConsumer(group, stream string) {
@@ -62,7 +63,7 @@ func TestMemberProcessesEachMessageOnce(t *testing.T) {
 			return nil
 		})
 	}()
-	until(t, "the work on order 3", func() bool { return count("order 3") == 1 })
+	must.WaitFor(t, deadline, "the work on order 3", func() bool { return count("order 3") == 1 })
 	b.stop()
 	close(stopped)
 	b.start()
@@ -70,7 +71,7 @@ func TestMemberProcessesEachMessageOnce(t *testing.T) {
 	r.replica(c)
 	r.createGroupConsumer("BILLING", c.Stream())
 	r.apply(c, entry.Entry{Offset: 1, Subject: []byte("orders.created"), Body: []byte("from afar"), Time: time.Now().UnixNano()})
-	until(t, "everything acknowledged", func() bool {
+	must.WaitFor(t, deadline, "everything acknowledged", func() bool {
 		for _, stream := range []string{"ORDERS@us-east", c.Stream()} {
 			consumer, err := r.js.Consumer(t.Context(), stream, "BILLING")
 			if err != nil || consumer.CachedInfo().NumAckPending > 0 || consumer.CachedInfo().NumPending > 0 {

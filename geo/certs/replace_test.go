@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // site is a CA's directory, and a node and a client with their own copies of the CA file.
@@ -24,29 +26,22 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, ca: t.TempDir(), node: In(t.TempDir(), "node"), client: In(t.TempDir(), "client")}
-	s.must(Issue(s.ca, s.node, Bearer{Name: "node", Hosts: []string{"127.0.0.1"}, Region: "us", Life: time.Hour}))
-	s.must(Issue(s.ca, s.client, Bearer{Name: "client", Life: time.Hour}))
+	must.NoError(s.t, Issue(s.ca, s.node, Bearer{Name: "node", Hosts: []string{"127.0.0.1"}, Region: "us", Life: time.Hour}))
+	must.NoError(s.t, Issue(s.ca, s.client, Bearer{Name: "client", Life: time.Hour}))
 	return s
-}
-
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s *site) load(files Files) *Identity {
 	s.t.Helper()
 	id, err := Load(files)
-	s.must(err)
+	must.NoError(s.t, err)
 	return id
 }
 
 func (s *site) read(file string) []byte {
 	s.t.Helper()
 	text, err := os.ReadFile(file)
-	s.must(err)
+	must.NoError(s.t, err)
 	return text
 }
 
@@ -58,7 +53,7 @@ func (s *site) files() []string {
 func (s *site) step(n int, files []string) Phase {
 	s.t.Helper()
 	r, err := OpenReplacement(s.ca, files)
-	s.must(err)
+	must.NoError(s.t, err)
 	phase := r.Phase()
 	switch n {
 	case 0:
@@ -68,7 +63,7 @@ func (s *site) step(n int, files []string) Phase {
 	case 2:
 		_, err = r.Finish()
 	}
-	s.must(err)
+	must.NoError(s.t, err)
 	return phase
 }
 
@@ -134,9 +129,9 @@ func TestIdleDialersLoadTheNewCA(t *testing.T) {
 	server.Start()
 	defer server.Close()
 	request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "https://"+server.Listener.Addr().(*net.TCPAddr).String(), nil)
-	s.must(err)
+	must.NoError(s.t, err)
 	response, err := transport.RoundTrip(request)
-	s.must(err)
+	must.NoError(s.t, err)
 	response.Body.Close()
 
 	if roots, err := natsCAs(); err != nil || !roots.Equal(s.load(s.node).current().roots) {
@@ -153,21 +148,21 @@ func TestUnusableCAFileIsNotLoaded(t *testing.T) {
 		"holds no certificate":             good[:len(good)/2],
 		"no longer has the CA of node.crt": s.read(newSite(t).node.CA),
 	} {
-		s.must(rewrite(s.node.CA, text))
+		must.NoError(s.t, rewrite(s.node.CA, text))
 		s.checkConnects(why, server, client.Client())
 		if refused := node.State().Refused; refused == nil || !strings.Contains(refused.Error(), why) {
 			t.Errorf("the node reports %v, want %q", refused, why)
 		}
 	}
-	s.must(rewrite(s.node.CA, good))
-	s.must(node.State().Refused)
+	must.NoError(s.t, rewrite(s.node.CA, good))
+	must.NoError(s.t, node.State().Refused)
 }
 
 // Steps are repeated, also after the following one.
 func TestReplacementRecordsItsPhase(t *testing.T) {
 	s := newSite(t)
 	// Trust was killed between its two files.
-	s.must(os.WriteFile(filepath.Join(s.ca, oldCAFile), s.read(s.node.CA), 0o600))
+	must.NoError(s.t, os.WriteFile(filepath.Join(s.ca, oldCAFile), s.read(s.node.CA), 0o600))
 	var phases []Phase
 	for _, n := range []int{0, 0, 1, 0, 1, 2, 2, 1, 0, 0} {
 		phases = append(phases, s.step(n, s.files()))
@@ -188,17 +183,17 @@ func TestReplacementKeepsOtherContent(t *testing.T) {
 	s := newSite(t)
 	old := s.read(s.node.CA)
 	partner := append([]byte("# a partner\n"), s.read(newSite(t).node.CA)...)
-	s.must(rewrite(s.node.CA, slices.Concat(partner, old)))
-	s.must(rewrite(s.node.Cert, slices.Concat(s.read(s.node.Cert), old)))
+	must.NoError(s.t, rewrite(s.node.CA, slices.Concat(partner, old)))
+	must.NoError(s.t, rewrite(s.node.Cert, slices.Concat(s.read(s.node.Cert), old)))
 	elsewhere, err := Create(s.ca, "elsewhere", nil)
-	s.must(err)
+	must.NoError(s.t, err)
 
 	s.step(0, s.files())
 	s.step(1, s.files())
 	_, err = Renew(s.ca, elsewhere.Cert, nil, time.Hour)
-	s.must(err)
+	must.NoError(s.t, err)
 	late, err := Create(s.ca, "late", nil)
-	s.must(err)
+	must.NoError(s.t, err)
 	s.step(2, s.files())
 
 	next := s.read(In(s.ca, caName).Cert)

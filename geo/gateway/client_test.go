@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
+	"geomq/internal/testkit/must"
 )
 
 // A clustered server advertises its peers in the first INFO and again after the first PING. Neither may reach a client
@@ -23,7 +24,7 @@ func TestConnectURLsAreHidden(t *testing.T) {
 	t.Parallel()
 	a, b := twoOfACluster(t)
 	direct := connect(t, a.Addr().String())
-	await(t, 10*time.Second, func() error {
+	must.Eventually(t, 10*time.Second, func() error {
 		if len(direct.DiscoveredServers()) == 0 {
 			return fmt.Errorf("the servers advertise no peers: the test would prove nothing")
 		}
@@ -39,7 +40,7 @@ func TestConnectURLsAreHidden(t *testing.T) {
 		t.Errorf("the client discovered %v", found)
 	}
 	third := startServer(t, clusterConf("c", a.ClusterAddr()))
-	await(t, 10*time.Second, func() error {
+	must.Eventually(t, 10*time.Second, func() error {
 		if third.NumRoutes() == 0 || len(direct.DiscoveredServers()) < 2 {
 			return fmt.Errorf("the cluster change has not been advertised")
 		}
@@ -94,7 +95,7 @@ func TestTrafficPassesUnchanged(t *testing.T) {
 	if _, err := nats.Connect("nats://"+g.Addr(), nats.UserInfo("u", "wrong")); err == nil {
 		t.Error("a wrong password was accepted")
 	}
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		if row := g.row("a"); row.Received < int64(len(body)) || row.Sent < int64(len(body)) {
 			return fmt.Errorf("counted are %d and %d bytes", row.Received, row.Sent)
 		}
@@ -108,7 +109,7 @@ func TestProbeWithoutCredentialsUsesInfo(t *testing.T) {
 	g := startGateway(t, gateway.Config{}, backendOf("a", s))
 	connect(t, g.Addr(), nats.UserInfo("u", "p"))
 	s.Shutdown()
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
 // hung accepts connections and never responds, like a stopped process.
@@ -132,7 +133,7 @@ func TestHungBackendIsSkipped(t *testing.T) {
 	if serverOf(nc) != s.Name() {
 		t.Errorf("the client is at %s", serverOf(nc))
 	}
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "silent") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "silent") })
 }
 
 func TestNonNATSClientsAreRejected(t *testing.T) {
@@ -153,7 +154,7 @@ func TestNonNATSClientsAreRejected(t *testing.T) {
 			ended(t, r)
 		})
 	}
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		row := g.row("a")
 		if row.Closed[gateway.CauseHandshake] != 5 || row.Connections != 0 {
 			return fmt.Errorf("counted are %v, %d are open", row.Closed, row.Connections)
@@ -179,7 +180,7 @@ func TestHalfCloseIsPropagated(t *testing.T) {
 		t.Fatal(err)
 	}
 	ended(t, r)
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		if g.row("a").Closed[gateway.CauseClient] != 1 {
 			return fmt.Errorf("%v", g.row("a").Closed)
 		}
@@ -199,7 +200,7 @@ func TestConnectionLimit(t *testing.T) {
 		t.Errorf("%+v", g.Status())
 	}
 	second.Close()
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		nc, err := nats.Connect("nats://" + g.Addr())
 		if err == nil {
 			nc.Close()
@@ -231,7 +232,7 @@ func TestIdleConnectionsDoNotLeak(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	await(t, 20*time.Second, func() error {
+	must.Eventually(t, 20*time.Second, func() error {
 		if n := g.row("a").Connections; n != clients || s.NumClients() < clients {
 			return fmt.Errorf("%d of %d are through", n, clients)
 		}
@@ -241,14 +242,14 @@ func TestIdleConnectionsDoNotLeak(t *testing.T) {
 	for _, conn := range connections {
 		conn.Close()
 	}
-	await(t, 20*time.Second, func() error {
+	must.Eventually(t, 20*time.Second, func() error {
 		if n := g.row("a").Connections; n > 1 {
 			return fmt.Errorf("%d connections of clients that left are open", n)
 		}
 		return nil
 	})
 	g.stop()
-	await(t, 20*time.Second, func() error {
+	must.Eventually(t, 20*time.Second, func() error {
 		if n := runtime.NumGoroutine(); n > before+20 {
 			return fmt.Errorf("%d goroutines, %d before", n, before)
 		}
@@ -277,7 +278,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	await(t, 9*time.Second, func() error { // the server itself would wait for 10 s
+	must.Eventually(t, 9*time.Second, func() error { // the server itself would wait for 10 s
 		if row := g.row("a"); row.Connections > 0 {
 			return fmt.Errorf("still present: %+v", row)
 		}
@@ -305,10 +306,10 @@ func TestClientsLeaveFencedBackendImmediately(t *testing.T) {
 	d := make(directory)
 	g := startGateway(t, gateway.Config{Directory: d})
 	d <- []gateway.Entry{{Backend: backendOf("a", a)}}
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateUp, "a") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateUp, "a") })
 	nc := connect(t, g.Addr())
 	d <- []gateway.Entry{{Backend: backendOf("a", a), Standing: gateway.Fenced, Why: "it lost its lease"}, {Backend: backendOf("b", b)}}
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		if !nc.IsConnected() || serverOf(nc) != b.Name() {
 			return fmt.Errorf("the client is at %s", serverOf(nc))
 		}

@@ -6,6 +6,7 @@ import (
 
 	"geomq/geo/gateway"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // At a round-trip time of 400 ms, connecting takes 1.2 s in three steps, which is more than the default timeout.
@@ -17,5 +18,5 @@ func TestDistantTLSBackendIsReachable(t *testing.T) {
 	path.Delay(200 * time.Millisecond)
 	far.NATS = path.Addr()
 	g := startGateway(t, gateway.Config{Directory: gateway.Static{far}})
-	await(t, 30*time.Second, func() error { return g.are(gateway.StateUp, "far") })
+	must.Eventually(t, 30*time.Second, func() error { return g.are(gateway.StateUp, "far") })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -45,7 +46,7 @@ func TestPublishingResumesAfterBackendIsKilled(t *testing.T) {
 	if took > 1500*time.Millisecond {
 		t.Errorf("publishing resumed only after %s", took)
 	}
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
 func TestUnresponsiveBackendFailsOverInTime(t *testing.T) {
@@ -66,7 +67,7 @@ func TestUnresponsiveBackendFailsOverInTime(t *testing.T) {
 		t.Errorf("a lost %v", g.row("a").Closed)
 	}
 	a.resume()
-	await(t, 20*time.Second, func() error { return g.are(gateway.StateUp, "a") })
+	must.Eventually(t, 20*time.Second, func() error { return g.are(gateway.StateUp, "a") })
 	if g.row("b").Connections != 1 {
 		t.Error("the client was moved to a recovered backend of the same region")
 	}
@@ -103,7 +104,7 @@ func TestLameDuckModeMovesClients(t *testing.T) {
 	nc := connect(t, g.Addr())
 	first := serverOf(nc)
 	a.leave()
-	await(t, 8*time.Second, func() error { // the server itself waits for 10 s
+	must.Eventually(t, 8*time.Second, func() error { // the server itself waits for 10 s
 		if !nc.IsConnected() || serverOf(nc) == first {
 			return fmt.Errorf("the client is still at %s, which is %s", first, g.row("a").State)
 		}
@@ -119,7 +120,7 @@ func TestClientWaitsForAvailableBackend(t *testing.T) {
 	a, _ := twoProcesses(t)
 	a.kill()
 	g := startGateway(t, gateway.Config{Directory: gateway.Static{a.backend("a")}, Patience: 10 * time.Second})
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateRefusing, "a") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateRefusing, "a") })
 	connected := make(chan error, 1)
 	var group sync.WaitGroup
 	group.Go(func() {
@@ -129,7 +130,7 @@ func TestClientWaitsForAvailableBackend(t *testing.T) {
 		}
 		connected <- err
 	})
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		if g.Status().Connections == 0 {
 			return fmt.Errorf("no client waits")
 		}
@@ -149,12 +150,12 @@ func TestClientsReconnectAfterGatewayRestart(t *testing.T) {
 	address := g.Addr()
 	nc := connect(t, address, nats.ReconnectWait(50*time.Millisecond), nats.ReconnectJitter(0, 0))
 	g.stop()
-	await(t, 5*time.Second, func() error {
+	must.Eventually(t, 5*time.Second, func() error {
 		if nc.IsConnected() {
 			return fmt.Errorf("the client is still connected")
 		}
 		return nil
 	})
 	startGateway(t, gateway.Config{Listen: address}, backendOf("a", s))
-	await(t, 10*time.Second, func() error { return nc.FlushTimeout(time.Second) })
+	must.Eventually(t, 10*time.Second, func() error { return nc.FlushTimeout(time.Second) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/gateway"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -41,7 +42,7 @@ func startMoving(t *testing.T, rtt time.Duration) *moving {
 	m.remote.NATS = path.Addr()
 	m.gateway = startGateway(t, gateway.Config{Directory: m.directory, Terms: gateway.Options{DeadAfter: 20 * time.Second}})
 	m.directory <- []gateway.Entry{{Backend: m.remote}}
-	await(t, 20*time.Second, func() error { return m.gateway.are(gateway.StateUp, "away") })
+	must.Eventually(t, 20*time.Second, func() error { return m.gateway.are(gateway.StateUp, "away") })
 	m.nc = connect(t, m.gateway.Addr())
 	m.js, err = jetstream.New(m.nc)
 	if err != nil {
@@ -55,7 +56,7 @@ func (m *moving) drain() {
 	m.t.Helper()
 	home := serverOf(connect(m.t, m.home.address))
 	m.directory <- []gateway.Entry{{Backend: m.remote, Standing: gateway.Draining}, {Backend: m.home.backend("home")}}
-	await(m.t, 20*time.Second, func() error {
+	must.Eventually(m.t, 20*time.Second, func() error {
 		if serverOf(m.nc) != home {
 			return fmt.Errorf("the client is still away, which is %s", m.gateway.row("away").State)
 		}
@@ -82,7 +83,7 @@ func TestMovedPublishersLoseNoReply(t *testing.T) {
 	}
 	awaitPublishes := func() {
 		before := published.Load()
-		await(t, 20*time.Second, func() error {
+		must.Eventually(t, 20*time.Second, func() error {
 			if published.Load() < before+40 {
 				return fmt.Errorf("%d messages were published", published.Load()-before)
 			}

@@ -22,6 +22,8 @@ import (
 
 	"geomq/geo/gateway"
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -165,17 +167,7 @@ func startServer(t testing.TB, conf string) *server.Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts.NoSigs, opts.NoLog = true, true
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(20 * time.Second) {
-		t.Fatal("the server does not start")
-	}
-	return s
+	return natstest.Start(t, opts)
 }
 
 func backendOf(name string, s *server.Server) gateway.Backend {
@@ -216,7 +208,7 @@ func startGateway(t testing.TB, cfg gateway.Config, backends ...gateway.Backend)
 	t.Cleanup(stop)
 	r := running{g, stop}
 	if len(backends) > 0 {
-		await(t, 10*time.Second, func() error { return r.are(gateway.StateUp, names(backends)...) })
+		must.Eventually(t, 10*time.Second, func() error { return r.are(gateway.StateUp, names(backends)...) })
 	}
 	return r
 }
@@ -245,25 +237,6 @@ func (r running) are(state gateway.State, names ...string) error {
 		}
 	}
 	return nil
-}
-
-// await returns when condition returns nil.
-func await(t testing.TB, timeout time.Duration, condition func() error) {
-	t.Helper()
-	deadline := time.After(timeout)
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		err := condition()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			t.Fatalf("not within %s: %v", timeout, err)
-		}
-	}
 }
 
 // connect returns a client that reconnects indefinitely.

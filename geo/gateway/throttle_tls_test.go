@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/gateway"
+	"geomq/internal/testkit/must"
 )
 
 func TestTLSPassthroughThrottlesProducersButNotConsumers(t *testing.T) {
@@ -41,7 +42,7 @@ func TestTLSPassthroughThrottlesProducersButNotConsumers(t *testing.T) {
 	}
 
 	producer := clientOf(g.Addr())
-	await(t, 20*time.Second, func() error {
+	must.Eventually(t, 20*time.Second, func() error {
 		for range 2 {
 			began := time.Now()
 			check(producer.Publish(t.Context(), "orders.x", nil)) // it is smaller than its acknowledgement

@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
+	"geomq/internal/testkit/must"
 )
 
 // identity is a self-signed certificate for 127.0.0.1.
@@ -113,7 +114,7 @@ func TestTLSHandshakeFirstPassesThrough(t *testing.T) {
 	g := startGateway(t, gateway.Config{TLS: gateway.TLS{HandshakeFirst: true}}, backendOf("a", s))
 	works(t, connect(t, g.Addr(), i.trusted(), nats.TLSHandshakeFirst()))
 	s.Shutdown()
-	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
+	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
 func TestTLSTermination(t *testing.T) {
@@ -138,7 +139,7 @@ func TestTLSTermination(t *testing.T) {
 			conn, r := dialRaw(t, g.Addr())
 			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // the gateway may close the connection first
 			ended(t, r)
-			await(t, 5*time.Second, func() error {
+			must.Eventually(t, 5*time.Second, func() error {
 				if n := g.row("a").Closed[gateway.CauseHandshake] + g.Status().Closed[gateway.CauseHandshake]; n != 1 {
 					return fmt.Errorf("a plaintext client: %d rejections", n)
 				}

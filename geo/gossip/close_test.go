@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // Close is safe to call concurrently. Our goroutines have ended when it returns, and memberlist's end after its last
@@ -33,7 +35,7 @@ func TestCloseLeavesNothingRunning(t *testing.T) {
 	}); s != "" {
 		t.Errorf("still running after Close:\n%s", s)
 	}
-	eventually(t, "memberlist to end", func() bool {
+	must.WaitFor(t, testTimeout, "memberlist to end", func() bool {
 		return goroutines(func(stack string) bool { return strings.Contains(stack, theirs) }) == ""
 	})
 	if len(a.Nodes()) != 3 {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"geomq/internal/testkit/must"
 )
 
 // rawMember is a plain memberlist instance that talks to our nodes.
@@ -83,7 +85,7 @@ func (r *rawMember) remembered() []string {
 
 func (r *rawMember) awaitForgotten(t *testing.T, gone ...*Members) {
 	t.Helper()
-	eventually(t, r.to+" to forget the dead", func() bool {
+	must.WaitFor(t, testTimeout, r.to+" to forget the dead", func() bool {
 		known := r.remembered()
 		return len(known) > 0 && !slices.ContainsFunc(gone, func(m *Members) bool {
 			return slices.Contains(known, m.cfg.Self.member())
@@ -109,14 +111,14 @@ func TestWrongGossipKeyIsRejected(t *testing.T) {
 	a := start(t, cfg)
 	wrong := start(t, keyed(seeded("ap-south", a.Addr()), keyB))
 	open := start(t, seeded("sa-east", a.Addr()))
-	eventually(t, "a warning about the key", func() bool { return log.count("not encrypted with our key") == 1 })
+	must.WaitFor(t, testTimeout, "a warning about the key", func() bool { return log.count("not encrypted with our key") == 1 })
 	if host, at := a.OtherKey(); host != "127.0.0.1" || time.Since(at) > time.Minute {
 		t.Errorf("the status would name %q, %v", host, at)
 	}
 
 	before := refusals(a)
 	flood(t, a.Addr(), append([]byte{244, byte(len(label))}, label+"\x01noise that nobody can decrypt, however hard they try"...))
-	eventually(t, "the noise to be refused", func() bool { return refusals(a) >= before+50 })
+	must.WaitFor(t, testTimeout, "the noise to be refused", func() bool { return refusals(a) >= before+50 })
 
 	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
 	awaitIncarnations(t, []*Members{a, b}, a, b)
@@ -196,7 +198,7 @@ func TestUnreadableMembersAreLeftOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "all unreadable members to join", func() bool { return a.list.NumMembers() == 12 })
+	must.WaitFor(t, testTimeout, "all unreadable members to join", func() bool { return a.list.NumMembers() == 12 })
 	b := start(t, seeded("ap-south", a.Addr()))
 	awaitIncarnations(t, []*Members{a, b}, a, b)
 }
@@ -252,7 +254,7 @@ func TestCloseDoesNotWaitForIdleConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	eventually(t, "the idle connection to be accepted", func() bool {
+	must.WaitFor(t, testTimeout, "the idle connection to be accepted", func() bool {
 		a.wire.mu.Lock()
 		defer a.wire.mu.Unlock()
 		return len(a.wire.conns) == 2

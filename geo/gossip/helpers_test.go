@@ -125,21 +125,6 @@ func awaitIncarnations(t *testing.T, observers []*Members, incarnations ...*Memb
 	}
 }
 
-// eventually polls a condition.
-func eventually(t *testing.T, what string, met func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(testTimeout)
-	for !met() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func names(nodes []Node) string {
 	var all []string
 	for _, n := range nodes {

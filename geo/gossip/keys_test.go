@@ -3,6 +3,8 @@ package gossip
 import (
 	"errors"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // TestKeyRotation checks that nodes stay connected in every step of a rolling key change, and that the old key is
@@ -27,7 +29,7 @@ func TestKeyRotation(t *testing.T) {
 		}
 	}
 	old := start(t, keyed(seeded("ap-south", a.Addr()), keyA))
-	eventually(t, "the old key to be refused", func() bool { host, _ := a.OtherKey(); return host != "" })
+	must.WaitFor(t, testTimeout, "the old key to be refused", func() bool { host, _ := a.OtherKey(); return host != "" })
 	awaitIncarnations(t, both, a, b)
 	awaitIncarnations(t, []*Members{old}, old)
 	if err := a.UseKeys(nil); !errors.Is(err, ErrConfig) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
 )
 
 // Each node has one seed, and all discover each other.
@@ -29,7 +30,7 @@ func TestDiscoveryIsTransitive(t *testing.T) {
 	if err := errors.Join(b.Leave(testTimeout), b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node that is gone to be named", func() bool {
+	must.WaitFor(t, testTimeout, "the node that is gone to be named", func() bool {
 		gone := a.Gone("eu-west")
 		return len(gone) == 1 && gone[0].Name == b.cfg.Self.Name && len(a.Gone("ap-south")) == 0
 	})
@@ -76,7 +77,7 @@ func TestRestartAtNewAddressSupersedesOldIncarnation(t *testing.T) {
 
 	for _, region := range []string{"r1", "r2", "r3", "r4", "r5", "r6"} {
 		newcomer := open(seeded(region, c.Addr()))
-		eventually(t, "the new member to learn of both incarnations", func() bool {
+		must.WaitFor(t, testTimeout, "the new member to learn of both incarnations", func() bool {
 			return isAliveAt(newcomer, b.cfg.Self) && isAliveAt(newcomer, back.cfg.Self)
 		})
 		await(t, newcomer, "the new incarnation of eu-west", func(nodes []Node) bool {
@@ -99,7 +100,7 @@ func TestOldIncarnationTimesOut(t *testing.T) {
 	awaitIncarnations(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
 	back := start(t, mortal(seeded("eu-west", a.Addr())))
-	eventually(t, "the end of the old incarnation", func() bool { return !isAliveAt(a, b.cfg.Self) })
+	must.WaitFor(t, testTimeout, "the end of the old incarnation", func() bool { return !isAliveAt(a, b.cfg.Self) })
 	awaitIncarnations(t, []*Members{a, back}, a, back)
 }
 
@@ -237,7 +238,7 @@ func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 
 func awaitDuplicates(t *testing.T, m *Members, want ...Duplicate) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
+	must.WaitFor(t, testTimeout, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
 		duplicates, complete, _ := m.Duplicates()
 		return complete && slices.Equal(duplicates, want)
 	})

@@ -4,6 +4,8 @@ import (
 	"os"
 	"sync"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // fault simulates a network partition.
@@ -76,7 +78,7 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	c := start(t, *configs["ap-south"])
 	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 	for _, m := range []*Members{a, b, c} {
-		eventually(t, "both peers in the file", func() bool {
+		must.WaitFor(t, testTimeout, "both peers in the file", func() bool {
 			saved, err := readPeers(m.cfg.PeersFile)
 			return err == nil && len(saved.All) == 2
 		})
@@ -108,7 +110,7 @@ func TestCorruptPeersFile(t *testing.T) {
 	}
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitIncarnations(t, []*Members{a, b}, a, b)
-	eventually(t, "a good file", func() bool {
+	must.WaitFor(t, testTimeout, "a good file", func() bool {
 		saved, err := readPeers(cfg.PeersFile)
 		return err == nil && len(saved.All) == 1 && saved.All[0].Addr == b.Addr()
 	})
@@ -122,5 +124,5 @@ func TestPeersFileInMissingDir(t *testing.T) {
 	a := start(t, cfg)
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitIncarnations(t, []*Members{a, b}, a, b)
-	eventually(t, "a warning", func() bool { return log.count("cannot save the peers") == 1 })
+	must.WaitFor(t, testTimeout, "a warning", func() bool { return log.count("cannot save the peers") == 1 })
 }

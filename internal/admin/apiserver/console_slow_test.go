@@ -23,6 +23,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/apiserver"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
 	"geomq/node"
@@ -49,9 +50,9 @@ type shop struct {
 
 func newShop(t *testing.T) *shop {
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	must(t, err)
+	must.NoError(t, err)
 	users := filepath.Join(t.TempDir(), "users.yaml")
-	must(t, os.WriteFile(users, fmt.Appendf(nil, consoleUsers, hash), 0o600))
+	must.NoError(t, os.WriteFile(users, fmt.Appendf(nil, consoleUsers, hash), 0o600))
 	s := &shop{t: t, nodes: map[geo.Region]*node.Node{}, clients: map[geo.Region]jetstream.JetStream{}}
 	runners := map[geo.Region]*dev.Runner{}
 	for _, c := range testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}) {
@@ -69,7 +70,7 @@ func newShop(t *testing.T) *shop {
 	defer cancel()
 	for region, runner := range runners {
 		s.nodes[region], err = runner.AwaitReady(ctx)
-		must(t, err)
+		must.NoError(t, err)
 		s.clients[region] = s.connect(region, "ann", "checkout")
 	}
 	s.do(admin.CreateBucketRequest{Bucket: "prices", Home: "us-east", History: 5})
@@ -85,25 +86,18 @@ func payroll(queue geo.Queue) string {
 	return geo.CommitLog{Log: "PAYROLL", Queue: queue, Origin: "us-east"}.Stream()
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (s *shop) connect(region geo.Region, user, name string) jetstream.JetStream {
 	nc, err := nats.Connect(s.nodes[region].NATS(), nats.UserInfo(user, "secret"), nats.Name(name))
-	must(s.t, err)
+	must.NoError(s.t, err)
 	s.t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc)
-	must(s.t, err)
+	must.NoError(s.t, err)
 	return js
 }
 
 func (s *shop) do(op admin.Operation) {
 	c, err := admin.Login{User: "ann", Password: "secret"}.Client(s.nodes["us-east"].Admin(), nil)
-	must(s.t, err)
+	must.NoError(s.t, err)
 	testkit.Await(s.t, time.Minute, func(ctx context.Context) error {
 		_, err := c.Do(ctx, op, func(admin.Step) {})
 		return err
@@ -122,7 +116,7 @@ func (s *shop) publish(region geo.Region, subject, body string, headers ...strin
 		m.Header.Set(headers[i], headers[i+1])
 	}
 	_, err := s.clients[region].PublishMsg(s.t.Context(), m)
-	must(s.t, err)
+	must.NoError(s.t, err)
 }
 
 // publishOrders continues the ids order-1001, order-1002 and so on.
@@ -145,7 +139,7 @@ func (s *shop) consume(region geo.Region, log string, n int, handle func(jetstre
 			if m, err = consumer.Next(jetstream.FetchMaxWait(2 * time.Second)); err != nil {
 				break
 			}
-			must(s.t, handle(m))
+			must.NoError(s.t, handle(m))
 		}
 		return err
 	})
@@ -156,11 +150,11 @@ func (s *shop) deadLetter(region geo.Region, n int, reason string) {
 	s.t.Helper()
 	s.consume(region, "ORDERS", n, func(m jetstream.Msg) error {
 		meta, err := m.Metadata()
-		must(s.t, err)
+		must.NoError(s.t, err)
 		request, err := json.Marshal(group.DeadLetterRequest{Offset: geo.Offset(meta.Sequence.Stream), Deliveries: 1, Reason: reason})
-		must(s.t, err)
+		must.NoError(s.t, err)
 		_, err = s.clients[region].Conn().Request("GEOMQ.API.GIVEUP.ORDERS@"+string(region)+".BILLING", request, 10*time.Second)
-		must(s.t, err)
+		must.NoError(s.t, err)
 		return m.Ack()
 	})
 }
@@ -390,12 +384,12 @@ func showUserData(c console, s *shop) {
 	c.shows("#message", "语end")
 
 	bucket, err := s.clients["us-east"].KeyValue(c.t.Context(), "prices")
-	must(c.t, err)
+	must.NoError(c.t, err)
 	for _, value := range []string{"19.90", markup} {
 		_, err := bucket.PutString(c.t.Context(), "sku.42", value)
-		must(c.t, err)
+		must.NoError(c.t, err)
 	}
-	must(c.t, bucket.Delete(c.t.Context(), "sku.7"))
+	must.NoError(c.t, bucket.Delete(c.t.Context(), "sku.7"))
 	c.press("#nav", "Buckets")
 	c.press("#results", "prices")
 	c.shows("#results", markup, "deleted")

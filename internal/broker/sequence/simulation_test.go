@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 const simLog = "ORDERS"
@@ -231,7 +232,7 @@ func (c *simClient) resume() (received int) {
 			w.counts["refusals"]++
 			return 0
 		}
-		w.check(err)
+		must.NoError(w.t, err)
 		reader = NewReader(place.Before, c.highest+1)
 	}
 	head := func(part geo.CommitLog) geo.Offset { return r.nextWanted(part, reader.Position[part], c.filter) }
@@ -257,10 +258,10 @@ func (c *simClient) resume() (received int) {
 		}
 		if step.Through > r.holds[step.Part] {
 			w.counts["abandoned orders"]++
-			w.check(order.Abandon(ctx, step.Generation))
+			must.NoError(w.t, order.Abandon(ctx, step.Generation))
 		}
 		plan, err := order.Plan(ctx, r, reader.Request(fetched))
-		w.check(err)
+		must.NoError(w.t, err)
 		reader.Follow(plan)
 	}
 	return received
@@ -282,13 +283,6 @@ func (c *simClient) receive(m simMessage, number uint64) {
 	c.highest = number
 }
 
-func (w *simWorld) check(err error) {
-	if err != nil {
-		w.t.Helper()
-		w.t.Fatal(err)
-	}
-}
-
 // checkBounds checks that a reader that starts at a region's first number misses no message, and that the last number
 // follows all that the region holds.
 func (w *simWorld) checkBounds(r *simRegion) {
@@ -301,12 +295,12 @@ func (w *simWorld) checkBounds(r *simRegion) {
 		}
 	}
 	first, _, err := r.order.Bounds(ctx, parts)
-	w.check(err)
+	must.NoError(w.t, err)
 	if first < Base {
 		return
 	}
 	place, err := r.order.Resolve(ctx, r, first)
-	w.check(err)
+	must.NoError(w.t, err)
 	for part, offsets := range parts {
 		if offsets.First <= offsets.Last && place.Before[part] >= offsets.First {
 			w.t.Fatalf("starting at the first sequence of %s skips offset %d of %s", r.name, offsets.First, part)
@@ -320,7 +314,7 @@ func (w *simWorld) checkGet(r *simRegion, number uint64) {
 	if errors.Is(err, ErrNotIssued) && place.Lagging != "" {
 		return
 	}
-	w.check(err)
+	must.NoError(w.t, err)
 	if got := (simMessage{place.Part, place.Offset}); place.Offset > 0 && got != w.numbers[number] {
 		w.t.Fatalf("%s resolves %d to %v, but it was issued for %v", r.name, number, got, w.numbers[number])
 	}
@@ -491,7 +485,7 @@ func TestBacklogIsOrderedByTimeWhoeverReadsFirst(t *testing.T) {
 		parts[part] = geo.Range{First: 1, Last: last}
 	}
 	first, last, err := r.order.Bounds(t.Context(), parts)
-	w.check(err)
+	must.NoError(w.t, err)
 
 	filtered := &simClient{region: r, batch: 100, filter: 10, seen: map[simMessage]bool{}}
 	filtered.resume()

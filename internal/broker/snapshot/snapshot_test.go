@@ -15,6 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/testkit/must"
 )
 
 func open(t *testing.T, secret string) *broker.Broker {
@@ -25,16 +26,6 @@ func open(t *testing.T, secret string) *broker.Broker {
 	}
 	t.Cleanup(func() { b.Close() })
 	return b
-}
-
-func must[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
 }
 
 // messages iterates over a stream's messages for Restore.
@@ -59,16 +50,16 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	from, to := open(t, "one"), open(t, "another")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	topics := []geo.Topic{"orders.>"}
-	log := must(from.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
-	js := must(jetstream.New(must(nats.Connect(from.URL()))(t)))(t)
+	log := must.Get(from.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
+	js := must.Get(jetstream.New(must.Get(nats.Connect(from.URL()))(t)))(t)
 	defer js.Conn().Close()
 	for i := range 10 {
-		must(js.Publish(t.Context(), fmt.Sprintf("orders.%d", i), []byte("hello"), jetstream.WithMsgID(fmt.Sprint(i))))(t)
+		must.Get(js.Publish(t.Context(), fmt.Sprintf("orders.%d", i), []byte("hello"), jetstream.WithMsgID(fmt.Sprint(i))))(t)
 	}
-	reader := must(js.CreateConsumer(t.Context(), id.Stream(), jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
-	batch := must(reader.Fetch(5))(t)
+	reader := must.Get(js.CreateConsumer(t.Context(), id.Stream(), jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	batch := must.Get(reader.Fetch(5))(t)
 	for m := range batch.Messages() {
-		if meta := must(m.Metadata())(t); meta.Sequence.Stream != 2 {
+		if meta := must.Get(m.Metadata())(t); meta.Sequence.Stream != 2 {
 			if err := m.DoubleAck(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -77,34 +68,34 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	if err := log.DeleteEntries(t.Context(), []geo.Offset{7, 10}); err != nil {
 		t.Fatal(err)
 	}
-	bucket := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
+	bucket := must.Get(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
 	for range 3 {
-		must(bucket.PutString(t.Context(), "a", "b"))(t)
+		must.Get(bucket.PutString(t.Context(), "a", "b"))(t)
 	}
 
-	streams := must(from.Archives().Streams(t.Context()))(t)
+	streams := must.Get(from.Archives().Streams(t.Context()))(t)
 	if len(streams) != 2 {
 		t.Fatalf("%d streams: %v", len(streams), streams)
 	}
 	for _, brief := range streams {
-		whole := must(from.Archives().Stream(t.Context(), brief.Team, brief.Name))(t)
+		whole := must.Get(from.Archives().Stream(t.Context(), brief.Team, brief.Name))(t)
 		if err := to.Archives().Restore(t.Context(), whole, messages(t.Context(), from, whole)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	again := must(to.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
-	if fenced := must(again.Fenced(t.Context()))(t); !fenced {
+	again := must.Get(to.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
+	if fenced := must.Get(again.Fenced(t.Context()))(t); !fenced {
 		t.Error("the restored log is not fenced")
 	}
 	if err := again.Unfence(t.Context(), topics); err != nil {
 		t.Fatal(err)
 	}
-	copied := must(jetstream.New(must(nats.Connect(to.URL()))(t)))(t)
+	copied := must.Get(jetstream.New(must.Get(nats.Connect(to.URL()))(t)))(t)
 	defer copied.Conn().Close()
 	for offset, want := range map[uint64]bool{1: true, 6: true, 7: false, 9: true, 10: false} {
-		here := must(js.Stream(t.Context(), id.Stream()))(t)
-		there := must(copied.Stream(t.Context(), id.Stream()))(t)
+		here := must.Get(js.Stream(t.Context(), id.Stream()))(t)
+		there := must.Get(copied.Stream(t.Context(), id.Stream()))(t)
 		a, _ := here.GetMsg(t.Context(), offset)
 		b, err := there.GetMsg(t.Context(), offset)
 		switch {
@@ -114,17 +105,17 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 			t.Errorf("offset %d: %v, %v became %v", offset, err, a, b)
 		}
 	}
-	if ack := must(copied.Publish(t.Context(), "orders.x", nil))(t); ack.Sequence != 11 {
+	if ack := must.Get(copied.Publish(t.Context(), "orders.x", nil))(t); ack.Sequence != 11 {
 		t.Errorf("the log continues at %d", ack.Sequence)
 	}
-	if ack := must(copied.Publish(t.Context(), "orders.3", nil, jetstream.WithMsgID("3")))(t); !ack.Duplicate {
+	if ack := must.Get(copied.Publish(t.Context(), "orders.3", nil, jetstream.WithMsgID("3")))(t); !ack.Duplicate {
 		t.Error("a retried message is not deduplicated")
 	}
-	info := must(must(copied.Consumer(t.Context(), id.Stream(), "reader"))(t).Info(t.Context()))(t)
+	info := must.Get(must.Get(copied.Consumer(t.Context(), id.Stream(), "reader"))(t).Info(t.Context()))(t)
 	if info.AckFloor.Stream != 1 || info.NumAckPending != 1 || info.Delivered.Stream != 5 {
 		t.Errorf("the consumer is at %+v", info)
 	}
-	if e := must(must(copied.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); e.Revision() != 3 || time.Since(e.Created()) > time.Minute {
+	if e := must.Get(must.Get(copied.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); e.Revision() != 3 || time.Since(e.Created()) > time.Minute {
 		t.Errorf("the key has revision %d", e.Revision())
 	}
 }

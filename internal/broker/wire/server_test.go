@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit/natstest"
 )
 
 // testTimeout limits waits in real time.
@@ -20,23 +21,11 @@ const testTimeout = 10 * time.Second
 // startServer runs a real server on an ephemeral loopback port.
 func startServer(t testing.TB, change func(*server.Options)) *server.Server {
 	t.Helper()
-	opts := &server.Options{ServerName: "tested", Host: "127.0.0.1", Port: -1, NoLog: true, NoSigs: true}
+	opts := &server.Options{ServerName: "tested"}
 	if change != nil {
 		change(opts)
 	}
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() {
-		s.Shutdown()
-		s.WaitForShutdown()
-	})
-	if !s.ReadyForConnections(testTimeout) {
-		t.Fatal("server doesn't accept connections")
-	}
-	return s
+	return natstest.Start(t, opts)
 }
 
 func dial(t testing.TB, s *server.Server, cfg wire.Config) *wire.Conn {

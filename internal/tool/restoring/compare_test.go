@@ -20,21 +20,15 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/saved"
 	"geomq/internal/feature/export"
+	"geomq/internal/testkit/must"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 func openBroker(t *testing.T) (*broker.Broker, jetstream.JetStream) {
-	b := must(broker.Open(t.Context(), broker.Config{Name: "a-1", Cluster: "a", Data: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Secret: []byte("secret")}))
+	b := must.Get(broker.Open(t.Context(), broker.Config{Name: "a-1", Cluster: "a", Data: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Secret: []byte("secret")}))(t)
 	t.Cleanup(func() { b.Close() })
-	conn := must(nats.Connect(b.URL()))
+	conn := must.Get(nats.Connect(b.URL()))(t)
 	t.Cleanup(conn.Close)
-	return b, must(jetstream.New(conn))
+	return b, must.Get(jetstream.New(conn))(t)
 }
 
 // brokerSource is a backup.Source for a broker without a node.
@@ -63,26 +57,26 @@ func TestCompareNamesEachDifference(t *testing.T) {
 	ctx := t.Context()
 	cfg := jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}
 	fill := func(js jetstream.JetStream, messages int) jetstream.Stream {
-		s := must(js.CreateStream(ctx, cfg))
+		s := must.Get(js.CreateStream(ctx, cfg))(t)
 		for range messages {
-			must(js.Publish(ctx, "stock", nil))
+			must.Get(js.Publish(ctx, "stock", nil))(t)
 		}
 		return s
 	}
 	from, js := openBroker(t)
-	must(fill(js, 5).CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader"}))
-	r := Config{Store: must(store.Open(ctx, t.TempDir()))}
-	r.Index = must(backup.Make(ctx, backup.Config{Source: brokerSource{from}, Store: r.Store}))
+	must.Get(fill(js, 5).CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader"}))(t)
+	r := Config{Store: must.Get(store.Open(ctx, t.TempDir()))(t)}
+	r.Index = must.Get(backup.Make(ctx, backup.Config{Source: brokerSource{from}, Store: r.Store}))(t)
 
 	to, js := openBroker(t)
-	streams := must(r.streams(&configs.Config{}, true))
-	if found := must(r.restoreAll(ctx, []*broker.Broker{to}, streams, &backup.Progress{})); len(found) > 0 {
+	streams := must.Get(r.streams(&configs.Config{}, true))(t)
+	if found := must.Get(r.restoreAll(ctx, []*broker.Broker{to}, streams, &backup.Progress{}))(t); len(found) > 0 {
 		t.Fatalf("differences of an exact restore: %v", found)
 	}
 	expect := func(change error, want ...string) {
 		t.Helper()
 		var got []string
-		for _, d := range must(r.compare(ctx, []*broker.Broker{to}, streams[0])) {
+		for _, d := range must.Get(r.compare(ctx, []*broker.Broker{to}, streams[0]))(t) {
 			got = append(got, fmt.Sprint(d.Unexpected, " ", d.Text))
 		}
 		for i := range want {
@@ -93,8 +87,8 @@ func TestCompareNamesEachDifference(t *testing.T) {
 		}
 	}
 	const noReader = "consumer reader is missing"
-	restored := must(js.Stream(ctx, "STOCK"))
-	must(restored.UpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", MaxDeliver: 3}))
+	restored := must.Get(js.Stream(ctx, "STOCK"))(t)
+	must.Get(restored.UpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", MaxDeliver: 3}))(t)
 	expect(nil, "setting max_deliver of consumer reader differs")
 	expect(restored.DeleteConsumer(ctx, "reader"), noReader)
 	expect(restored.DeleteMsg(ctx, 5), noReader, "messages missing: 1, in sequences 5")
@@ -115,7 +109,7 @@ func TestSourceSkipsSequencesThatItsMirrorHas(t *testing.T) {
 		{Stream: saved.Stream{Name: "A", First: 8, Last: 7, Config: []byte(`{}`)}},
 	}}}
 	got := ""
-	for _, s := range must(r.streams(&configs.Config{}, true)) {
+	for _, s := range must.Get(r.streams(&configs.Config{}, true))(t) {
 		got += fmt.Sprintf("%s %d-%d ", s.Name, s.First, s.Last)
 	}
 	if want := "A 13-12 B 1-12 C 1-3 "; got != want {
