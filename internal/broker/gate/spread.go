@@ -84,7 +84,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 			removed = app.RemoveMapping(m.Source) || removed
 		}
 	}
-	if removed && (len(g.withheld) > 0 || len(g.virtual) > 0 || g.holdsMembers()) {
+	if removed && g.overridesDomain() {
 		_ = g.domainLast(app) // cannot fail: the mappings are unchanged
 	}
 }
