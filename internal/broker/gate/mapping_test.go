@@ -1,4 +1,4 @@
-package broker
+package gate
 
 import (
 	"fmt"
@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
-	"geomq/internal/broker/gate"
 	"geomq/internal/testkit"
 )
 
@@ -24,7 +23,7 @@ func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 	topics := []geo.Topic{"orders.>", "orders.*.>", "orders", "orders.created", "a.*.b", "a.*.*", "x.*.y.>", "odd.{name}.a*b.*", "a.b.c.d.>"}
 	for _, topic := range topics {
 		for _, s := range []geo.Spread{{Queues: 1}, {Queues: 3}, {Queues: 4, Key: 1}, {Queues: 4, Key: 2}, {Queues: 7, Key: 3}, {Queues: 64, Key: 6}} {
-			all := gate.MappingsOf(topic, s, "Q.")
+			all := MappingsOf(topic, s, "Q.")
 			sources := map[string]bool{}
 			for _, m := range all {
 				sources[m.Source] = true
@@ -60,7 +59,7 @@ func someSubject(random *rand.Rand, topic geo.Topic) string {
 	return strings.Join(tokens, ".")
 }
 
-func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []gate.Mapping, subject string) {
+func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []Mapping, subject string) {
 	t.Helper()
 	var mapped []string
 	for _, m := range all {
@@ -88,7 +87,7 @@ func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []gate.Mappi
 	if len(mapped) != 1 {
 		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)
 	}
-	queue, rest, _ := strings.Cut(strings.TrimPrefix(mapped[0], "Q."), "."+gate.BothEntrances)
+	queue, rest, _ := strings.Cut(strings.TrimPrefix(mapped[0], "Q."), "."+BothEntrances)
 	number, err := strconv.Atoi(queue)
 	if err != nil || number < 0 || number >= s.Queues || rest != subject {
 		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)
