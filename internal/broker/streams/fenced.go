@@ -14,7 +14,6 @@ import (
 
 // IsFenced reports whether a stream is fenced. A fenced stream captures only its ingest subject, like a replica. Its
 // limits, which could discard entries while holes are made, are suspended and saved in its metadata.
-
 func IsFenced(c *server.StreamConfig) bool { return c.Metadata[FencedKey] != "" }
 
 // Fence returns the fenced form of c.

@@ -49,7 +49,7 @@ func promiseOf(c *server.StreamConfig) (seen, ceiling geo.Offset, err error) {
 		return 0, 0, nil
 	}
 	if _, err := fmt.Sscanf(text, "%d %d", &seen, &ceiling); err != nil {
-		return 0, 0, fmt.Errorf("%s of stream %s is %q: %w", promise, c.Name, text, err)
+		return 0, 0, fmt.Errorf("%w: %s of stream %s is %q: %w", ErrMetadata, promise, c.Name, text, err)
 	}
 	return seen, ceiling, nil
 }

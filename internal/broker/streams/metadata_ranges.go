@@ -9,7 +9,6 @@ import (
 )
 
 // FormatRanges encodes a set of offsets as in "5-9,12-12".
-
 func FormatRanges(set geo.Ranges) string {
 	parts := make([]string, len(set))
 	for i, r := range set {
