@@ -32,6 +32,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // The rights that TestAccessMatrix probes at a broker.
@@ -350,21 +351,11 @@ func (id accessIdentity) throughLeaf(address string) func(*testing.T) (*nats.Con
 			seed, _ := id.key.Seed()
 			remote.Nkey = string(seed)
 		}
-		leaf, err := server.NewServer(&server.Options{
-			DontListen: true, NoSigs: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		refused := make(leafErrors, 1)
-		leaf.SetLogger(refused, false, false)
-		leaf.Start()
-		t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
-		nc, err := nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startTimeout))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(nc.Close)
+		leaf := natstest.Start(t, &server.Options{
+			DontListen: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
+		}, func(s *server.Server) { s.SetLogger(refused, false, false) })
+		nc := natstest.Connect(t, leaf)
 		deadline := time.After(startTimeout)
 		for !leaf.GlobalAccount().SubscriptionInterest("$JS.us-east.API.INFO") {
 			select {

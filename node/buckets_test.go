@@ -14,6 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -243,7 +244,7 @@ func TestSlaveReportsNoProblemForRemoteBucket(t *testing.T) {
 	w := newPairDeployment(t)
 	master, slave := w.master()
 	op := admin.CreateBucketRequest{Bucket: "conf", Home: "eu-west", History: 1}
-	need(w.nodes["eu-west-1"].Backend().CreateBucket(t.Context(), op, ignoreSteps))(t)
+	must.Get(w.nodes["eu-west-1"].Backend().CreateBucket(t.Context(), op, ignoreSteps))(t)
 	put := func(at geo.Region) {
 		js := w.client(at)
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {

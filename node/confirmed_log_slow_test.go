@@ -20,6 +20,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/base/jserr"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // makeLeader moves the leadership of us-east's log to a broker.
@@ -162,7 +163,7 @@ func TestSlowWipedOriginWaitsForTheRegionThatHasConfirmed(t *testing.T) {
 	wipeWithoutEUWest := func() {
 		w.stop("eu-west")
 		w.stop("us-east")
-		need(0, os.RemoveAll(w.cfgs["us-east"].Data))(t)
+		must.Get(0, os.RemoveAll(w.cfgs["us-east"].Data))(t)
 		w.start("us-east")
 		select {
 		case <-w.nodes["us-east"].Ready():
@@ -181,9 +182,9 @@ func TestSlowWipedOriginWaitsForTheRegionThatHasConfirmed(t *testing.T) {
 	}
 
 	wipeWithoutEUWest()
-	api := need(admin.NewClient("http://" + w.cfgs["us-east"].Listen.Admin))(t)
+	api := must.Get(admin.NewClient("http://" + w.cfgs["us-east"].Listen.Admin))(t)
 	defer api.Close()
-	need(api.Do(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps))(t)
+	must.Get(api.Do(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps))(t)
 	w.await("us-east")
 }
 
@@ -199,6 +200,6 @@ func TestSlowAdmitCoversAllQueues(t *testing.T) {
 	w.mustExecute("us-east", admin.AdmitRequest{Log: "ORDERS@us-east", Seconds: 3600})
 	streams := map[string]bool{}
 	for key := 0; len(streams) < 2; key++ {
-		streams[need(js.Publish(t.Context(), fmt.Sprint("orders.", key), nil))(t).Stream] = true
+		streams[must.Get(js.Publish(t.Context(), fmt.Sprint("orders.", key), nil))(t).Stream] = true
 	}
 }

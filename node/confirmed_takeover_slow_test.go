@@ -17,6 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -122,7 +123,7 @@ func TestSlowNewMasterWithAllEntriesDoesNotWait(t *testing.T) {
 
 // awaitServing waits until a starting node serves its admin API, even if some of its logs stay closed.
 func (w *deployment) awaitServing(node geo.Region) {
-	client := need(admin.NewClient("http://" + w.cfgs[node].Listen.Admin))(w.t)
+	client := must.Get(admin.NewClient("http://" + w.cfgs[node].Listen.Admin))(w.t)
 	defer client.Close()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		_, err := client.Status(ctx, admin.ScopeLocal)

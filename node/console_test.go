@@ -127,12 +127,12 @@ users:
 		}
 		return err
 	}
-	must := func(user string, op admin.Operation) {
+	mustDo := func(user string, op admin.Operation) {
 		t.Helper()
 		testkit.Await(t, startTimeout, func(context.Context) error { return do(user, op) })
 	}
-	must("alice", admin.PublishRequest{Region: "us-east", Subject: "orders.shop.a", Headers: map[string]string{"Nats-Msg-Id": "first"}})
-	must("bob", admin.PublishRequest{Region: "us-east", Subject: "hr.hired"})
+	mustDo("alice", admin.PublishRequest{Region: "us-east", Subject: "orders.shop.a", Headers: map[string]string{"Nats-Msg-Id": "first"}})
+	mustDo("bob", admin.PublishRequest{Region: "us-east", Subject: "hr.hired"})
 	js := w.client("us-east")
 	if _, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "later.hr.raise", Header: nats.Header{"Deliver-After": {"30m"}}}); err != nil {
 		t.Fatal(err)
@@ -207,9 +207,9 @@ users:
 		}
 		return nil
 	})
-	must("bob", drop)
-	must("bob", recall)
-	must("bob", admin.ResetGroupRequest{Name: "PAYROLL", Beginning: true})
+	mustDo("bob", drop)
+	mustDo("bob", recall)
+	mustDo("bob", admin.ResetGroupRequest{Name: "PAYROLL", Beginning: true})
 	if _, body := w.get("bob", "groups/PAYROLL/dead-letters"); !strings.Contains(body, "[]") {
 		t.Errorf("after the drop: %s", body)
 	}

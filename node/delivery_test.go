@@ -15,6 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // returnMessages returns a group's messages from ORDERS@us-east, and returns the answer.
@@ -24,7 +25,7 @@ func returnMessages(t testing.TB, conn *nats.Conn, name string, messages []*nats
 	for _, m := range messages {
 		replies = fmt.Appendln(replies, m.Reply)
 	}
-	return string(need(conn.Request(group.ReturnSubject("ORDERS@us-east", name), replies, startTimeout))(t).Data)
+	return string(must.Get(conn.Request(group.ReturnSubject("ORDERS@us-east", name), replies, startTimeout))(t).Data)
 }
 
 // expectDeliveries fetches until it has one message for each wanted delivery count. It does not acknowledge them.
@@ -36,7 +37,7 @@ func (b fetcher) expectDeliveries(name, request string, want ...uint64) (message
 	}
 	var got []uint64
 	for _, m := range messages {
-		got = append(got, need(m.Metadata())(b.t).NumDelivered)
+		got = append(got, must.Get(m.Metadata())(b.t).NumDelivered)
 	}
 	if !slices.Equal(got, want) {
 		b.t.Fatalf("%s received messages with the delivery counts %v, want %v", name, got, want)
@@ -49,7 +50,7 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	create := func(name string, maxDeliver int) {
 		t.Helper()
-		need(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Hour, MaxDeliver: maxDeliver}))(t)
+		must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Hour, MaxDeliver: maxDeliver}))(t)
 	}
 	create("READAHEAD", 0)
 	create("TWICE", 2)
@@ -73,7 +74,7 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 			break
 		}
 		for _, m := range messages {
-			need(0, m.Nak())(t)
+			must.Get(0, m.Nak())(t)
 		}
 		messages = b.expectDeliveries("TWICE", all, 2, 2, 2)
 	}
@@ -90,7 +91,7 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 func TestClusterReturnsMessagesAtTheConsumersLeader(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Hour}))(t)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Hour}))(t)
 	w.publishRange(brokers[0], "orders.created.1", 1, 2)
 	messages := w.newFetcher(brokers[0]).expectDeliveries("BILLING", `{"batch":2}`, 1, 1)
 	for _, broker := range brokers {
@@ -113,14 +114,14 @@ func TestPendingCountIncludesPartsThatHaveNotDelivered(t *testing.T) {
 	}
 	js := w.client("eu-west")
 	awaitMessages(t, js, "ORDERS", 2*each)
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "reader", AckWait: time.Hour}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "reader", AckWait: time.Hour}))(t)
 	for left := 2*each - 1; left >= 0; left-- {
 		var m jetstream.Msg
 		testkit.Await(t, startTimeout, func(context.Context) (err error) {
 			m, err = c.Next()
 			return err
 		})
-		if pending := need(m.Metadata())(t).NumPending; pending != uint64(left) {
+		if pending := must.Get(m.Metadata())(t).NumPending; pending != uint64(left) {
 			t.Fatalf("%s has the pending count %d, want %d", m.Data(), pending, left)
 		}
 	}
@@ -139,8 +140,8 @@ func TestRecreatedConsumerServesItsFirstPullAtEveryBroker(t *testing.T) {
 				c, err = js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "reader"})
 				return err
 			})
-			need(c.Next(jetstream.FetchMaxWait(startTimeout)))(t)
-			need(0, js.DeleteConsumer(t.Context(), "ORDERS", "reader"))(t)
+			must.Get(c.Next(jetstream.FetchMaxWait(startTimeout)))(t)
+			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "reader"))(t)
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/must"
 )
 
 // endpoint is a client of one side of the differential test. Its methods describe their results as text, without
@@ -45,7 +47,7 @@ func withoutDescription(result string) string {
 // describe returns the error in a JSON response, or else the given fields. A field is a path with dots.
 func (e *endpoint) describe(data []byte, fields ...string) string {
 	var response object
-	need(0, json.Unmarshal(data, &response))(e.t)
+	must.Get(0, json.Unmarshal(data, &response))(e.t)
 	if failure, ok := response["error"].(object); ok {
 		return fmt.Sprint("error ", failure["err_code"], descriptionMark, failure["description"])
 	}
@@ -61,7 +63,7 @@ func (e *endpoint) describe(data []byte, fields ...string) string {
 		}
 		selected[path] = withoutServerMetadata(value)
 	}
-	return string(need(json.Marshal(selected))(e.t))
+	return string(must.Get(json.Marshal(selected))(e.t))
 }
 
 // withoutServerMetadata removes the keys that tools ignore, because they describe the server.
@@ -76,7 +78,7 @@ func withoutServerMetadata(value any) any {
 }
 
 func (e *endpoint) api(subject string, body []byte, fields ...string) string {
-	reply := need(e.js.Conn().Request("$JS.API."+subject, e.toOwnSequences(body), startTimeout))(e.t)
+	reply := must.Get(e.js.Conn().Request("$JS.API."+subject, e.toOwnSequences(body), startTimeout))(e.t)
 	return e.describe(e.fromOwnSequences(reply.Data), fields...)
 }
 
@@ -88,13 +90,13 @@ var (
 
 // shift returns the difference between the stream's sequences and those of the reference.
 func (e *endpoint) shift() int {
-	first := need(e.js.Stream(e.t.Context(), "ORDERS"))(e.t).CachedInfo().State.FirstSeq
+	first := must.Get(e.js.Stream(e.t.Context(), "ORDERS"))(e.t).CachedInfo().State.FirstSeq
 	return max(int(first), 1) - 1
 }
 
 func (e *endpoint) toOwnSequences(request []byte) []byte {
 	return requestedSequence.ReplaceAllFunc(request, func(field []byte) []byte {
-		n := need(strconv.Atoi(string(field[len(`seq":`):])))(e.t)
+		n := must.Get(strconv.Atoi(string(field[len(`seq":`):])))(e.t)
 		if n == 1 { // the beginning of any stream
 			return field
 		}
@@ -104,7 +106,7 @@ func (e *endpoint) toOwnSequences(request []byte) []byte {
 
 func (e *endpoint) fromOwnSequences(response []byte) []byte {
 	return reportedSequence.ReplaceAllFunc(response, func(field []byte) []byte {
-		n := need(strconv.Atoi(string(field[len(`seq":`):])))(e.t)
+		n := must.Get(strconv.Atoi(string(field[len(`seq":`):])))(e.t)
 		return fmt.Append(nil, `seq":`, n-e.shift())
 	})
 }
@@ -116,9 +118,9 @@ func (e *endpoint) publish(subject, id string, header map[string]string) string 
 	for name, value := range header {
 		m.Header.Set(name, value)
 	}
-	reply := need(e.js.Conn().RequestMsg(m, startTimeout))(e.t)
+	reply := must.Get(e.js.Conn().RequestMsg(m, startTimeout))(e.t)
 	var ack jetstream.PubAck
-	need(0, json.Unmarshal(reply.Data, &ack))(e.t)
+	must.Get(0, json.Unmarshal(reply.Data, &ack))(e.t)
 	e.lastSequence = max(e.lastSequence, int(ack.Sequence))
 	if header[jetstream.ExpectedStreamHeader] == "" { // the acknowledgement then names the log's part
 		return e.describe(reply.Data, "seq", "duplicate")
@@ -135,15 +137,15 @@ func (e *endpoint) pull(consumer string, batch int, wait time.Duration) (message
 	if wait == 0 {
 		request = object{"batch": batch, "expires": pullTimeout, "no_wait": true}
 	}
-	sub := need(e.js.Conn().SubscribeSync(nats.NewInbox()))(e.t)
+	sub := must.Get(e.js.Conn().SubscribeSync(nats.NewInbox()))(e.t)
 	defer sub.Unsubscribe()
-	need(0, e.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+consumer, sub.Subject, need(json.Marshal(request))(e.t)))(e.t)
+	must.Get(0, e.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+consumer, sub.Subject, must.Get(json.Marshal(request))(e.t)))(e.t)
 	for len(messages) < batch {
 		m, err := sub.NextMsg(startTimeout)
 		if errors.Is(err, nats.ErrNoResponders) {
 			return messages, "503"
 		}
-		need(0, err)(e.t)
+		must.Get(0, err)(e.t)
 		switch status := m.Header.Get("Status"); status {
 		case "":
 			messages = append(messages, e.receive(consumer, m))
@@ -164,7 +166,7 @@ func (e *endpoint) receive(consumer string, m *nats.Msg) string {
 	} else {
 		e.received[consumer] = append(e.received[consumer], d)
 	}
-	meta := need(m.Metadata())(e.t)
+	meta := must.Get(m.Metadata())(e.t)
 	text := fmt.Sprintf("%s %s %q size=%s delivery=%d", d.id, m.Subject, m.Data, m.Header.Get(nats.MsgSize), meta.NumDelivered)
 	if e.hidesSequences {
 		return text
@@ -183,7 +185,7 @@ func (e *endpoint) acknowledge(consumer, id, kind string) string {
 }
 
 func (e *endpoint) directGet(suffix string, body []byte) string {
-	m := need(e.js.Conn().Request("$JS.API.DIRECT.GET.ORDERS"+suffix, e.toOwnSequences(body), startTimeout))(e.t)
+	m := must.Get(e.js.Conn().Request("$JS.API.DIRECT.GET.ORDERS"+suffix, e.toOwnSequences(body), startTimeout))(e.t)
 	if status := m.Header.Get("Status"); status != "" {
 		return status + " " + m.Header.Get("Description")
 	}

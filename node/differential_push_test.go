@@ -13,6 +13,7 @@ import (
 	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
 
+	"geomq/internal/testkit/must"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -34,22 +35,22 @@ func TestPushConsumerBehavesLikeJetStreamAcrossARestart(t *testing.T) {
 
 	run := func(connect func() jetstream.JetStream, restart func()) (seen []string) {
 		e := newEndpoint(t, connect(), false)
-		need(e.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(t)
+		must.Get(e.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(t)
 		expected := 0
 		for i := range messages {
 			e.publish("orders.new", fmt.Sprint(i), nil)
 			expected += len(scripts[fmt.Sprint(i)])
 		}
-		sub := need(e.js.Conn().SubscribeSync("push.a"))(t)
-		need(e.js.CreatePushConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "a", DeliverSubject: "push.a", AckWait: 5 * time.Second}))(t)
+		sub := must.Get(e.js.Conn().SubscribeSync("push.a"))(t)
+		must.Get(e.js.CreatePushConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "a", DeliverSubject: "push.a", AckWait: 5 * time.Second}))(t)
 		var delayed []*nats.Msg
 		for range expected {
-			m := need(sub.NextMsg(startTimeout))(t)
+			m := must.Get(sub.NextMsg(startTimeout))(t)
 			seen = append(seen, e.receive("a", m))
 			script := scripts[string(m.Data)]
-			reply := script[min(int(need(m.Metadata())(t).NumDelivered), len(script))-1]
+			reply := script[min(int(must.Get(m.Metadata())(t).NumDelivered), len(script))-1]
 			if reply != timeout {
-				need(0, m.Respond([]byte(reply)))(t)
+				must.Get(0, m.Respond([]byte(reply)))(t)
 			}
 			if reply == afterRestart {
 				delayed = append(delayed, m)
@@ -60,12 +61,12 @@ func TestPushConsumerBehavesLikeJetStreamAcrossARestart(t *testing.T) {
 
 		restart()
 		e = newEndpoint(t, connect(), false)
-		sub = need(e.js.Conn().SubscribeSync("push.a"))(t)
+		sub = must.Get(e.js.Conn().SubscribeSync("push.a"))(t)
 		for _, m := range delayed {
-			need(e.js.Conn().Request(m.Reply, []byte("-NAK"), startTimeout))(t)
-			again := need(sub.NextMsg(startTimeout))(t)
+			must.Get(e.js.Conn().Request(m.Reply, []byte("-NAK"), startTimeout))(t)
+			again := must.Get(sub.NextMsg(startTimeout))(t)
 			seen = append(seen, e.receive("a", again))
-			need(0, again.AckSync(nats.AckWait(startTimeout)))(t)
+			must.Get(0, again.AckSync(nats.AckWait(startTimeout)))(t)
 		}
 		slices.Sort(seen)
 		return append(seen, e.api("CONSUMER.INFO.ORDERS.a", nil, "num_pending", "num_ack_pending", "num_redelivered", "ack_floor.stream_seq"))
@@ -77,8 +78,8 @@ func TestPushConsumerBehavesLikeJetStreamAcrossARestart(t *testing.T) {
 		w.start("us-east")
 		w.await("us-east")
 	})
-	plain := need(native.OpenHub(t.TempDir()))(t)
-	t.Cleanup(func() { need(0, plain.Close())(t) })
+	plain := must.Get(native.OpenHub(t.TempDir()))(t)
+	t.Cleanup(func() { must.Get(0, plain.Close())(t) })
 	want := run(func() jetstream.JetStream { return dial(t, plain.URL()) }, func() {})
 	if !slices.Equal(got, want) {
 		t.Errorf("the log:\n%s\nnats-server:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -18,6 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // The differential test sends the same random requests to a plain nats-server and to a log, and compares the results.
@@ -54,7 +55,7 @@ func isPermittedRefusal(result string) bool {
 }
 
 func TestDocumentedDifferencesMatchTheTest(t *testing.T) {
-	page := string(need(os.ReadFile("../docs/consuming.md"))(t))
+	page := string(must.Get(os.ReadFile("../docs/consuming.md"))(t))
 	_, section, _ := strings.Cut(page, "## Differences from nats-server")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, table, _ := strings.Cut(section, "|---|---|\n")
@@ -91,8 +92,8 @@ func runDifferential(t *testing.T, steps int, regions ...geo.Region) {
 	w := newDeployment(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, DedupeWindow: time.Hour}}
 	}, regions...)
-	plain := need(native.OpenHub(t.TempDir()))(t)
-	t.Cleanup(func() { need(0, plain.Close())(t) })
+	plain := must.Get(native.OpenHub(t.TempDir()))(t)
+	t.Cleanup(func() { must.Get(0, plain.Close())(t) })
 	c := &comparison{t: t, rng: rand.New(rand.NewPCG(testkit.Seed(t), 0)), several: len(regions) > 1, pulled: map[string]bool{}, returned: map[string]bool{}}
 	c.reference = newEndpoint(t, dial(t, plain.URL()), c.several)
 	c.log = newEndpoint(t, w.client(regions[0]), c.several)
@@ -100,7 +101,7 @@ func runDifferential(t *testing.T, steps int, regions ...geo.Region) {
 		c.producers = append(c.producers, newEndpoint(t, w.client(region), c.several))
 	}
 	for _, e := range []*endpoint{c.reference, c.log} {
-		need(e.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Duplicates: time.Hour, AllowDirect: true}))(t)
+		must.Get(e.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Duplicates: time.Hour, AllowDirect: true}))(t)
 	}
 	actions := []func(){
 		c.publish, c.publish, c.publish, c.createConsumer, c.createConsumer, c.createConsumer, c.pull, c.pull, c.pull, c.pull,
@@ -289,7 +290,7 @@ func (c *comparison) updateConsumer() {
 		return
 	}
 	maps.Copy(cfg, oneOf(c.rng, object{"description": fmt.Sprint(c.published)}, object{"inactive_threshold": 2 * time.Hour}, object{"max_batch": 3000}, object{"max_waiting": 9}))
-	body := need(json.Marshal(object{"stream_name": "ORDERS", "config": cfg, "action": "update"}))(c.t)
+	body := must.Get(json.Marshal(object{"stream_name": "ORDERS", "config": cfg, "action": "update"}))(c.t)
 	update := func(e *endpoint) string {
 		return withoutDescription(e.api("CONSUMER.CREATE.ORDERS."+name, body, "config"))
 	}
@@ -321,7 +322,7 @@ func (c *comparison) reset() {
 // api compares some fields of the response to a request that may change something.
 func (c *comparison) api(subject string, request object, fields ...string) {
 	c.t.Helper()
-	body := need(json.Marshal(request))(c.t)
+	body := must.Get(json.Marshal(request))(c.t)
 	c.change(fmt.Sprintf("%s %s", subject, body), c.log, func(e *endpoint) string { return e.api(subject, body, fields...) })
 }
 
@@ -419,7 +420,7 @@ func (c *comparison) get() {
 	request := oneOf(c.rng, object{"seq": sequence}, object{"last_by_subj": c.filter()}, object{"next_by_subj": c.filter()},
 		object{"next_by_subj": c.filter(), "seq": sequence}, object{"next_by_subj": c.filter(), "start_time": c.instant()}, object{"start_time": c.instant()},
 		object{"seq": 1, "last_by_subj": c.filter()}, object{"seq": 1, "batch": 2}, object{})
-	body := need(json.Marshal(request))(c.t)
+	body := must.Get(json.Marshal(request))(c.t)
 	c.read(fmt.Sprintf("get %s", body), func(e *endpoint) string {
 		return e.api("STREAM.MSG.GET.ORDERS", body, "message.subject", "message.data", "message.seq")
 	})

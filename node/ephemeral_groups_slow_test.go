@@ -8,16 +8,17 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/internal/testkit/must"
 )
 
 func TestEphemeralGroupExpiresOnlyWithoutClients(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
-	used := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
+	used := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
 	in := new(inbox)
-	defer need(used.Consume(in.ack))(t).Stop()
-	abandoned := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
+	defer must.Get(used.Consume(in.ack))(t).Stop()
+	abandoned := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
 	fetchNow(t, abandoned) // it then outlives a group that is wrongly taken for idle
 	w.awaitGroup(t, "eu-west", groupBehind(abandoned), func(g admin.Group) bool { return g.Name != "" })
 	for region := range w.nodes {

@@ -18,6 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // groupBehind returns the name of a consumer's group, or "" if it is local to a broker.
@@ -28,9 +29,9 @@ func groupBehind(c jetstream.Consumer) string {
 // fetchNow acknowledges and returns the bodies that a consumer delivers without waiting.
 func fetchNow(t *testing.T, c jetstream.Consumer) (bodies []string) {
 	t.Helper()
-	for m := range need(c.FetchNoWait(1000))(t).Messages() {
+	for m := range must.Get(c.FetchNoWait(1000))(t).Messages() {
 		bodies = append(bodies, string(m.Data()))
-		need(0, m.DoubleAck(t.Context()))(t)
+		must.Get(0, m.DoubleAck(t.Context()))(t)
 	}
 	return bodies
 }
@@ -40,7 +41,7 @@ func (w *deployment) awaitGroup(t *testing.T, at geo.Region, name string, ok fun
 	t.Helper()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		var found admin.Group
-		for _, g := range need(w.nodes[at].Backend().Groups(ctx))(t) {
+		for _, g := range must.Get(w.nodes[at].Backend().Groups(ctx))(t) {
 			if g.Name == name {
 				found = g
 			}
@@ -90,12 +91,12 @@ func TestEphemeralGroups(t *testing.T) {
 func ephemeralFirstFetch(t *testing.T, w *deployment) {
 	for _, region := range []geo.Region{"us-east", "us-east", "eu-west"} {
 		js := w.client(region)
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "job"}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "job"}))(t)
 		if got := fetchNow(t, c); len(got) != 10 || groupBehind(c) == "" {
 			t.Errorf("in %s, the group %q delivered %v", region, groupBehind(c), got)
 		}
 		w.awaitGroup(t, "eu-west", groupBehind(c), hasProcessed(10))
-		need(0, js.DeleteConsumer(t.Context(), "ORDERS", "job"))(t)
+		must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "job"))(t)
 		w.awaitGroup(t, "eu-west", groupBehind(c), func(g admin.Group) bool { return g.Name == "" })
 	}
 }
@@ -108,8 +109,8 @@ func ephemeralRecreated(t *testing.T, w *deployment) {
 	}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		js := w.client(region)
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "again", InactiveThreshold: time.Hour}))(t)
-		consuming := need(c.Consume(new(inbox).ack))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "again", InactiveThreshold: time.Hour}))(t)
+		consuming := must.Get(c.Consume(new(inbox).ack))(t)
 		w.awaitGroup(t, "us-east", groupBehind(c), func(g admin.Group) bool {
 			if region == "eu-west" && hasMembersIn(g, "us-east") {
 				t.Fatalf("the new group has the members of the deleted one: %+v", g.Parts)
@@ -118,7 +119,7 @@ func ephemeralRecreated(t *testing.T, w *deployment) {
 		})
 		w.awaitGroup(t, "eu-west", groupBehind(c), hasProcessed(10))
 		consuming.Stop()
-		need(0, js.DeleteConsumer(t.Context(), "ORDERS", "again"))(t)
+		must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "again"))(t)
 		w.awaitGroup(t, "eu-west", groupBehind(c), func(g admin.Group) bool { return g.Name == "" })
 	}
 }
@@ -141,7 +142,7 @@ func ephemeralShared(t *testing.T, w *deployment) {
 	}
 	wg.Wait()
 	cfg.AckWait = time.Hour
-	c := need(w.client("us-east").UpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+	c := must.Get(w.client("us-east").UpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if got := c.CachedInfo().Config; got.AckWait != time.Hour || got.Durable != "" {
 		t.Errorf("after an update the consumer has %+v", got)
 	}
@@ -153,14 +154,14 @@ func ephemeralShared(t *testing.T, w *deployment) {
 
 func ephemeralNames(t *testing.T, w *deployment) {
 	js := w.client("us-east")
-	need(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{Durable: "taken"}))(t)
+	must.Get(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{Durable: "taken"}))(t)
 	for _, name := range []string{"host:1@zoné", strings.Repeat("n", 255), "taken"} {
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: name}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: name}))(t)
 		if got := fetchNow(t, c); len(got) != 10 || groupBehind(c) == "" {
 			t.Errorf("%s has the group %q, and delivered %v", name, groupBehind(c), got)
 		}
 	}
-	c := need(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{Name: "host:1@zoné"}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{Name: "host:1@zoné"}))(t)
 	if got := fetchNow(t, c); len(got) != 2 {
 		t.Errorf("the same name on another log delivered %v", got)
 	}
@@ -170,7 +171,7 @@ func ephemeralNames(t *testing.T, w *deployment) {
 func ephemeralRights(t *testing.T, w *deployment) {
 	ctx, audit, shop := t.Context(), w.login("eu-west", "audit"), w.login("eu-west", "shop")
 	cfg := jetstream.ConsumerConfig{Name: "reader", InactiveThreshold: time.Hour}
-	theirs := need(shop.CreateConsumer(ctx, "ORDERS", cfg))(t)
+	theirs := must.Get(shop.CreateConsumer(ctx, "ORDERS", cfg))(t)
 	held := fetchN(t, theirs, 1)[0]
 	for _, name := range []string{"reader", "shop@reader", groupBehind(theirs)} {
 		if err := audit.DeleteConsumer(ctx, "ORDERS", name); !errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -180,32 +181,32 @@ func ephemeralRights(t *testing.T, w *deployment) {
 			t.Errorf("pulling from another team's consumer as %s: %v", name, err)
 		}
 	}
-	need(0, audit.Conn().Publish(held.Reply(), nil))(t)
+	must.Get(0, audit.Conn().Publish(held.Reply(), nil))(t)
 
-	own := need(audit.CreateConsumer(ctx, "ORDERS", cfg))(t)
+	own := must.Get(audit.CreateConsumer(ctx, "ORDERS", cfg))(t)
 	if got := fetchNow(t, own); len(got) != 10 {
 		t.Errorf("the team received %v", got)
 	}
 	w.awaitGroup(t, "us-east", groupBehind(own), hasProcessed(10))
 	awaitCounts(t, theirs, 9, 1) // the other team's acknowledgement had no effect
 	var names []string
-	for name := range need(audit.Stream(ctx, "ORDERS"))(t).ConsumerNames(ctx).Name() {
+	for name := range must.Get(audit.Stream(ctx, "ORDERS"))(t).ConsumerNames(ctx).Name() {
 		names = append(names, name)
 	}
 	if !slices.Equal(names, []string{"reader"}) {
 		t.Errorf("the team sees the consumers %v", names)
 	}
-	need(audit.PauseConsumer(ctx, "ORDERS", "reader", time.Now()))(t)
-	need(0, audit.DeleteConsumer(ctx, "ORDERS", "reader"))(t)
+	must.Get(audit.PauseConsumer(ctx, "ORDERS", "reader", time.Now()))(t)
+	must.Get(0, audit.DeleteConsumer(ctx, "ORDERS", "reader"))(t)
 	_, err := audit.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Name: "audited"}) // reserved for its group
 	wantError(t, err, "create_groups: true")
 }
 
 func ephemeralDeliveryLimit(t *testing.T, w *deployment) {
 	js := w.client("us-east")
-	c := need(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{MaxDeliver: 2, InactiveThreshold: time.Hour}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "BILLS", jetstream.ConsumerConfig{MaxDeliver: 2, InactiveThreshold: time.Hour}))(t)
 	in := new(inbox)
-	defer need(c.Consume(func(m jetstream.Msg) {
+	defer must.Get(c.Consume(func(m jetstream.Msg) {
 		in.add(m.Data())
 		_ = m.Nak() // otherwise the ack wait passes
 	}))(t).Stop()
@@ -221,9 +222,9 @@ func ephemeralDeliveryLimit(t *testing.T, w *deployment) {
 // subscribeWithoutNames starts a push and a pull consumer with default settings, and returns their inboxes.
 func subscribeWithoutNames(t *testing.T, js jetstream.JetStream) []*inbox {
 	push, pull := new(inbox), new(inbox)
-	need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { push.add(m.Data) }))(t)
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
-	t.Cleanup(need(c.Consume(pull.ack, jetstream.PullExpiry(2*time.Second)))(t).Stop)
+	must.Get(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { push.add(m.Data) }))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
+	t.Cleanup(must.Get(c.Consume(pull.ack, jetstream.PullExpiry(2*time.Second)))(t).Stop)
 	return []*inbox{push, pull}
 }
 
@@ -234,7 +235,7 @@ func (w *deployment) expectProcessed(t *testing.T, at geo.Region, inboxes []*inb
 		in.expect(t, n)
 	}
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		groups := need(w.nodes[at].Backend().Groups(ctx))(t)
+		groups := must.Get(w.nodes[at].Backend().Groups(ctx))(t)
 		done := slices.DeleteFunc(groups, func(g admin.Group) bool { return !hasProcessed(geo.Offset(n))(g) })
 		if len(done) != len(inboxes) {
 			return fmt.Errorf("%d groups have processed %d messages", len(done), n)
@@ -286,7 +287,7 @@ func TestEphemeralConsumerIsLocalWhereGroupsAreNotServed(t *testing.T) {
 		t.Helper()
 		js := w.client(node)
 		awaitMessages(t, js, "ORDERS", 2)
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
 		if fetchN(t, c, 2); (groupBehind(c) == "") != local {
 			t.Errorf("at %s the consumer has the group %q", node, groupBehind(c))
 		}
@@ -305,5 +306,5 @@ func TestEphemeralConsumerReadsWhileTheDiskIsFull(t *testing.T) {
 	w.publishRange("us-east", "orders.1", 1, 2)
 	w.setFree("us-east", 0)
 	w.awaitRejected(js)
-	fetchN(t, need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{FilterSubject: "orders.1"}))(t), 2)
+	fetchN(t, must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{FilterSubject: "orders.1"}))(t), 2)
 }

@@ -13,6 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
 )
 
@@ -33,7 +34,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := need(admin.NewClient(w.nodes["eu-west-1"].Admin()))(t)
+	other := must.Get(admin.NewClient(w.nodes["eu-west-1"].Admin()))(t)
 	defer other.Close()
 	awaitProblems := func(want int) (tasks []admin.Problem) {
 		testkit.Await(t, sys.ReportAfter+startTimeout, func(ctx context.Context) error {

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -33,21 +34,21 @@ func startNewcomers(t *testing.T, w *deployment, prefix string) newcomers {
 		return all[way]
 	}
 	consume := func(way string, c jetstream.Consumer) {
-		t.Cleanup(need(c.Consume(add(way).ack, jetstream.PullExpiry(2*time.Second)))(t).Stop)
+		t.Cleanup(must.Get(c.Consume(add(way).ack, jetstream.PullExpiry(2*time.Second)))(t).Stop)
 	}
 	create := func(cfg jetstream.ConsumerConfig) jetstream.Consumer {
-		return need(js.CreateConsumer(ctx, "ORDERS", cfg))(t)
+		return must.Get(js.CreateConsumer(ctx, "ORDERS", cfg))(t)
 	}
-	bind := func(way string) { consume(way, need(js.Consumer(ctx, "ORDERS", prefix+way))(t)) }
+	bind := func(way string) { consume(way, must.Get(js.Consumer(ctx, "ORDERS", prefix+way))(t)) }
 
 	consume("durable", create(jetstream.ConsumerConfig{Durable: prefix + "durable", DeliverPolicy: jetstream.DeliverNewPolicy}))
 	consume("time", create(jetstream.ConsumerConfig{Durable: prefix + "time", DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: new(time.Now())}))
 	consume("ephemeral", create(jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy, InactiveThreshold: startTimeout}))
-	consume("ordered", need(js.OrderedConsumer(ctx, "ORDERS", jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy}))(t))
+	consume("ordered", must.Get(js.OrderedConsumer(ctx, "ORDERS", jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy}))(t))
 	pushed := add("push")
-	need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { pushed.add(m.Data) }, nats.DeliverNew()))(t)
+	must.Get(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { pushed.add(m.Data) }, nats.DeliverNew()))(t)
 
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: prefix + "create", Topic: "orders.>", Scope: group.Everywhere, New: true}))(t)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: prefix + "create", Topic: "orders.>", Scope: group.Everywhere, New: true}))(t)
 	bind("create")
 	create(jetstream.ConsumerConfig{Durable: prefix + "reset"})
 	w.mustExecute("eu-west", admin.ResetGroupRequest{Name: prefix + "reset", Now: true})
@@ -66,7 +67,7 @@ func startNewcomers(t *testing.T, w *deployment, prefix string) newcomers {
 	})
 	bind("reset")
 	if w.nodes["us-east"] != nil { // adoption needs all regions
-		need(js.CreateConsumer(ctx, "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: prefix + "adopt"}))(t)
+		must.Get(js.CreateConsumer(ctx, "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: prefix + "adopt"}))(t)
 		w.mustExecute("eu-west", admin.AdoptGroupRequest{Name: prefix + "adopt", New: true})
 		bind("adopt")
 	}
@@ -125,7 +126,7 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 	pause(3600)
 	w.publishRange("us-east", "orders.1", 2, 3)
 	time.Sleep(geo.ClockTolerance) // timestamps decide for tokyo, and for us-east if the machine is too busy for it to answer
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "probe", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "probe", Topic: "orders.>", Scope: group.Once}))(t)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		plan, err := w.nodes["eu-west"].Backend().ResetGroup(ctx, admin.ResetGroupRequest{Name: "probe", Now: true, DryRun: true}, ignoreSteps)
 		if !strings.Contains(plan.Text+";", "ORDERS@us-east moves from offset 1 to 4;") {

@@ -12,6 +12,7 @@ import (
 
 	"geomq/admin"
 	"geomq/internal/feature/rocketmq/remoting"
+	"geomq/internal/testkit/must"
 )
 
 // awaitMembers waits until a user sees exactly these members of a group, as "protocol name team".
@@ -39,12 +40,12 @@ func TestGroupListsItsNATSAndRocketMQMembers(t *testing.T) {
 	const group = "billing--orders"
 	w := newTeamDeployment(t)
 	w.awaitMembers("ann", group)
-	need(w.login("ann", "observer").Conn().Subscribe("_INBOX.>", func(*nats.Msg) {}))(t)
+	must.Get(w.login("ann", "observer").Conn().Subscribe("_INBOX.>", func(*nats.Msg) {}))(t)
 
 	// The first member is busy with its message, and has neither a request nor an inbox. The second is waiting.
 	busy := w.login("ann", "busy")
 	w.nextMessage(busy, "ORDERS", group)
-	waiting := need(w.durable(w.login("ann", "waiting"), "ORDERS", group).Consume(func(m jetstream.Msg) { _ = m.Ack() }))(t)
+	waiting := must.Get(w.durable(w.login("ann", "waiting"), "ORDERS", group).Consume(func(m jetstream.Msg) { _ = m.Ack() }))(t)
 	defer waiting.Stop()
 	rocket := w.rocketMQ("ann")
 	rocket.request(remoting.Heartbeat, nil, pushHeartbeat("billing"))
@@ -67,8 +68,8 @@ func TestGroupListsItsPushSubscribers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"one", "two"} {
-		js := need(w.login("ann", name).Conn().JetStream())(t)
-		need(js.QueueSubscribe("orders.>", "confidential", func(*nats.Msg) {}, nats.BindStream("ORDERS")))(t)
+		js := must.Get(w.login("ann", name).Conn().JetStream())(t)
+		must.Get(js.QueueSubscribe("orders.>", "confidential", func(*nats.Msg) {}, nats.BindStream("ORDERS")))(t)
 	}
 	w.awaitMembers("ann", "confidential", "NATS one shop", "NATS two shop")
 }

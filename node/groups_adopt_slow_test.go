@@ -22,6 +22,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/feature/groups"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // replaced is a consumer that cannot be converted in place.
@@ -141,11 +142,11 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 			}
 			w.durable(region, "ORDERS@"+string(region), cfg)
 			if name == "push" {
-				defer need(need(js.PushConsumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t).Stop()
+				defer must.Get(must.Get(js.PushConsumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t).Stop()
 				continue
 			}
 			start := func() jetstream.ConsumeContext {
-				return need(need(js.Consumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t)
+				return must.Get(must.Get(js.Consumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t)
 			}
 			defer start().Stop()
 			if name == "pull-no-ack" {

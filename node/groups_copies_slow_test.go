@@ -20,6 +20,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func TestSlowCopyRuleInEveryKindOfRegion(t *testing.T) {
@@ -56,17 +57,17 @@ func checkBacklogOfCopies(t *testing.T, w *deployment, at, remote geo.Region) {
 	const messages = 60
 	c := newCopyTest(w, at, remote, "backlog")
 	c.create()
-	member := need(c.east.Consumer(t.Context(), "ORDERS", "backlog"))(t)
+	member := must.Get(c.east.Consumer(t.Context(), "ORDERS", "backlog"))(t)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		_, _ = member.Next(jetstream.FetchMaxWait(time.Second)) // it attracts the parts of all origins
-		for _, p := range need(w.nodes[at].Backend().Groups(ctx))(t)[0].Parts {
+		for _, p := range must.Get(w.nodes[at].Backend().Groups(ctx))(t)[0].Parts {
 			if p.Region != "us-east" {
 				return fmt.Errorf("%s is assigned to %s", p.Log, p.Region)
 			}
 		}
 		return nil
 	})
-	need(c.east.PauseConsumer(t.Context(), "ORDERS", "backlog", time.Now().Add(time.Hour)))(t)
+	must.Get(c.east.PauseConsumer(t.Context(), "ORDERS", "backlog", time.Now().Add(time.Hour)))(t)
 	c.put(c.west, numbers(1, messages)...)
 	c.put(c.east, numbers(1, messages)...)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -76,11 +77,11 @@ func checkBacklogOfCopies(t *testing.T, w *deployment, at, remote geo.Region) {
 		}
 		return err
 	})
-	need(c.east.ResumeConsumer(t.Context(), "ORDERS", "backlog"))(t)
+	must.Get(c.east.ResumeConsumer(t.Context(), "ORDERS", "backlog"))(t)
 	seen := map[string]bool{}
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		var skipped uint64
-		for _, p := range need(w.nodes[at].Backend().Groups(ctx))(t)[0].Parts {
+		for _, p := range must.Get(w.nodes[at].Backend().Groups(ctx))(t)[0].Parts {
 			skipped += p.Repeats
 		}
 		for skipped < messages {
@@ -92,7 +93,7 @@ func checkBacklogOfCopies(t *testing.T, w *deployment, at, remote geo.Region) {
 				t.Fatalf("message %s is delivered after its copy was acknowledged", m.Data())
 			}
 			seen[string(m.Data())] = true
-			need(0, m.DoubleAck(t.Context()))(t)
+			must.Get(0, m.DoubleAck(t.Context()))(t)
 		}
 		if len(seen) != messages || skipped != messages {
 			return fmt.Errorf("%d messages are processed, and %d skipped", len(seen), skipped)
@@ -134,7 +135,7 @@ func backlogRate(b *testing.B, origins []geo.Region, header string, events []tes
 		js := w.client(origin)
 		for batch := range slices.Chunk(events, 2000) {
 			for _, e := range batch {
-				need(js.PublishMsgAsync(&nats.Msg{Subject: "orders.created", Header: nats.Header{header: {rand.Text()}}, Data: e.Body}))(b)
+				must.Get(js.PublishMsgAsync(&nats.Msg{Subject: "orders.created", Header: nats.Header{header: {rand.Text()}}, Data: e.Body}))(b)
 			}
 			<-js.PublishAsyncComplete()
 		}
@@ -142,13 +143,13 @@ func backlogRate(b *testing.B, origins []geo.Region, header string, events []tes
 			w.holds(region, "ORDERS@"+string(origin), uint64(len(events)))
 		}
 	}
-	c := need(w.client("us-east").CreateConsumer(b.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing"}))(b)
+	c := must.Get(w.client("us-east").CreateConsumer(b.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing"}))(b)
 	runtime.GC()
 	began := time.Now()
-	messages := need(c.Messages())(b)
+	messages := must.Get(c.Messages())(b)
 	defer messages.Stop()
 	for range events {
-		need(0, need(messages.Next(jetstream.NextMaxWait(time.Minute)))(b).Ack())(b)
+		must.Get(0, must.Get(messages.Next(jetstream.NextMaxWait(time.Minute)))(b).Ack())(b)
 	}
 	return float64(len(events)) / time.Since(began).Seconds()
 }
@@ -161,7 +162,7 @@ func BenchmarkGroupOnConfirmedLog(b *testing.B) {
 		for name, w := range sides {
 			js := w.client("us-east")
 			cfg := jetstream.ConsumerConfig{Durable: fmt.Sprint("latency", round), DeliverPolicy: jetstream.DeliverNewPolicy}
-			latencies[name] = append(latencies[name], medianLatency(b, js, need(js.CreateConsumer(b.Context(), "ORDERS", cfg))(b), 500))
+			latencies[name] = append(latencies[name], medianLatency(b, js, must.Get(js.CreateConsumer(b.Context(), "ORDERS", cfg))(b), 500))
 		}
 	}
 	for name, all := range latencies {

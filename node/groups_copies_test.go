@@ -16,6 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -32,7 +33,7 @@ func newCopyTest(w *deployment, at, remote geo.Region, name string) *copyTest {
 	return &copyTest{deployment: w, request: request, at: at, remote: remote, east: w.client(at), west: w.client(remote)}
 }
 
-func (c *copyTest) create() { need(0, c.createGroup(c.at, c.request))(c.t) }
+func (c *copyTest) create() { must.Get(0, c.createGroup(c.at, c.request))(c.t) }
 
 func (c *copyTest) message(key string) *nats.Msg {
 	header := nats.Header{"Nats-Msg-Id": {c.request.Name + "-" + key}, "Key": {key}}
@@ -67,7 +68,7 @@ func (c *copyTest) expect(js jetstream.JetStream, key string) jetstream.Msg {
 
 func (c *copyTest) process(js jetstream.JetStream, key string) {
 	c.t.Helper()
-	need(0, c.expect(js, key).DoubleAck(c.t.Context()))(c.t)
+	must.Get(0, c.expect(js, key).DoubleAck(c.t.Context()))(c.t)
 }
 
 // awaitDone waits until the remote region has an offset of us-east, and knows that at most open messages through it are unfinished.
@@ -90,7 +91,7 @@ var copyCases = map[string]struct {
 	"dead-letter": {skipped: true, finish: func(c *copyTest, _ geo.Offset) {
 		c.request.MaxDeliver = 1
 		c.create()
-		need(0, c.expect(c.east, "first").Nak())(c.t)
+		must.Get(0, c.expect(c.east, "first").Nak())(c.t)
 	}},
 	"in-flight": {open: 1, finish: func(c *copyTest, _ geo.Offset) {
 		c.create()
@@ -98,7 +99,7 @@ var copyCases = map[string]struct {
 	}},
 	"terminated": {finish: func(c *copyTest, _ geo.Offset) {
 		c.create()
-		need(0, c.expect(c.east, "first").Term())(c.t)
+		must.Get(0, c.expect(c.east, "first").Term())(c.t)
 	}},
 	"reset": {finish: func(c *copyTest, offset geo.Offset) {
 		c.create()
@@ -108,11 +109,11 @@ var copyCases = map[string]struct {
 	}},
 	"earlier-topic": {finish: func(c *copyTest, _ geo.Offset) {
 		cfg := jetstream.ConsumerConfig{Durable: c.request.Name, FilterSubject: c.message("other").Subject}
-		need(c.east.CreateConsumer(c.t.Context(), "ORDERS", cfg))(c.t)
+		must.Get(c.east.CreateConsumer(c.t.Context(), "ORDERS", cfg))(c.t)
 		c.put(c.east, "other")
 		c.process(c.east, "other")
 		cfg.FilterSubject = string(c.request.Topic)
-		need(c.east.UpdateConsumer(c.t.Context(), "ORDERS", cfg))(c.t)
+		must.Get(c.east.UpdateConsumer(c.t.Context(), "ORDERS", cfg))(c.t)
 		testkit.Await(c.t, startTimeout, func(ctx context.Context) error {
 			remote, err := c.west.Consumer(ctx, "ORDERS@eu-west", cfg.Durable)
 			if err == nil && remote.CachedInfo().Config.FilterSubject != cfg.FilterSubject {
@@ -175,12 +176,12 @@ func TestGroupSkipsOnlyCopiesOfProcessedMessages(t *testing.T) {
 	c.process(c.east, "a")
 	c.process(c.east, "b")
 	c.awaitDone(2, 0)
-	need(0, inFlight.Nak())(t)
+	must.Get(0, inFlight.Nak())(t)
 	c.process(c.west, "last")
 
 	other := c.message("b")
 	other.Data = []byte("another body")
-	need(c.west.PublishMsg(t.Context(), other))(t)
+	must.Get(c.west.PublishMsg(t.Context(), other))(t)
 	c.process(c.west, "another body")
 	w.awaitPart("us-east", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.Floor == 3 && p.Repeats == 1 })
 
@@ -201,8 +202,8 @@ func TestUnconfirmedMessageWaitsAndIsSkippedAfterItsRetry(t *testing.T) {
 	c.create()
 	c.put(c.east, "confirmed")
 	w.pause("eu-west")
-	need(0, c.east.Conn().PublishMsg(c.message("retried")))(t)
-	need(0, c.east.Conn().PublishMsg(c.message("not-retried")))(t)
+	must.Get(0, c.east.Conn().PublishMsg(c.message("retried")))(t)
+	must.Get(0, c.east.Conn().PublishMsg(c.message("not-retried")))(t)
 	w.holds("us-east", "ORDERS@us-east", 3)
 	w.awaitEvent("us-east", "us-east", "ORDERS@us-east refuses publishes")
 
@@ -213,8 +214,8 @@ func TestUnconfirmedMessageWaitsAndIsSkippedAfterItsRetry(t *testing.T) {
 	c.east = w.client("us-east")
 	c.process(c.east, "confirmed")
 	w.awaitConfirmState("us-east", admin.ConfirmRefusing, false)
-	member := need(c.east.Consumer(t.Context(), "ORDERS@us-east", "billing"))(t)
-	for m := range need(member.FetchNoWait(1))(t).Messages() {
+	member := must.Get(c.east.Consumer(t.Context(), "ORDERS@us-east", "billing"))(t)
+	for m := range must.Get(member.FetchNoWait(1))(t).Messages() {
 		t.Fatalf("%q is delivered without a confirmation", m.Data())
 	}
 
@@ -226,7 +227,7 @@ func TestUnconfirmedMessageWaitsAndIsSkippedAfterItsRetry(t *testing.T) {
 	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.Floor == 1 })
 	w.resume("eu-west")
 	w.awaitConfirmState("us-east", admin.ConfirmSynchronous, true)
-	for m := range need(member.Fetch(1, jetstream.FetchMaxWait(time.Second)))(t).Messages() {
+	for m := range must.Get(member.Fetch(1, jetstream.FetchMaxWait(time.Second)))(t).Messages() {
 		t.Fatalf("%q is delivered before us-east has caught up", m.Data())
 	}
 	w.mustExecute("us-east", admin.PauseLinksRequest{From: "eu-west", To: "us-east", Log: "ORDERS"})

@@ -19,6 +19,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // orderRecorder processes numbered messages and records their order.
@@ -126,7 +127,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	need(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}))(t)
+	must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}))(t)
 	w.send("us-east", numbers(1, 9))
 	w.holds("eu-west", "ORDERS@us-east", 9)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
@@ -143,7 +144,7 @@ func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 
 	// While the group is paused, it skips no duplicates.
 	west := w.client("eu-west")
-	need(west.PauseConsumer(t.Context(), "ORDERS", "LEDGER", time.Now().Add(time.Hour)))(t)
+	must.Get(west.PauseConsumer(t.Context(), "ORDERS", "LEDGER", time.Now().Add(time.Hour)))(t)
 	w.send("eu-west", numbers(11, 20))
 	w.start("us-east")
 	w.await("us-east")
@@ -155,7 +156,7 @@ func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 	}
 	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Region == "us-east" })
 	w.send("us-east", numbers(21, 30))
-	need(west.ResumeConsumer(t.Context(), "ORDERS", "LEDGER"))(t)
+	must.Get(west.ResumeConsumer(t.Context(), "ORDERS", "LEDGER"))(t)
 	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	close(c.resume)
 	c.awaitInOrder(t, 30)

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -437,7 +438,7 @@ func TestSlaveListsTheMembersOfAllRegions(t *testing.T) {
 	defer w.join(master, "BILLING", did)()
 	defer w.join("eu-west-1", "BILLING", did)()
 	for _, asked := range []geo.Region{master, slave} {
-		client := need(admin.NewClient(w.nodes[asked].Admin()))(t)
+		client := must.Get(admin.NewClient(w.nodes[asked].Admin()))(t)
 		defer client.Close()
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			groups, err := client.Groups(ctx)

@@ -17,25 +17,17 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/natstest"
 )
 
 // oldServer starts a plain NATS server.
 func oldServer(t testing.TB, change ...func(*server.Options)) *server.Server {
 	t.Helper()
-	opts := &server.Options{ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
+	opts := &server.Options{ServerName: "old", JetStream: true}
 	for _, c := range change {
 		c(opts)
 	}
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(startTimeout) {
-		t.Fatal("the old server does not start")
-	}
-	return s
+	return natstest.Start(t, opts)
 }
 
 // sales publishes n numbered messages, and deletes some.

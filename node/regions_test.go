@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // awaitState waits until all running nodes report the given state of a region. It requires an explicit entry, because a
@@ -59,7 +60,7 @@ func TestWitnessEnablesFailover(t *testing.T) {
 	}
 
 	// It does not know a group's members, so it must not delete the group as inactive.
-	c := need(w.client("shanghai").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{InactiveThreshold: time.Hour}))(t)
+	c := must.Get(w.client("shanghai").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{InactiveThreshold: time.Hour}))(t)
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.nodes["office"].Definition(groupBehind(c)) == nil || !w.nodes["shanghai"].GroupIdle(groupBehind(c)) {
 			return errors.New("the witness does not know the group, or it is not idle in its region")

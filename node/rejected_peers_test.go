@@ -20,6 +20,7 @@ import (
 	"geomq/geo/gossip"
 	"geomq/internal/feature/natslink"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/mirror"
 )
 
@@ -171,10 +172,10 @@ func TestSlaveCertificateIsCheckedAgainstItsRegion(t *testing.T) {
 			Addresses: func(geo.Region) []string { return []string{west.NATS()} },
 		}
 		hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.MinVersion, MaxVersion: mirror.MaxVersion, Log: c.log, To: c.to, Credit: 1 << 20, Heartbeat: time.Second})
-		conn := need(dialer.Dial(t.Context(), "eu-west", hello))(t)
-		answer := need(conn.Receive(t.Context()))(t)
+		conn := must.Get(dialer.Dial(t.Context(), "eu-west", hello))(t)
+		answer := must.Get(conn.Receive(t.Context()))(t)
 		conn.Close()
-		reply := need(mirror.Decode(answer))(t)
+		reply := must.Get(mirror.Decode(answer))(t)
 		refusal, refused := reply.(*mirror.Refusal)
 		if denied := refused && refusal.Denied; denied != c.denied {
 			t.Errorf("%+v: got %+v", c, reply)

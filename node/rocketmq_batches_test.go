@@ -15,6 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // packedDeliveries are the reply subjects of a group's deliveries from ORDERS@us-east.
@@ -32,12 +33,12 @@ func pullPacked(t *testing.T, js jetstream.JetStream, consumer string, n int) pa
 			return err
 		})
 	})
-	inbox := need(js.Conn().SubscribeSync(nats.NewInbox()))(t)
+	inbox := must.Get(js.Conn().SubscribeSync(nats.NewInbox()))(t)
 	request := fmt.Appendf(nil, `{"batch":%d,"geomq_packed":true}`, n)
-	need(0, js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+consumer, inbox.Subject, request))(t)
+	must.Get(0, js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+consumer, inbox.Subject, request))(t)
 	got := packedDeliveries{consumer: consumer}
 	for len(got.replies) < n {
-		m := need(inbox.NextMsg(startTimeout))(t)
+		m := must.Get(inbox.NextMsg(startTimeout))(t)
 		var isPack bool
 		got.broker, isPack = group.ParsePackReply(m.Reply)
 		if !isPack {
@@ -45,7 +46,7 @@ func pullPacked(t *testing.T, js jetstream.JetStream, consumer string, n int) pa
 		}
 		for rest := m.Data; len(rest) > 0; {
 			packed, next, err := group.CutPacked(rest)
-			need(0, err)(t)
+			must.Get(0, err)(t)
 			got.replies = append(got.replies, string(packed.Reply))
 			rest = next
 		}
@@ -60,8 +61,8 @@ func (d packedDeliveries) acknowledge(t *testing.T, js jetstream.JetStream, cons
 	for _, i := range indexes {
 		lines = append(lines, d.replies[i])
 	}
-	need(0, js.Conn().Publish(group.AckBatchSubject("ORDERS@us-east", consumer, d.broker), []byte(strings.Join(lines, "\n"))))(t)
-	need(0, js.Conn().Flush())(t)
+	must.Get(0, js.Conn().Publish(group.AckBatchSubject("ORDERS@us-east", consumer, d.broker), []byte(strings.Join(lines, "\n"))))(t)
+	must.Get(0, js.Conn().Flush())(t)
 }
 
 // awaitAcknowledged waits for the ack floor and the number of pending messages of a consumer on ORDERS@us-east.
@@ -83,7 +84,7 @@ func TestBatchAcknowledgesExactlyItsMessagesWithinTheTeam(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, withTeams(t), "us-east")
 	w.send("us-east", numbers(1, 6))
-	need(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
 	all, shop := w.client("us-east"), w.login("us-east", "shop")
 	got := pullPacked(t, shop, "consume", 6)
 	for _, team := range []string{"audit", "hr"} {
@@ -156,7 +157,7 @@ func TestRocketMQReaderSkipsMessageDeletedSinceItsLastPull(t *testing.T) {
 	q.next -= 5 // the last response was lost
 	read(want[95:200])
 
-	log := need(w.nodes["us-east"].Broker().Lookup(t.Context(), orders))(t)
-	need(0, log.DeleteEntries(t.Context(), []geo.Offset{201}))(t)
+	log := must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), orders))(t)
+	must.Get(0, log.DeleteEntries(t.Context(), []geo.Offset{201}))(t)
 	read(want[201:])
 }

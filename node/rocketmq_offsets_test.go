@@ -14,6 +14,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -40,7 +41,7 @@ func (c *remotingClient) readableQueues() (brokers []string) {
 			Perm, ReadQueueNums int
 		}
 	}
-	need(0, json.Unmarshal(c.call(remoting.Route, remoting.Fields{"topic": "orders"}, "", remoting.Success).Body, &route))(c.t)
+	must.Get(0, json.Unmarshal(c.call(remoting.Route, remoting.Fields{"topic": "orders"}, "", remoting.Success).Body, &route))(c.t)
 	const readable = 4
 	for i, q := range route.QueueDatas {
 		if q.Perm&readable != 0 {

@@ -13,6 +13,7 @@ import (
 
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // beginTransaction sends a transactional message, as the Java client does.
@@ -64,7 +65,7 @@ func TestRocketMQDoesNotCheckATransactionDuringItsImmunityTime(t *testing.T) {
 	w := newDeployment(t, withRocketMQ, "us-east")
 	checks := make(chan *nats.Msg, 100)
 	conn := w.client("us-east").Conn()
-	need(conn.ChanSubscribe("later-ask.shop", checks))(t)
+	must.Get(conn.ChanSubscribe("later-ask.shop", checks))(t)
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/broker/sequence"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // BenchmarkOrderedLatency measures what recording the order adds to the time from a publish until an ordered consumer
@@ -45,8 +46,8 @@ func compareOrderedLatency(b *testing.B, w *deployment, node geo.Region) {
 		took          []time.Duration
 	}{{name: "LOCAL", subject: "local.a"}, {name: "ORDERS", subject: "orders.a"}}
 	for i := range logs {
-		c := need(js.OrderedConsumer(b.Context(), logs[i].name, jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy}))(b)
-		logs[i].messages = need(c.Messages())(b)
+		c := must.Get(js.OrderedConsumer(b.Context(), logs[i].name, jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy}))(b)
+		logs[i].messages = must.Get(c.Messages())(b)
 		defer logs[i].messages.Stop()
 	}
 	for _, e := range testkit.Events(b, 1000) {
@@ -54,10 +55,10 @@ func compareOrderedLatency(b *testing.B, w *deployment, node geo.Region) {
 			log := &logs[i]
 			time.Sleep(2 * time.Millisecond)
 			sent := time.Now()
-			need(js.PublishAsync(log.subject, e.Body))(b)
-			m := need(log.messages.Next())(b)
+			must.Get(js.PublishAsync(log.subject, e.Body))(b)
+			m := must.Get(log.messages.Next())(b)
 			log.took = append(log.took, time.Since(sent))
-			if numbered := need(m.Metadata())(b).Sequence.Stream >= sequence.Base; numbered != (log.name == "ORDERS") {
+			if numbered := must.Get(m.Metadata())(b).Sequence.Stream >= sequence.Base; numbered != (log.name == "ORDERS") {
 				b.Fatalf("a message of %s has the reply subject %s", log.name, m.Reply())
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/broker/sequence"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -89,13 +90,13 @@ func (j *job) expect(js jetstream.JetStream, want ...string) {
 		j.t.Fatalf("received %q after the sequence %d, want %q", got, j.saved, want)
 	}
 	for _, m := range msgs {
-		next := need(m.Metadata())(j.t).Sequence.Stream
+		next := must.Get(m.Metadata())(j.t).Sequence.Stream
 		if next <= j.saved || next < sequence.Base {
 			j.t.Fatalf("%s has the sequence %d, after %d", m.Data(), next, j.saved)
 		}
 		j.saved = next
 	}
-	need(0, js.DeleteConsumer(j.t.Context(), "ORDERS", c.CachedInfo().Name))(j.t)
+	must.Get(0, js.DeleteConsumer(j.t.Context(), "ORDERS", c.CachedInfo().Name))(j.t)
 }
 
 func TestSavedSequenceResumesInAnyRegion(t *testing.T) {
@@ -209,7 +210,7 @@ func TestLostOrderRepeatsButDoesNotSkip(t *testing.T) {
 
 	// With the older disk, the same rank goes to eu-west's message.
 	w.wipe("us-east")
-	need(0, os.Rename(image, w.cfgs["us-east"].Data))(t)
+	must.Get(0, os.Rename(image, w.cfgs["us-east"].Data))(t)
 	w.start("us-east")
 	w.await("us-east")
 	w.mustExecute("us-east", admin.PauseLinksRequest{From: "eu-west", To: "us-east"})
@@ -239,14 +240,14 @@ func TestSavedSequenceResumesAtAnyBroker(t *testing.T) {
 	// The brokers extend the order concurrently, and agree on it.
 	var readers []jetstream.MessageBatch
 	for _, broker := range brokers {
-		readers = append(readers, need(readerAfter(t, w.client(broker), j.saved).Fetch(60, jetstream.FetchMaxWait(startTimeout)))(t))
+		readers = append(readers, must.Get(readerAfter(t, w.client(broker), j.saved).Fetch(60, jetstream.FetchMaxWait(startTimeout)))(t))
 	}
 	w.publishRange(brokers[0], "orders.a", 4, 33)
 	w.publishRange("eu-west", "orders.a", 4, 33)
 	var received [3][]string
 	for i, batch := range readers {
 		for m := range batch.Messages() {
-			received[i] = append(received[i], fmt.Sprint(need(m.Metadata())(t).Sequence.Stream, " ", string(m.Data())))
+			received[i] = append(received[i], fmt.Sprint(must.Get(m.Metadata())(t).Sequence.Stream, " ", string(m.Data())))
 		}
 		if len(received[i]) != 60 || !slices.Equal(received[i], received[0]) {
 			t.Errorf("%s delivered %q, and %s %q", brokers[i], received[i], brokers[0], received[0])
@@ -307,7 +308,7 @@ func TestSequencesContinueWhenALogGetsASecondPart(t *testing.T) {
 	js := w.client("us-east")
 	w.publishRange("us-east", "orders.a", 1, 2)
 	c := readerAfter(t, js, 0)
-	if got := need(fetchN(t, c, 2)[1].Metadata())(t).Sequence.Stream; got != 2 {
+	if got := must.Get(fetchN(t, c, 2)[1].Metadata())(t).Sequence.Stream; got != 2 {
 		t.Errorf("the second message of the only part has the sequence %d", got)
 	}
 	w.mustExecute("us-east", admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2})
@@ -316,7 +317,7 @@ func TestSequencesContinueWhenALogGetsASecondPart(t *testing.T) {
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		published++
 		w.publishRange("us-east", "orders.a", published, published)
-		next := need(fetchN(t, c, 1)[0].Metadata())(t).Sequence.Stream
+		next := must.Get(fetchN(t, c, 1)[0].Metadata())(t).Sequence.Stream
 		if next <= j.saved {
 			t.Fatalf("the sequence %d follows %d", next, j.saved)
 		}

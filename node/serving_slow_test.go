@@ -20,6 +20,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // awaitStoredIn publishes until a message is stored in a stream.
@@ -64,17 +65,17 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 	awaitStoredIn(t, both, "orders.x", "ORDERS@us-east")
 	awaitStoredIn(t, both, "local.x", "LOCAL@us-east")
 	// This client cannot be moved, and a reconnect would end in us-east again.
-	verboseConn := need(nats.Connect(address, func(o *nats.Options) error {
+	verboseConn := must.Get(nats.Connect(address, func(o *nats.Options) error {
 		o.Verbose = true
 		return nil
 	}))(t)
 	defer verboseConn.Close()
-	awaitStoredIn(t, need(jetstream.New(verboseConn))(t), "orders.x", "ORDERS@us-east")
+	awaitStoredIn(t, must.Get(jetstream.New(verboseConn))(t), "orders.x", "ORDERS@us-east")
 	// Nor can this one, which the gateway would find out only during the move.
 	partConn, part := dialGateway(t, address)
 	awaitStoredIn(t, part, "orders.x", "ORDERS@us-east")
-	inbox := need(partConn.SubscribeSync(nats.NewInbox()))(t)
-	need(0, partConn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.reader", inbox.Subject, nil))(t)
+	inbox := must.Get(partConn.SubscribeSync(nats.NewInbox()))(t)
+	must.Get(0, partConn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.reader", inbox.Subject, nil))(t)
 	reconnects := func() uint64 {
 		return movedConn.Stats().Reconnects + bothConn.Stats().Reconnects + verboseConn.Stats().Reconnects + partConn.Stats().Reconnects
 	}
@@ -82,7 +83,7 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 
 	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
 	awaitStoredIn(t, moved, "orders.x", "ORDERS@eu-west")
-	api := need(admin.NewClient(w.nodes[west].Admin()))(t)
+	api := must.Get(admin.NewClient(w.nodes[west].Admin()))(t)
 	defer api.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		st, err := api.Status(ctx, admin.ScopeAll)
@@ -94,7 +95,7 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 		}
 		return nil
 	})
-	need(both.Publish(t.Context(), "local.x", nil, jetstream.WithRetryAttempts(0)))(t)
+	must.Get(both.Publish(t.Context(), "local.x", nil, jetstream.WithRetryAttempts(0)))(t)
 
 	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
 	awaitStoredIn(t, moved, "orders.x", "ORDERS@us-east")

@@ -31,6 +31,7 @@ import (
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // These tests send every request that a node serves as bob, of team pay, for the objects of team shop. The requests are
@@ -665,7 +666,7 @@ users: [{name: bob, password: %s, team: pay}]`)
 func awaitInterest(t *testing.T, requester, responder *nats.Conn) {
 	t.Helper()
 	subject := nats.NewInbox()
-	need(responder.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
+	must.Get(responder.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := requester.Request(subject, nil, time.Second)
 		return err

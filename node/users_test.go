@@ -17,6 +17,7 @@ import (
 	"geomq/client"
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // In two regions that refuse unlisted clients, a user publishes through a gateway and with package client, and
@@ -112,5 +113,5 @@ func TestUsersFileReload(t *testing.T) {
 // can take more than 2 s. The broker then sends its first PING before the PONG, and the client fails to connect.
 func quickHash(t *testing.T, password string) string {
 	t.Helper()
-	return string(need(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))(t))
+	return string(must.Get(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))(t))
 }

@@ -21,6 +21,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // These tests cover what the differential test cannot compare: teams, clusters, other regions, restarts and time.
@@ -59,16 +60,16 @@ func TestTeamUsesTheJetStreamAPI(t *testing.T) {
 	if !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a direct get by a team that may not read the log: %v", err)
 	}
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
 	_, err = w.login("eu-west", "audit").PauseConsumer(t.Context(), "ORDERS", "audited", time.Now().Add(time.Hour))
 	wantError(t, err, "create_groups: true")
 	_, err = w.login("eu-west", "audit").ResetConsumer(t.Context(), "ORDERS", "audited")
 	wantError(t, err, "create_groups: true")
 
 	shop := w.login("eu-west", "shop") // a consumer on a team's own stream answers a reset itself
-	own := need(shop.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OWN"}))(t)
-	need(own.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "mine"}))(t)
-	need(own.ResetConsumer(t.Context(), "mine"))(t)
+	own := must.Get(shop.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OWN"}))(t)
+	must.Get(own.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "mine"}))(t)
+	must.Get(own.ResetConsumer(t.Context(), "mine"))(t)
 }
 
 func TestClusterServesTheJetStreamAPI(t *testing.T) {
@@ -80,7 +81,7 @@ func TestClusterServesTheJetStreamAPI(t *testing.T) {
 
 func testExpectedStream(t *testing.T, js jetstream.JetStream, _ string, publish func(string, int)) {
 	publish("orders.expected", 2) // the log is open
-	ack := need(js.Publish(t.Context(), "orders.expected", nil, jetstream.WithExpectStream("ORDERS")))(t)
+	ack := must.Get(js.Publish(t.Context(), "orders.expected", nil, jetstream.WithExpectStream("ORDERS")))(t)
 	if ack.Stream != "ORDERS" || ack.Sequence == 0 {
 		t.Errorf("the acknowledgement is %+v", ack)
 	}
@@ -90,23 +91,23 @@ func testExpectedStream(t *testing.T, js jetstream.JetStream, _ string, publish 
 		_, err := js.Publish(t.Context(), "orders.expected", nil, condition)
 		wantError(t, err, "cannot be checked on ORDERS")
 	}
-	part := need(js.Publish(t.Context(), "orders.expected", nil))(t)
-	need(js.Publish(t.Context(), "orders.expected", nil, jetstream.WithExpectStream(part.Stream), jetstream.WithExpectLastSequencePerSubject(part.Sequence)))(t)
+	part := must.Get(js.Publish(t.Context(), "orders.expected", nil))(t)
+	must.Get(js.Publish(t.Context(), "orders.expected", nil, jetstream.WithExpectStream(part.Stream), jetstream.WithExpectLastSequencePerSubject(part.Sequence)))(t)
 }
 
 func testReset(t *testing.T, js jetstream.JetStream, name string, publish func(string, int)) {
 	publish("orders.reset", 4)
 	for _, durable := range []string{name, ""} {
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.reset", AckWait: time.Hour}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.reset", AckWait: time.Hour}))(t)
 		name := c.CachedInfo().Name
 		msgs := fetchN(t, c, 4)
-		need(0, msgs[0].DoubleAck(t.Context()))(t)
-		need(js.ResetConsumer(t.Context(), "ORDERS", name))(t)
+		must.Get(0, msgs[0].DoubleAck(t.Context()))(t)
+		must.Get(js.ResetConsumer(t.Context(), "ORDERS", name))(t)
 		want := slices.Sorted(slices.Values(bodiesOf(msgs[1:])))
 		if got := slices.Sorted(slices.Values(bodiesOf(fetchN(t, c, 3)))); !slices.Equal(got, want) {
 			t.Errorf("received %v after a reset to the ack floor, want %v", got, want)
 		}
-		need(js.ResetConsumerToSequence(t.Context(), "ORDERS", name, 1))(t)
+		must.Get(js.ResetConsumerToSequence(t.Context(), "ORDERS", name, 1))(t)
 		fetchN(t, c, 4)
 	}
 }
@@ -115,25 +116,25 @@ func testAckAll(t *testing.T, js jetstream.JetStream, name string, publish func(
 	publish("orders.all", 10)
 	for _, durable := range []string{name, ""} {
 		cfg := jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.all", AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour}
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
 		msgs := fetchN(t, c, 10)
-		need(0, msgs[7].Ack())(t)
+		must.Get(0, msgs[7].Ack())(t)
 		awaitCounts(t, c, 0, 2)
-		need(0, msgs[9].Ack())(t)
+		must.Get(0, msgs[9].Ack())(t)
 		awaitCounts(t, c, 0, 0)
 	}
 }
 
 func testAdvisories(t *testing.T, js jetstream.JetStream, name string, publish func(string, int)) {
 	publish("orders.advised", 2)
-	advisories := need(js.Conn().SubscribeSync("$JS.EVENT.ADVISORY.CONSUMER.*.ORDERS." + name))(t)
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: name, FilterSubject: "orders.advised", AckWait: time.Hour}))(t)
+	advisories := must.Get(js.Conn().SubscribeSync("$JS.EVENT.ADVISORY.CONSUMER.*.ORDERS." + name))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: name, FilterSubject: "orders.advised", AckWait: time.Hour}))(t)
 	for _, m := range fetchN(t, c, 2) {
-		need(0, m.Term())(t)
-		advisory := need(advisories.NextMsg(startTimeout))(t)
+		must.Get(0, m.Term())(t)
+		advisory := must.Get(advisories.NextMsg(startTimeout))(t)
 		var got server.JSConsumerDeliveryTerminatedAdvisory
-		need(0, json.Unmarshal(advisory.Data, &got))(t)
-		meta := need(m.Metadata())(t)
+		must.Get(0, json.Unmarshal(advisory.Data, &got))(t)
+		meta := must.Get(m.Metadata())(t)
 		if got.Type != server.JSConsumerDeliveryTerminatedAdvisoryType || got.Stream != meta.Stream || got.StreamSeq != meta.Sequence.Stream {
 			t.Errorf("the advisory for %+v is %s on %s", meta, advisory.Data, advisory.Subject)
 		}
@@ -143,9 +144,9 @@ func testAdvisories(t *testing.T, js jetstream.JetStream, name string, publish f
 func testPause(t *testing.T, js jetstream.JetStream, name string, publish func(string, int)) {
 	publish("orders.paused", 2)
 	for _, durable := range []string{name, ""} {
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.paused", InactiveThreshold: time.Hour}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: durable, FilterSubject: "orders.paused", InactiveThreshold: time.Hour}))(t)
 		until := time.Now().Add(2 * time.Second)
-		need(js.PauseConsumer(t.Context(), "ORDERS", c.CachedInfo().Name, until))(t)
+		must.Get(js.PauseConsumer(t.Context(), "ORDERS", c.CachedInfo().Name, until))(t)
 		fetchN(t, c, 1)
 		if early := time.Until(until); early > 0 {
 			t.Errorf("a message arrived %s before the end of the pause", early)
@@ -157,12 +158,12 @@ func testRateLimit(t *testing.T, js jetstream.JetStream, _ string, publish func(
 	const size, count, bytesPerSecond = 256 << 10, 16, 1 << 20
 	publish("orders.other", 2) // the log is open
 	for range count {
-		need(js.Publish(t.Context(), "orders.limited", make([]byte, size)))(t)
+		must.Get(js.Publish(t.Context(), "orders.limited", make([]byte, size)))(t)
 	}
 	began := time.Now()
-	sub := need(legacy(t, js).SubscribeSync("orders.limited", nats.RateLimit(8*bytesPerSecond)))(t)
+	sub := must.Get(legacy(t, js).SubscribeSync("orders.limited", nats.RateLimit(8*bytesPerSecond)))(t)
 	for range count {
-		need(sub.NextMsg(startTimeout))(t)
+		must.Get(sub.NextMsg(startTimeout))(t)
 	}
 	// Of 4 MiB, the first is the burst, and the last two messages are charged after their delivery.
 	if took := time.Since(began); took < 2*time.Second {
@@ -190,11 +191,11 @@ func TestExpectedSubjectSequenceHoldsAcrossQueues(t *testing.T) {
 		}}}
 	}, "us-east")
 	js := w.client("us-east")
-	first := need(js.Publish(t.Context(), "orders.paid", nil, jetstream.WithExpectStream("paid"), jetstream.WithExpectLastSequencePerSubject(0)))(t)
+	first := must.Get(js.Publish(t.Context(), "orders.paid", nil, jetstream.WithExpectStream("paid"), jetstream.WithExpectLastSequencePerSubject(0)))(t)
 	if first.Stream != "paid" {
 		t.Errorf("the acknowledgement names %s, not the alias", first.Stream)
 	}
-	need(js.Publish(t.Context(), "orders.paid", nil, jetstream.WithExpectLastSequencePerSubject(first.Sequence)))(t)
+	must.Get(js.Publish(t.Context(), "orders.paid", nil, jetstream.WithExpectLastSequencePerSubject(first.Sequence)))(t)
 	for want, option := range map[string]jetstream.PublishOpt{
 		"wrong last sequence":                     jetstream.WithExpectLastSequencePerSubject(first.Sequence),
 		"Nats-Expected-Last-Sequence cannot":      jetstream.WithExpectLastSequence(2),
@@ -212,7 +213,7 @@ func TestPauseAppliesToAllRegions(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
-	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing"}))(t)
+	must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing"}))(t)
 	awaitPartPaused := func(want bool) {
 		remote := w.client("eu-west")
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -225,17 +226,17 @@ func TestPauseAppliesToAllRegions(t *testing.T) {
 	}
 	awaitPartPaused(false)
 	until := time.Now().Add(time.Hour)
-	need(js.PauseConsumer(t.Context(), "ORDERS", "billing", until))(t)
+	must.Get(js.PauseConsumer(t.Context(), "ORDERS", "billing", until))(t)
 	awaitPartPaused(true)
 
 	w.stop("eu-west")
 	w.start("eu-west")
 	w.await("eu-west")
-	groups := need(w.nodes["eu-west"].Backend().Groups(t.Context()))(t)
+	groups := must.Get(w.nodes["eu-west"].Backend().Groups(t.Context()))(t)
 	if !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.PausedUntil.Equal(until) }) {
 		t.Errorf("after a restart, the groups are %+v", groups)
 	}
-	need(w.client("eu-west").ResumeConsumer(t.Context(), "ORDERS", "billing"))(t)
+	must.Get(w.client("eu-west").ResumeConsumer(t.Context(), "ORDERS", "billing"))(t)
 	awaitPartPaused(false)
 }
 
@@ -243,8 +244,8 @@ func TestDeclarationReadsBackInAllRegions(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, withTeams(t), "us-east", "eu-west")
 	declared := jetstream.StreamConfig{Name: "ORDERS", Description: "orders of the shop", AllowDirect: true, Metadata: map[string]string{"owner": "shop"}}
-	need(w.client("us-east").CreateStream(t.Context(), declared))(t)
-	need(w.login("us-east", "audit").CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS"}))(t) // it may only read
+	must.Get(w.client("us-east").CreateStream(t.Context(), declared))(t)
+	must.Get(w.login("us-east", "audit").CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS"}))(t) // it may only read
 	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
@@ -272,14 +273,14 @@ func TestJszListsLogsWithTheirBacklog(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publishRange("us-east", "orders.created", 1, 3)
 	w.publishRange("eu-west", "orders.created", 1, 4)
-	c := need(w.client("us-east").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour}))(t)
+	c := must.Get(w.client("us-east").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour}))(t)
 	fetchN(t, c, 2)
 	for region, n := range w.nodes {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			response := httptest.NewRecorder()
 			n.Broker().Monitoring().ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/jsz?acc=APP&consumers=true&config=true", nil))
 			var page server.JSInfo
-			need(0, json.Unmarshal(response.Body.Bytes(), &page))(t)
+			must.Get(0, json.Unmarshal(response.Body.Bytes(), &page))(t)
 			streams := page.AccountDetails[0].Streams
 			at := slices.IndexFunc(streams, func(s server.StreamDetail) bool { return s.Name == "ORDERS" })
 			if at < 0 || len(streams[at].Consumer) != 1 {

@@ -20,6 +20,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // withTeams returns a change that gives a node a users file. Each team has one user of the same name.
@@ -36,7 +38,7 @@ users:
 		text += fmt.Sprintf("  - {name: %s, password: %s, team: %[1]s}\n", team, hash)
 	}
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	need(0, os.WriteFile(file, []byte(text), 0o600))(t)
+	must.Get(0, os.WriteFile(file, []byte(text), 0o600))(t)
 	return func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }
 }
 
@@ -60,7 +62,7 @@ func TestTeamPublishesToALogWhoseKeyIsAHeader(t *testing.T) {
 		first, err = shop.PublishMsg(ctx, m)
 		return err
 	})
-	again := need(shop.PublishMsg(t.Context(), m))(t)
+	again := must.Get(shop.PublishMsg(t.Context(), m))(t)
 	if !again.Duplicate || again.Stream != first.Stream || again.Sequence != first.Sequence {
 		t.Errorf("the message was stored as %+v, and its retry as %+v", first, again)
 	}
@@ -83,14 +85,14 @@ func TestTeamsConsumeWithinTheirRights(t *testing.T) {
 		t.Errorf("deleting another team's group: %v", err)
 	}
 	cfg := jetstream.ConsumerConfig{Durable: "audited"}
-	need(w.client("eu-west").CreateConsumer(ctx, "ORDERS@eu-west", cfg))(t) // an administrator's, with the name of the team's group
+	must.Get(w.client("eu-west").CreateConsumer(ctx, "ORDERS@eu-west", cfg))(t) // an administrator's, with the name of the team's group
 	wantError(t, audit.DeleteConsumer(ctx, "ORDERS", "audited"), "create_groups: true")
-	need(0, w.client("eu-west").DeleteConsumer(ctx, "ORDERS", "audited"))(t)
-	need(w.client("eu-west").CreateConsumer(ctx, "ORDERS", cfg))(t)
-	fetchN(t, need(audit.CreateOrUpdateConsumer(ctx, "ORDERS", cfg))(t), 1) // binding needs no right
+	must.Get(0, w.client("eu-west").DeleteConsumer(ctx, "ORDERS", "audited"))(t)
+	must.Get(w.client("eu-west").CreateConsumer(ctx, "ORDERS", cfg))(t)
+	fetchN(t, must.Get(audit.CreateOrUpdateConsumer(ctx, "ORDERS", cfg))(t), 1) // binding needs no right
 	wantError(t, audit.DeleteConsumer(ctx, "ORDERS", "audited"), "create_groups: true")
 	var names []string
-	for name := range need(audit.Stream(ctx, "ORDERS"))(t).ConsumerNames(ctx).Name() {
+	for name := range must.Get(audit.Stream(ctx, "ORDERS"))(t).ConsumerNames(ctx).Name() {
 		names = append(names, name)
 	}
 	if !slices.Equal(names, []string{"audited"}) {
@@ -113,23 +115,23 @@ func TestApplicationsConsumeInCluster(t *testing.T) {
 
 	// Any broker serves a group, and forwards the requests for another broker's ephemeral consumer.
 	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "shared"}, {Name: "named", InactiveThreshold: startTimeout}} {
-		name := need(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Name
+		name := must.Get(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Name
 		seen := map[string]bool{}
 		for _, node := range brokers {
-			for _, body := range bodiesOf(fetchN(t, need(w.client(node).Consumer(t.Context(), "ORDERS", name))(t), 10)) {
+			for _, body := range bodiesOf(fetchN(t, must.Get(w.client(node).Consumer(t.Context(), "ORDERS", name))(t), 10)) {
 				seen[body] = true
 			}
 		}
 		if len(seen) != 30 {
 			t.Errorf("%s delivered %d different messages, want 30", name, len(seen))
 		}
-		need(0, w.client(brokers[1]).DeleteConsumer(t.Context(), "ORDERS", name))(t)
+		must.Get(0, w.client(brokers[1]).DeleteConsumer(t.Context(), "ORDERS", name))(t)
 	}
 
 	// An ordered consumer that has received nothing is recreated with its first request, here at another broker.
 	const family = "abcdefghijklmnopqrstuv"
 	cfg := jetstream.ConsumerConfig{Name: family + "_1", DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: startTimeout}
-	need(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t)
+	must.Get(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t)
 	w.publishRange(brokers[0], "orders.late", 100, 100)
 	js := w.client(brokers[1])
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -143,7 +145,7 @@ func TestApplicationsConsumeInCluster(t *testing.T) {
 		return err
 	})
 	cfg.Name = family + "_2"
-	if got := bodiesOf(fetchN(t, need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t), 1)); got[0] != "us-east 100" {
+	if got := bodiesOf(fetchN(t, must.Get(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t), 1)); got[0] != "us-east 100" {
 		t.Errorf("the recreated consumer received %v", got)
 	}
 }
@@ -161,14 +163,11 @@ func TestApplicationsConsumeAtALeafNode(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Listen.Leaf = testkit.FreePort(t) }, "us-east", "eu-west")
 	remote := &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: w.cfgs["eu-west"].Listen.Leaf}}}
-	leaf := need(server.NewServer(&server.Options{
-		DontListen: true, NoSigs: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
-	}))(t)
-	leaf.Start()
-	t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
-	nc := need(nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startTimeout)))(t)
-	t.Cleanup(nc.Close)
-	js := need(jetstream.NewWithDomain(nc, "eu-west", jetstream.WithDefaultTimeout(testkit.RequestTimeout)))(t)
+	leaf := natstest.Start(t, &server.Options{
+		DontListen: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
+	})
+	nc := natstest.Connect(t, leaf)
+	js := must.Get(jetstream.NewWithDomain(nc, "eu-west", jetstream.WithDefaultTimeout(testkit.RequestTimeout)))(t)
 	awaitMessages(t, js, "ORDERS", 0)
 	consumeEverywhere(t, w, js, "us-east", "eu-west")
 }
@@ -185,8 +184,8 @@ func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 		return w.login("us-east", user)
 	}
 	for user, name := range users {
-		need(connect(user).CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{"old.>"}}))(t)
-		need(connect(user).Publish(t.Context(), "old.1", []byte("old")))(t)
+		must.Get(connect(user).CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{"old.>"}}))(t)
+		must.Get(connect(user).Publish(t.Context(), "old.1", []byte("old")))(t)
 	}
 	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].Aliases = []configs.Alias{{Name: "OLD"}, {Name: "KEPT"}}
@@ -194,7 +193,7 @@ func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 	w.await("us-east")
 	w.publishRange("us-east", "orders.1", 1, 1)
 	for user, name := range users {
-		c := need(connect(user).CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{Durable: "consume"}))(t)
+		c := must.Get(connect(user).CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{Durable: "consume"}))(t)
 		if got := bodiesOf(fetchN(t, c, 1)); got[0] != "old" {
 			t.Errorf("%s delivered %v", name, got)
 		}
@@ -207,13 +206,13 @@ func TestIdleConsumerDoesNotPoll(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	js := w.client("us-east")
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "idle"}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "idle"}))(t)
 	in := new(inbox)
-	defer need(c.Consume(in.ack))(t).Stop()
+	defer must.Get(c.Consume(in.ack))(t).Stop()
 	w.publishRange("us-east", "orders.1", 1, 1)
 	in.expect(t, 1)
 	pulls := w.nodes["us-east"].Broker().Conn()
-	sub := need(pulls.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.idle"))(t)
+	sub := must.Get(pulls.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.idle"))(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	probes := 0

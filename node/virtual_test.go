@@ -20,6 +20,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // inbox collects the messages that an application receives. Their bodies are "REGION N".
@@ -94,16 +95,6 @@ func awaitMessages(t *testing.T, js jetstream.JetStream, stream string, n uint64
 	})
 }
 
-func need[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 func wantError(t *testing.T, err error, text string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) {
@@ -114,16 +105,16 @@ func wantError(t *testing.T, err error, text string) {
 // applications consume orders.> in the ways that nats.go offers. Each may use the durable name it is given.
 var applications = map[string]func(t *testing.T, js jetstream.JetStream, name string, in *inbox){
 	"consume": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
-		stream := need(js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(t)
-		c := need(stream.CreateOrUpdateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name}))(t)
-		t.Cleanup(need(c.Consume(in.ack))(t).Stop)
+		stream := must.Get(js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(t)
+		c := must.Get(stream.CreateOrUpdateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name}))(t)
+		t.Cleanup(must.Get(c.Consume(in.ack))(t).Stop)
 	},
 	"bytes": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
-		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: name, FilterSubjects: []string{"*.created.*", "orders.paid"}}))(t)
-		t.Cleanup(need(c.Consume(in.ack, jetstream.PullMaxBytes(1000)))(t).Stop)
+		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: name, FilterSubjects: []string{"*.created.*", "orders.paid"}}))(t)
+		t.Cleanup(must.Get(c.Consume(in.ack, jetstream.PullMaxBytes(1000)))(t).Stop)
 	},
 	"fetch": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
-		sub := need(legacy(t, js).PullSubscribe("orders.>", name))(t)
+		sub := must.Get(legacy(t, js).PullSubscribe("orders.>", name))(t)
 		go func() {
 			for t.Context().Err() == nil {
 				msgs, _ := sub.Fetch(7, nats.MaxWait(2*time.Second))
@@ -135,21 +126,21 @@ var applications = map[string]func(t *testing.T, js jetstream.JetStream, name st
 		}()
 	},
 	"push": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
-		need(legacy(t, js).QueueSubscribe("orders.>", name, func(m *nats.Msg) { in.add(m.Data) }))(t)
+		must.Get(legacy(t, js).QueueSubscribe("orders.>", name, func(m *nats.Msg) { in.add(m.Data) }))(t)
 	},
 	"ephemeral": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
-		need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }))(t)
+		must.Get(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }))(t)
 	},
 	"ordered-push": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
-		need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }, nats.OrderedConsumer()))(t)
+		must.Get(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }, nats.OrderedConsumer()))(t)
 	},
 	"ordered": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
-		c := need(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{}))(t)
-		t.Cleanup(need(c.Consume(func(m jetstream.Msg) { in.add(m.Data()) }))(t).Stop)
+		c := must.Get(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{}))(t)
+		t.Cleanup(must.Get(c.Consume(func(m jetstream.Msg) { in.add(m.Data()) }))(t).Stop)
 	},
 	// Next recreates the consumer for each message, at the sequence after the last one.
 	"ordered-next": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
-		c := need(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{MaxResetAttempts: 1}))(t)
+		c := must.Get(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{MaxResetAttempts: 1}))(t)
 		go func() {
 			for t.Context().Err() == nil {
 				if m, err := c.Next(); err == nil {
@@ -161,7 +152,7 @@ var applications = map[string]func(t *testing.T, js jetstream.JetStream, name st
 }
 
 func legacy(t testing.TB, js jetstream.JetStream) nats.JetStreamContext {
-	return need(js.Conn().JetStream(nats.Domain(js.Options().Domain), nats.MaxWait(testkit.RequestTimeout)))(t)
+	return must.Get(js.Conn().JetStream(nats.Domain(js.Options().Domain), nats.MaxWait(testkit.RequestTimeout)))(t)
 }
 
 // consumeEverywhere runs all applications at a connection, and checks that each receives the old and new messages of all producers.
@@ -229,11 +220,11 @@ func TestVirtualStream(t *testing.T) {
 }
 
 func virtualLookup(t *testing.T, w *deployment, js jetstream.JetStream) {
-	if name := need(js.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS" {
+	if name := must.Get(js.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS" {
 		t.Errorf("the lookup by subject returned %s", name)
 	}
 	importer := dial(t, js.Conn().ConnectedUrl(), nats.Name("geomq import control"))
-	if name := need(importer.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS@eu-west" {
+	if name := must.Get(importer.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS@eu-west" {
 		t.Errorf("the lookup of a released importer returned %s", name)
 	}
 	listed := map[string]uint64{}
@@ -249,20 +240,20 @@ func virtualLookup(t *testing.T, w *deployment, js jetstream.JetStream) {
 			t.Errorf("%s is listed with %d messages, want %d; names: %v", name, listed[name], want, names)
 		}
 	}
-	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
-	state := need(stream.Info(t.Context(), jetstream.WithSubjectFilter(">")))(t).State
+	stream := must.Get(js.Stream(t.Context(), "ORDERS"))(t)
+	state := must.Get(stream.Info(t.Context(), jetstream.WithSubjectFilter(">")))(t).State
 	if state.LastSeq-state.FirstSeq != 7 || !maps.Equal(state.Subjects, map[string]uint64{"orders.created": 5, "orders.paid": 3}) {
 		t.Errorf("state: %+v", state)
 	}
-	last := need(stream.GetLastMsgForSubject(t.Context(), "orders.paid"))(t)
+	last := must.Get(stream.GetLastMsgForSubject(t.Context(), "orders.paid"))(t)
 	if string(last.Data) != "us-east 4" || len(last.Header) != 1 || last.Header.Get(jetstream.MsgIDHeader) == "" {
 		t.Errorf("the last message is %q with %v", last.Data, last.Header)
 	}
 }
 
 func virtualDeclaration(t *testing.T, _ *deployment, js jetstream.JetStream) {
-	need(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, MaxAge: time.Hour, Replicas: 3}))(t)
-	need(js.UpdateStream(t.Context(), need(js.Stream(t.Context(), "ORDERS"))(t).CachedInfo().Config))(t)
+	must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, MaxAge: time.Hour, Replicas: 3}))(t)
+	must.Get(js.UpdateStream(t.Context(), must.Get(js.Stream(t.Context(), "ORDERS"))(t).CachedInfo().Config))(t)
 	for want, cfg := range map[string]jetstream.StreamConfig{
 		"do not include shop.>":           {Name: "ORDERS", Subjects: []string{"shop.>"}},
 		"max_age is 1h0m0s, not 2h0m0s":   {Name: "ORDERS", MaxAge: 2 * time.Hour},
@@ -288,7 +279,7 @@ func virtualRefusals(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	}
 	_, err := legacy(t, js).AddConsumer("ORDERS", &nats.ConsumerConfig{DeliverSubject: "bills.1"})
 	wantError(t, err, "would be stored in BILLS again")
-	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	stream := must.Get(js.Stream(t.Context(), "ORDERS"))(t)
 	_, err = stream.GetMsg(t.Context(), 2)
 	wantError(t, err, "such as ORDERS@eu-west")
 	wantError(t, stream.Purge(t.Context()), "geomq log purge")
@@ -307,7 +298,7 @@ func fetchN(t *testing.T, c jetstream.Consumer, n int) (msgs []jetstream.Msg) {
 	if n == 0 {
 		return nil
 	}
-	batch := need(c.Fetch(n, jetstream.FetchMaxWait(startTimeout)))(t)
+	batch := must.Get(c.Fetch(n, jetstream.FetchMaxWait(startTimeout)))(t)
 	for m := range batch.Messages() {
 		msgs = append(msgs, m)
 	}
@@ -336,7 +327,7 @@ func awaitCounts(t *testing.T, c jetstream.Consumer, pending uint64, ackPending 
 }
 
 func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "counted", AckWait: time.Minute}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "counted", AckWait: time.Minute}))(t)
 	if n := c.CachedInfo().NumPending; n != 8 {
 		t.Errorf("a new consumer has %d pending messages, want 8", n)
 	}
@@ -346,7 +337,7 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 		if h := m.Headers(); len(h) != 1 || h.Get(jetstream.MsgIDHeader) != m.Subject()+string(m.Data()) {
 			t.Errorf("%q has the headers %v", m.Data(), h)
 		}
-		need(0, m.DoubleAck(t.Context()))(t)
+		must.Get(0, m.DoubleAck(t.Context()))(t)
 	}
 	var remote jetstream.Consumer
 	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
@@ -355,7 +346,7 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 	})
 	awaitCounts(t, remote, 2, 0)
 
-	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	stream := must.Get(js.Stream(t.Context(), "ORDERS"))(t)
 	listed := false
 	for info := range stream.ListConsumers(t.Context()).Info() {
 		listed = listed || info.Name == "counted" && info.NumPending == 2
@@ -364,14 +355,14 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 		t.Error("the consumer is not listed with its counts")
 	}
 	fetchN(t, c, 2)
-	waiting := need(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
+	waiting := must.Get(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if info, err := c.Info(ctx); err != nil || info.NumWaiting != 1 {
 			return fmt.Errorf("the request is not waiting: %v", err)
 		}
 		return nil
 	})
-	need(0, stream.DeleteConsumer(t.Context(), "counted"))(t)
+	must.Get(0, stream.DeleteConsumer(t.Context(), "counted"))(t)
 	if <-waiting.Messages(); !errors.Is(waiting.Error(), jetstream.ErrConsumerDeleted) {
 		t.Errorf("a waiting request ended with %v", waiting.Error())
 	}
@@ -394,7 +385,7 @@ func virtualDeliverPolicies(t *testing.T, js jetstream.JetStream, middle time.Ti
 		{jetstream.ConsumerConfig{FilterSubject: "orders.paid", AckPolicy: jetstream.AckNonePolicy}, []string{"eu-west 3", "eu-west 4", "us-east 4"}},
 	} {
 		for _, test.cfg.Durable = range []string{"", fmt.Sprint("policy", i)} {
-			c := need(js.CreateConsumer(t.Context(), "ORDERS", test.cfg))(t)
+			c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", test.cfg))(t)
 			if n := c.CachedInfo().NumPending; n != uint64(len(test.want)) {
 				t.Errorf("%+v has %d pending messages", test.cfg, n)
 			}
@@ -410,17 +401,17 @@ func virtualDeliverPolicies(t *testing.T, js jetstream.JetStream, middle time.Ti
 
 func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream) {
 	cfg := jetstream.ConsumerConfig{Durable: "tuned", FilterSubjects: []string{"orders.created", "orders.paid"}, AckWait: 5 * time.Second}
-	need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+	must.Get(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	cfg.AckWait = 7 * time.Second
 	if _, err := js.CreateConsumer(t.Context(), "ORDERS", cfg); !errors.Is(err, jetstream.ErrConsumerExists) {
 		t.Errorf("creating a consumer with other settings: %v", err)
 	}
-	if got := need(js.UpdateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Config.AckWait; got != cfg.AckWait {
+	if got := must.Get(js.UpdateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Config.AckWait; got != cfg.AckWait {
 		t.Errorf("the ack wait is %s after an update", got)
 	}
-	fetchN(t, need(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
-	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+	fetchN(t, must.Get(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
+	c := must.Get(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if got := c.CachedInfo().Config.AckWait; got != time.Hour {
 		t.Errorf("the application changed the operator's ack wait to %s", got)
 	}
@@ -429,8 +420,8 @@ func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream
 	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
 	wantError(t, err, "an operator has configured")
 
-	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
-	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
+	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
+	must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
 	_, err = js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", HeadersOnly: true})
 	wantError(t, err, "headers_only false")
 }
@@ -439,7 +430,7 @@ func virtualSameNameOnTwoStreams(t *testing.T, w *deployment, js jetstream.JetSt
 	w.publishRange("us-east", "refunds.1", 1, 2)
 	awaitMessages(t, js, "BILLS", 2)
 	for stream, n := range map[string]int{"ORDERS": 8, "BILLS": 2, "orders_paid": 3} {
-		c := need(js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "worker"}))(t)
+		c := must.Get(js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "worker"}))(t)
 		fetchN(t, c, n)
 		awaitCounts(t, c, 0, n)
 	}
@@ -473,18 +464,18 @@ func virtualPushCreatedInTwoRegions(t *testing.T, w *deployment, js jetstream.Je
 
 func virtualResume(t *testing.T, w *deployment, js jetstream.JetStream) {
 	want := []string{"us-east 1", "us-east 2", "us-east 3", "eu-west 1", "eu-west 2", "eu-west 3", "eu-west 4", "us-east 4"}
-	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	stream := must.Get(js.Stream(t.Context(), "ORDERS"))(t)
 	first := stream.CachedInfo().State.FirstSeq
 	msgs := fetchN(t, readerAfter(t, js, 0), 8)
 	if got := bodiesOf(msgs); !slices.Equal(got, want) {
 		t.Fatalf("received %v, want chronological order", got)
 	}
 	for i, m := range msgs {
-		meta, n := need(m.Metadata())(t), uint64(i)
+		meta, n := must.Get(m.Metadata())(t), uint64(i)
 		if meta.Stream != "ORDERS" || meta.Sequence != (jetstream.SequencePair{Consumer: n + 1, Stream: first + n}) || meta.NumPending != 7-n {
 			t.Errorf("message %d has the metadata %+v; the stream starts at %d", n+1, meta, first)
 		}
-		if got := need(stream.GetMsg(t.Context(), first+n))(t); string(got.Data) != want[i] || got.Sequence != first+n {
+		if got := must.Get(stream.GetMsg(t.Context(), first+n))(t); string(got.Data) != want[i] || got.Sequence != first+n {
 			t.Errorf("the sequence %d has %q at %d", first+n, got.Data, got.Sequence)
 		}
 	}
@@ -497,7 +488,7 @@ func virtualResume(t *testing.T, w *deployment, js jetstream.JetStream) {
 		}
 	}
 	cfg := jetstream.ConsumerConfig{Durable: "resumed", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: first + 4}
-	got := bodiesOf(fetchN(t, need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t), 4))
+	got := bodiesOf(fetchN(t, must.Get(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t), 4))
 	if slices.Sort(got); !slices.Equal(got, want[4:]) {
 		t.Errorf("a durable consumer received %v from the fifth message on", got)
 	}
@@ -507,9 +498,9 @@ func virtualResume(t *testing.T, w *deployment, js jetstream.JetStream) {
 }
 
 func virtualRequestLimits(t *testing.T, _ *deployment, js jetstream.JetStream) {
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "limited", MaxWaiting: 1, MaxRequestBatch: 20, HeadersOnly: true}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "limited", MaxWaiting: 1, MaxRequestBatch: 20, HeadersOnly: true}))(t)
 	drain := func(batch jetstream.MessageBatch, err error) (n int, _ error) {
-		for m := range need(batch, err)(t).Messages() {
+		for m := range must.Get(batch, err)(t).Messages() {
 			if n++; len(m.Data()) > 0 || m.Headers().Get(nats.MsgSize) != "9" {
 				t.Errorf("received the body %q and the headers %v", m.Data(), m.Headers())
 			}
@@ -521,55 +512,55 @@ func virtualRequestLimits(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	}
 	_, err := drain(c.Fetch(21))
 	wantError(t, err, "Exceeded MaxRequestBatch")
-	refusal := need(js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.limited", []byte("21"), startTimeout))(t)
+	refusal := must.Get(js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.limited", []byte("21"), startTimeout))(t)
 	if refusal.Header.Get("Nats-Pending-Messages") != "" {
 		t.Errorf("nats.js would take this refusal for a normal end: %v", refusal.Header)
 	}
-	need(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
+	must.Get(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
 	_, err = drain(c.Fetch(1))
 	wantError(t, err, "Exceeded MaxWaiting")
 }
 
 // nats stream view creates this consumer, and takes the first page that is not full for the end of the stream.
 func virtualPager(t *testing.T, _ *deployment, js jetstream.JetStream) {
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
 		Durable: "stream_pager_1", FilterSubject: ">", InactiveThreshold: time.Hour, MemoryStorage: true, Replicas: 1,
 	}))(t)
 	var got []string
 	for range 2 {
-		for m := range need(c.FetchNoWait(5))(t).Messages() {
+		for m := range must.Get(c.FetchNoWait(5))(t).Messages() {
 			got = append(got, string(m.Data()))
-			need(0, m.Ack())(t)
+			must.Get(0, m.Ack())(t)
 		}
 	}
 	if want := "us-east 1, us-east 2, us-east 3, eu-west 1, eu-west 2, eu-west 3, eu-west 4, us-east 4"; strings.Join(got, ", ") != want {
 		t.Errorf("the pages have %q, want %s", got, want)
 	}
-	need(0, js.DeleteConsumer(t.Context(), "ORDERS", "stream_pager_1"))(t)
+	must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "stream_pager_1"))(t)
 }
 
 // An application found ORDERS@eu-west by subject before virtual streams existed, and now finds ORDERS.
 func virtualNativeConsumer(t *testing.T, _ *deployment, js jetstream.JetStream) {
-	old := need(js.CreateConsumer(t.Context(), "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
-	need(0, fetchN(t, old, 1)[0].DoubleAck(t.Context()))(t)
-	msgs := need(need(legacy(t, js).PullSubscribe("orders.>", "native"))(t).Fetch(1, nats.MaxWait(startTimeout)))(t)
+	old := must.Get(js.CreateConsumer(t.Context(), "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
+	must.Get(0, fetchN(t, old, 1)[0].DoubleAck(t.Context()))(t)
+	msgs := must.Get(must.Get(legacy(t, js).PullSubscribe("orders.>", "native"))(t).Fetch(1, nats.MaxWait(startTimeout)))(t)
 	if got := string(msgs[0].Data); got != "eu-west 2" {
 		t.Errorf("continued with %q", got)
 	}
-	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
+	c := must.Get(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
 	awaitCounts(t, c, 2, 1)
 }
 
 func virtualDeadLetters(t *testing.T, w *deployment, js jetstream.JetStream) {
 	cfg := jetstream.ConsumerConfig{Durable: "failing", FilterSubject: "orders.paid", MaxDeliver: 2, AckWait: 200 * time.Millisecond, DeliverPolicy: jetstream.DeliverLastPolicy}
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
-	if n := need(fetchN(t, c, 2)[1].Metadata())(t).NumDelivered; n != 2 {
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
+	if n := must.Get(fetchN(t, c, 2)[1].Metadata())(t).NumDelivered; n != 2 {
 		t.Errorf("the redelivery has the number %d", n)
 	}
 	retried := make(chan jetstream.Msg, 9)
-	defer need(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
+	defer must.Get(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
 	awaitMessages(t, js, "ORDERS-DLQ", 1)
-	need(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadRequest{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
+	must.Get(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadRequest{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
 	select {
 	case m := <-retried:
 		if m.Subject() != "orders.paid" || string(m.Data()) != "us-east 4" {
@@ -584,11 +575,11 @@ func virtualDeadLetters(t *testing.T, w *deployment, js jetstream.JetStream) {
 func virtualLastPerSubject(t *testing.T, w *deployment, js jetstream.JetStream) {
 	const subjects = 30
 	for i := range 2 * subjects {
-		need(js.Publish(t.Context(), fmt.Sprint("prices.", i%subjects), make([]byte, 64<<10)))(t)
+		must.Get(js.Publish(t.Context(), fmt.Sprint("prices.", i%subjects), make([]byte, 64<<10)))(t)
 	}
-	c := need(js.OrderedConsumer(t.Context(), "PRICES", jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy}))(t)
+	c := must.Get(js.OrderedConsumer(t.Context(), "PRICES", jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy}))(t)
 	seen := map[string]bool{}
-	for m := range need(c.FetchNoWait(100))(t).Messages() {
+	for m := range must.Get(c.FetchNoWait(100))(t).Messages() {
 		seen[m.Subject()] = true
 	}
 	if len(seen) != subjects {
@@ -599,11 +590,11 @@ func virtualLastPerSubject(t *testing.T, w *deployment, js jetstream.JetStream) 
 // A subscriber learns from the heartbeat that it has lost messages while it was disconnected.
 func virtualHeartbeatAfterResubscribing(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	cfg := &nats.ConsumerConfig{DeliverSubject: nats.NewInbox(), Heartbeat: 100 * time.Millisecond, AckPolicy: nats.AckNonePolicy, InactiveThreshold: startTimeout}
-	need(legacy(t, js).AddConsumer("ORDERS", cfg))(t)
+	must.Get(legacy(t, js).AddConsumer("ORDERS", cfg))(t)
 	delivered := 0
 	for range 2 {
-		sub := need(js.Conn().SubscribeSync(cfg.DeliverSubject))(t)
-		m := need(sub.NextMsg(startTimeout))(t)
+		sub := must.Get(js.Conn().SubscribeSync(cfg.DeliverSubject))(t)
+		m := must.Get(sub.NextMsg(startTimeout))(t)
 		// On a busy machine, a heartbeat can precede the messages.
 		for began := time.Now(); m.Reply != "" || delivered < 8; {
 			if m.Reply != "" {
@@ -612,22 +603,22 @@ func virtualHeartbeatAfterResubscribing(t *testing.T, _ *deployment, js jetstrea
 			if time.Since(began) > startTimeout {
 				t.Fatalf("%d of 8 messages were delivered", delivered)
 			}
-			m = need(sub.NextMsg(startTimeout))(t)
+			m = must.Get(sub.NextMsg(startTimeout))(t)
 		}
 		if got := m.Header.Get("Nats-Last-Consumer"); got != "8" {
 			t.Errorf("the heartbeat reports the consumer sequence %s, want 8", got)
 		}
-		need(0, sub.Unsubscribe())(t)
+		must.Get(0, sub.Unsubscribe())(t)
 		time.Sleep(time.Second) // the broker drops the subscription in the background, with no visible effect
 	}
 }
 
 // A job that only fetches what is available must still count as a member, and receive the other regions' messages.
 func virtualPeriodicJob(t *testing.T, _ *deployment, js jetstream.JetStream) {
-	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "periodic"}))(t)
+	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "periodic"}))(t)
 	in := new(inbox)
 	run := func() {
-		for m := range need(c.FetchNoWait(100))(t).Messages() {
+		for m := range must.Get(c.FetchNoWait(100))(t).Messages() {
 			in.ack(m)
 		}
 	}
@@ -635,7 +626,7 @@ func virtualPeriodicJob(t *testing.T, _ *deployment, js jetstream.JetStream) {
 		t.Errorf("the first run received %v, want at least this region's messages", in.all())
 	}
 	testkit.Await(t, startTimeout, func(ctx context.Context) error { // no request is waiting meanwhile
-		remote := need(js.Consumer(ctx, "ORDERS@us-east", "periodic"))(t).CachedInfo()
+		remote := must.Get(js.Consumer(ctx, "ORDERS@us-east", "periodic"))(t).CachedInfo()
 		if remote.Paused {
 			return errors.New("the work on the log of us-east has not moved to the job's region")
 		}

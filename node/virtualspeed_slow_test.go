@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // BenchmarkVirtualStreamLatency compares a durable pull consumer on ORDERS in a deployment of three regions with one on a
@@ -20,15 +22,10 @@ import (
 func BenchmarkVirtualStreamLatency(b *testing.B) {
 	const paced, maxAdded = 500, 2 * time.Millisecond
 	w := newDeployment(b, nil, "us-east", "eu-west", "ap-south")
-	plain := need(server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, JetStream: true, StoreDir: b.TempDir()}))(b)
-	plain.Start()
-	defer plain.Shutdown()
-	if !plain.ReadyForConnections(startTimeout) {
-		b.Fatal("the plain server did not start")
-	}
+	plain := natstest.Start(b, &server.Options{JetStream: true})
 	sides := [2]jetstream.JetStream{dial(b, plain.ClientURL()), w.client("us-east")}
 	for _, js := range sides {
-		need(js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(b)
+		must.Get(js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(b)
 	}
 
 	var latencies [2][]time.Duration
@@ -37,10 +34,10 @@ func BenchmarkVirtualStreamLatency(b *testing.B) {
 			side := (i + run) % 2
 			js := sides[side]
 			cfg := jetstream.ConsumerConfig{Durable: fmt.Sprint("latency", run), FilterSubject: "orders.>", DeliverPolicy: jetstream.DeliverNewPolicy}
-			c := need(js.CreateConsumer(b.Context(), "ORDERS", cfg))(b)
+			c := must.Get(js.CreateConsumer(b.Context(), "ORDERS", cfg))(b)
 			runtime.GC()
 			latencies[side] = append(latencies[side], medianLatency(b, js, c, paced))
-			need(0, js.DeleteConsumer(b.Context(), "ORDERS", cfg.Durable))(b)
+			must.Get(0, js.DeleteConsumer(b.Context(), "ORDERS", cfg.Durable))(b)
 		}
 	}
 	onPlain, onVirtual := medianOf(latencies[0]), medianOf(latencies[1])
@@ -54,7 +51,7 @@ func BenchmarkVirtualStreamLatency(b *testing.B) {
 // medianLatency returns the time from the start of a publish until the consumer has the message.
 func medianLatency(b *testing.B, js jetstream.JetStream, c jetstream.Consumer, n int) time.Duration {
 	received := make(chan time.Time, n)
-	defer need(c.Consume(func(m jetstream.Msg) {
+	defer must.Get(c.Consume(func(m jetstream.Msg) {
 		received <- time.Now()
 		_ = m.Ack() // a redelivery would come after the benchmark
 	}))(b).Stop()
@@ -62,7 +59,7 @@ func medianLatency(b *testing.B, js jetstream.JetStream, c jetstream.Consumer, n
 	for _, e := range testkit.Events(b, n) {
 		time.Sleep(time.Millisecond)
 		began := time.Now()
-		need(js.Publish(b.Context(), "orders.paced", e.Body))(b)
+		must.Get(js.Publish(b.Context(), "orders.paced", e.Body))(b)
 		took = append(took, (<-received).Sub(began))
 	}
 	slices.Sort(took)

@@ -3,7 +3,6 @@ package importer
 import (
 	"context"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -15,6 +14,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 const (
@@ -44,36 +45,19 @@ func newBroker(t *testing.T, users ...*server.User) *testBroker {
 		t.Fatal(err)
 	}
 	b.start()
-	t.Cleanup(b.stop)
 	return b
 }
 
 func (b *testBroker) start() {
 	b.t.Helper()
-	s, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: b.port, JetStream: true, StoreDir: b.dir, NoLog: true, NoSigs: true, Users: b.users,
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	s.Start()
-	if !s.ReadyForConnections(deadline) {
-		b.t.Fatal("the broker does not start")
-	}
+	s := natstest.Start(b.t, &server.Options{Port: b.port, JetStream: true, StoreDir: b.dir, Users: b.users})
 	b.server = s
 	for _, nc := range b.own {
-		for end := time.Now().Add(deadline); nc.ConnectedServerId() != s.ID(); runtime.Gosched() {
-			if time.Now().After(end) {
-				b.t.Fatal("the test's own connection did not reconnect")
-			}
-		}
+		must.WaitFor(b.t, deadline, "the test's own connection", func() bool { return nc.ConnectedServerId() == s.ID() })
 	}
 }
 
-func (b *testBroker) stop() {
-	b.server.Shutdown()
-	b.server.WaitForShutdown()
-}
+func (b *testBroker) stop() { natstest.Stop(b.server) }
 
 func (b *testBroker) restart() {
 	b.t.Helper()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // mainArgsEnv makes the test binary run main with the given arguments, because only a whole process can receive SIGPIPE.
@@ -42,7 +43,7 @@ func startWithBrokenPipe(t *testing.T, args string) *exec.Cmd {
 func TestGatewayOutlivesItsLogReader(t *testing.T) {
 	listen, admin := testkit.FreePort(t), testkit.FreePort(t)
 	cmd := startWithBrokenPipe(t, "gateway --listen "+listen+" --admin "+admin+" --backend us-east=nats://"+fakeNATSServer(t))
-	until(t, func() error {
+	must.Eventually(t, testkit.RequestTimeout, func() error {
 		r := newCLI(nil).run(t.Context(), "gateway", "status", "--admin", "http://"+admin, "--json")
 		if !strings.Contains(r.out, `"up"`) {
 			return errors.New(r.out + r.err)

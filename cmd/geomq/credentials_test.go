@@ -17,6 +17,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // This must work without the CA's key.
@@ -117,7 +118,7 @@ func TestGatewayUsesTheCertificateFromTheEnvironment(t *testing.T) {
 		done <- newCLI(variables(newCertificate(t, dir, "gateway", certs.MaxLifetime))).run(ctx, "gateway", "--join", node, "--listen", "127.0.0.1:0", "--admin", own)
 	}()
 	defer func() { cancel(); <-done }()
-	until(t, func() error {
+	must.Eventually(t, testkit.RequestTimeout, func() error {
 		answer, err := http.Get("http://" + own + "/status")
 		if err != nil {
 			return err

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"geomq/geo/gateway"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // fakeNATSServer sends INFO and replies to PING, which is enough for a gateway's health check.
@@ -79,30 +79,12 @@ func startGateway(t *testing.T, args ...string) (stop func() result) {
 	return stop
 }
 
-func until(t *testing.T, condition func() error) {
-	t.Helper()
-	deadline := time.After(testkit.RequestTimeout)
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		err := condition()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			t.Fatal(err)
-		}
-	}
-}
-
 func TestGatewayRunsShowsItsStatusAndStops(t *testing.T) {
 	server, listen, admin := fakeNATSServer(t), testkit.FreePort(t), testkit.FreePort(t)
 	stop := startGateway(t, "--backend", "us-east=nats://"+server+",name=one", "--backend", "eu-west=nats://127.0.0.1:1,name=two",
 		"--region", "us-east", "--listen", listen, "--admin", admin)
 	var st gateway.Status
-	until(t, func() error {
+	must.Eventually(t, testkit.RequestTimeout, func() error {
 		r := newCLI(nil).run(t.Context(), "gateway", "status", "--admin", "http://"+admin, "--json")
 		if r.code != exitOK {
 			return errors.New(r.err)

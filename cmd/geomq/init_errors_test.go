@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
@@ -37,12 +38,6 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 		change(copied)
 		return c.run(t.Context(), "config", "check", filepath.Join(copied, "geomq.yaml"))
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	errorCases := map[string]func() result{
 		"The service user does not own the gossip key": func() result { return checkAsOtherUser(t, inDir("us-east-1"), "gossip.key") },
 		"The service user does not own the TLS key":    func() result { return checkAsOtherUser(t, inDir("us-east-1"), "node.key") },
@@ -50,16 +45,16 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 			return check("us-east-1", func(copied string) {
 				file := filepath.Join(copied, "geomq.yaml")
 				text, err := os.ReadFile(file)
-				must(err)
-				must(os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "127.0.0.11", "127.0.0.99")), 0o600))
+				must.NoError(t, err)
+				must.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "127.0.0.11", "127.0.0.99")), 0o600))
 			})
 		},
 		"The node has another region's certificate": func() result {
 			return check("us-east-1", func(copied string) {
 				for _, name := range []string{"node.crt", "node.key"} {
 					text, err := os.ReadFile(inDir("eu-west-1", name))
-					must(err)
-					must(os.WriteFile(filepath.Join(copied, name), text, 0o600))
+					must.NoError(t, err)
+					must.NoError(t, os.WriteFile(filepath.Join(copied, name), text, 0o600))
 				}
 			})
 		},

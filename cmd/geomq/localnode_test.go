@@ -13,6 +13,8 @@ import (
 	"geomq/configs"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 const (
@@ -64,7 +66,7 @@ func TestGatewayWithNodeCertificateFollowsGossipKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeLocalNode(t, dir, "127.0.0.1:0", secondKey)
-	until(t, func() error {
+	must.Eventually(t, testkit.RequestTimeout, func() error {
 		want, err := secondKey.Derived()
 		if !bytes.Equal(env.login.Now(), want) {
 			return errors.New("the secret is not that of the new key")

@@ -15,6 +15,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // hangup sends SIGHUP and waits for its delivery. If it arrived later, with no handler installed, it would kill the
@@ -82,7 +83,7 @@ func TestSIGHUPReloadsAGatewaysBackends(t *testing.T) {
 	}
 	shows := func(texts ...string) {
 		t.Helper()
-		until(t, func() error {
+		must.Eventually(t, testkit.RequestTimeout, func() error {
 			r := newCLI(nil).run(t.Context(), "gateway", "status", "--admin", "http://"+admin, "--json")
 			for _, text := range texts {
 				if !strings.Contains(r.out, text) {
@@ -103,7 +104,7 @@ func TestSIGHUPReloadsAGatewaysBackends(t *testing.T) {
 	shows(two, "the previous one is still in use", "use spaces")
 	write(two, "")
 	hangup(t)
-	until(t, func() error {
+	must.Eventually(t, testkit.RequestTimeout, func() error {
 		if r := newCLI(nil).run(t.Context(), "gateway", "status", "--admin", "http://"+admin, "--json"); strings.Contains(r.out, "remark") {
 			return errors.New(r.out)
 		}

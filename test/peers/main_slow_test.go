@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // The round is too short for its figures to mean anything, so the test does not require that goals are met.
@@ -16,11 +18,11 @@ func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
 	args := strings.Fields("-rounds 1 -warm-up 0 -events 2000 -volume 5000 -groups 3 -logs 2 -history 10 -rest 1s -pause 0s -heap 512m")
 	args = append(args, "-input", os.Getenv("GEOMQ_EVENTS"), "-geomq", os.Getenv("GEOMQ_BINARY"), "-profiles", profiles)
 	o, err := parseOptions(args, t.Output())
-	check(t, err)
+	must.NoError(t, err)
 	var out strings.Builder
 	err = run(t.Context(), o, &out, t.Output())
 	t.Log(out.String())
-	check(t, err)
+	must.NoError(t, err)
 
 	verdict := regexp.MustCompile(`: (met|\*\*missed\*\*) \|\n`)
 	tables := strings.Split(out.String(), "\n### ")[1:]
@@ -35,7 +37,7 @@ func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
 	}
 
 	profile, err := os.ReadFile(filepath.Join(profiles, "kafka.catching-up-wan.eu-west-1.1.pprof"))
-	check(t, err)
+	must.NoError(t, err)
 	if !strings.HasPrefix(string(profile), "\x1f\x8b") {
 		t.Errorf("the profile is not gzipped: %.40q", profile)
 	}

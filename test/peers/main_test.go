@@ -6,14 +6,9 @@ import (
 	"io"
 	"strings"
 	"testing"
-)
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"geomq/internal/testkit/must"
+)
 
 func TestInvalidFlagsAreRejected(t *testing.T) {
 	for args, want := range map[string]string{
@@ -36,7 +31,7 @@ func TestSystemsAlternateAndWarmUpIsNotRecorded(t *testing.T) {
 	jvm.warmUp = s.warmUp
 
 	var turns []string
-	check(t, alternate(t.Context(), s, []*system{native, jvm}, func(system *system, _ context.Context, turn turn) error {
+	must.NoError(t, alternate(t.Context(), s, []*system{native, jvm}, func(system *system, _ context.Context, turn turn) error {
 		turns = append(turns, system.name)
 		turn.record(row{}, float64(turn.round))
 		return nil

@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestBandwidthLimitQueuesSegments(t *testing.T) {
@@ -41,28 +43,28 @@ func TestCatchUpClockStartsAtTheThreshold(t *testing.T) {
 
 func TestProxyDelaysBothDirectionsAndCountsOne(t *testing.T) {
 	origin, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	must.NoError(t, err)
 	defer origin.Close()
 	w, err := listenWAN(origin.Addr().String())
-	check(t, err)
+	must.NoError(t, err)
 	defer w.close()
 	w.setPath(wanPath)
 	near, err := net.Dial("tcp", w.address())
-	check(t, err)
+	must.NoError(t, err)
 	defer near.Close()
 	far, err := origin.Accept()
-	check(t, err)
+	must.NoError(t, err)
 
 	began := time.Now()
 	_, err = io.WriteString(near, "?")
-	check(t, err)
+	must.NoError(t, err)
 	_, err = far.Read(make([]byte, 1))
-	check(t, err)
+	must.NoError(t, err)
 	_, err = io.WriteString(far, "reply")
-	check(t, err)
+	must.NoError(t, err)
 	far.Close()
 	reply, err := io.ReadAll(near)
-	check(t, err)
+	must.NoError(t, err)
 
 	took := time.Since(began)
 	if bytes, _ := w.count(); string(reply) != "reply" || bytes != len(reply) || took < wanPath.roundTrip {

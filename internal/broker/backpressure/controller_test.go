@@ -12,30 +12,19 @@ import (
 	"geomq/internal/base/membudget"
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/private"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // newController returns a Controller that samples only when the test says so.
 func newController(t *testing.T, budget int64) (c *Controller, connect func(user string) *nats.Conn) {
-	must(t, private.CheckConns())
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
-	must(t, err)
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(time.Minute) {
-		t.Fatal("the server has not started")
-	}
+	must.NoError(t, private.CheckConns())
+	s := natstest.Start(t, &server.Options{JetStream: true})
 	c = New(Config{Budget: membudget.New(budget), Server: func() *server.Server { return s }, Log: slog.New(slog.DiscardHandler)})
 	t.Cleanup(c.queues.Close)
 	return c, func(user string) *nats.Conn {
 		nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, ""), nats.NoReconnect())
-		must(t, err)
+		must.NoError(t, err)
 		t.Cleanup(nc.Close)
 		return nc
 	}
@@ -44,7 +33,7 @@ func newController(t *testing.T, budget int64) (c *Controller, connect func(user
 func sample(t *testing.T, c *Controller, now time.Time) {
 	t.Helper()
 	_, err := c.sample(now)
-	must(t, err)
+	must.NoError(t, err)
 }
 
 func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
@@ -52,9 +41,9 @@ func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
 	producer, consumer, agent := connect(""), connect(""), connect(access.Agent)
 	publish := func(nc *nats.Conn, size int) {
 		t.Helper()
-		must(t, nc.Publish("any", make([]byte, size)))
-		must(t, nc.Flush())
-		must(t, nc.Flush()) // the server counts the bytes after the first reply
+		must.NoError(t, nc.Publish("any", make([]byte, size)))
+		must.NoError(t, nc.Flush())
+		must.NoError(t, nc.Flush()) // the server counts the bytes after the first reply
 	}
 	now := time.Now()
 	c.peers.received.Store("other", &pressure{Publishes: true, at: now})
@@ -62,7 +51,7 @@ func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
 	publish(producer, 2*freeBytes)
 	publish(agent, 2*freeBytes)
 	for range freeBytes / 2 {
-		must(t, consumer.Publish("any", server.AckAck))
+		must.NoError(t, consumer.Publish("any", server.AckAck))
 	}
 	publish(consumer, 4)
 	sample(t, c, now)
@@ -71,7 +60,7 @@ func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
 	publish(agent, large)
 	publish(consumer, large)
 	publish(producer, 4)
-	must(t, producer.Publish("any", make([]byte, large)))
+	must.NoError(t, producer.Publish("any", make([]byte, large)))
 	if err := producer.FlushTimeout(300 * time.Millisecond); !errors.Is(err, nats.ErrTimeout) {
 		t.Fatalf("the producer was not slowed: %v", err)
 	}
@@ -82,27 +71,27 @@ func TestOnlyProducersAreSlowedUntilPeerPressureExpires(t *testing.T) {
 func TestJetStreamConsumerWaitsForMemory(t *testing.T) {
 	c, connect := newController(t, 16<<20)
 	js, err := connect("").JetStream()
-	must(t, err)
+	must.NoError(t, err)
 	_, err = js.AddStream(&nats.StreamConfig{Name: "OWN"})
-	must(t, err)
+	must.NoError(t, err)
 	const messages = 10
 	for range messages {
 		_, err = js.Publish("OWN", make([]byte, 512<<10))
-		must(t, err)
+		must.NoError(t, err)
 	}
 	sample(t, c, time.Now())
 	sub, err := js.SubscribeSync("OWN")
-	must(t, err)
+	must.NoError(t, err)
 
 	// No memory is released until the pool runs.
 	_, err = sub.NextMsg(time.Minute)
-	must(t, err)
+	must.NoError(t, err)
 	if _, err := sub.NextMsg(300 * time.Millisecond); !errors.Is(err, nats.ErrTimeout) {
 		t.Fatalf("a message was delivered beyond the window: %v", err)
 	}
 	go c.cfg.Budget.Run(t.Context())
 	for range messages - 1 {
 		_, err = sub.NextMsg(10 * time.Second)
-		must(t, err)
+		must.NoError(t, err)
 	}
 }

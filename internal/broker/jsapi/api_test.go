@@ -14,6 +14,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/testkit/natstest"
 )
 
 // A request sent during a meta election is never answered, so waiting for it would delay startup by five seconds.
@@ -72,18 +74,8 @@ func TestStandaloneRequestConcurrencyIsLimited(t *testing.T) {
 // plainServer connects to a server without JetStream, whose API the test simulates.
 func plainServer(t *testing.T) *nats.Conn {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	conn, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	return conn
+	s := natstest.Start(t, &server.Options{DontListen: true})
+	return natstest.Connect(t, s)
 }
 
 // Journals and fences rely on retrying a busy server's rejections.
@@ -102,12 +94,7 @@ func TestRetryRepeatsTemporaryErrors(t *testing.T) {
 
 // Await logs while it waits. A standalone broker, or one with JetStream disabled, gives up.
 func TestAwaitWaitsForCluster(t *testing.T) {
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	defer s.Shutdown()
+	s := natstest.Start(t, &server.Options{DontListen: true, JetStream: true})
 	synctest.Test(t, func(t *testing.T) {
 		var logged strings.Builder
 		a := New(Config{Server: func() *server.Server { return s }, Log: slog.New(slog.NewTextHandler(&logged, nil))})

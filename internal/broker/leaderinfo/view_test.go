@@ -9,25 +9,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/rpc"
+	"geomq/internal/testkit/natstest"
 )
 
 // connect returns a View of one broker, whose streams local provides.
 func connect(t *testing.T, local func(stream string) *server.StreamInfo) *View {
 	t.Parallel()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, MaxPayload: 64 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	conn, err := nats.Connect("", nats.InProcessServer(s), nats.Timeout(time.Minute), nats.CustomInboxPrefix(rpc.InboxPrefix))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
+	s := natstest.Start(t, &server.Options{DontListen: true, MaxPayload: 64 << 10})
+	conn := natstest.Connect(t, s)
 	responder := &Responder{Broker: "b1", Local: func(stream string, _ bool) *server.StreamInfo { return local(stream) }}
 	if err := responder.Serve(conn); err != nil {
 		t.Fatal(err)

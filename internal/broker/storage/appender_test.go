@@ -17,6 +17,7 @@ import (
 	"geomq/internal/broker/private"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit/natstest"
 )
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -70,17 +71,8 @@ func (s plainStream) Change(ctx context.Context, edit func(*server.StreamInfo) (
 // targetOf returns an empty replica on a plain server, written over connections.
 func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MaxPayload: maxPayload})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	conn, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
+	s := natstest.Start(t, &server.Options{DontListen: true, JetStream: true, MaxPayload: maxPayload})
+	conn := natstest.Connect(t, s)
 	stream := plainStream{conn: conn}
 	if _, err := stream.ask(t.Context(), "STREAM.CREATE.", streams.OfReplica(streams.ReplicaConfig{ID: orders}, []byte("secret"))); err != nil {
 		t.Fatal(err)

@@ -9,32 +9,23 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/wire"
+	"geomq/internal/testkit/natstest"
 )
 
 // logOf returns a replica with the given entries on a plain server.
 func logOf(t *testing.T, maxPayload int32, entries []entry.Entry) ReadSource {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MaxPayload: maxPayload})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	s := natstest.Start(t, &server.Options{DontListen: true, JetStream: true, MaxPayload: maxPayload})
 	if err := s.GlobalAccount().AddMapping(jsapi.RawPrefix+">", jsapi.Prefix+">"); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
+	conn := natstest.Connect(t, s)
 	js, err := jetstream.New(conn)
 	if err != nil {
 		t.Fatal(err)

@@ -8,24 +8,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/natstest"
 )
 
 // newSession returns a session with a plain server that has the empty stream ORDERS.
 func newSession(t *testing.T) *session {
-	broker, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	broker.Start()
-	t.Cleanup(broker.Shutdown)
-	if !broker.ReadyForConnections(time.Minute) {
-		t.Fatal("the broker has not started")
-	}
-	nc, err := nats.Connect("", nats.InProcessServer(broker), nats.SyncQueueLen(16))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
+	broker := natstest.Start(t, &server.Options{DontListen: true, JetStream: true})
+	nc := natstest.Connect(t, broker, nats.SyncQueueLen(16))
 	js, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)

@@ -8,24 +8,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"geomq/internal/testkit/natstest"
 )
 
 // Creating a reader's consumer can take longer than the pull may wait. The client must then get no messages, and no error.
 func TestPullSucceedsIfItsContextHasAlreadyEnded(t *testing.T) {
-	broker, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	broker.Start()
-	defer broker.Shutdown()
-	if !broker.ReadyForConnections(time.Minute) {
-		t.Fatal("the broker has not started")
-	}
-	nc, err := nats.Connect("", nats.InProcessServer(broker), nats.SyncQueueLen(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
+	broker := natstest.Start(t, &server.Options{DontListen: true})
+	nc := natstest.Connect(t, broker, nats.SyncQueueLen(1))
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

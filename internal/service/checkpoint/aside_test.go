@@ -5,20 +5,22 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // The move also completes after a crash halfway through.
 func TestSetAsideRunsOnce(t *testing.T) {
 	dir := t.TempDir()
-	must(t, SetAside(dir)) // nothing is planned
+	must.NoError(t, SetAside(dir)) // nothing is planned
 	start(t, dir, "monday")
-	must(t, os.MkdirAll(filepath.Join(dir, "jetstream", "APP"), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "ORDERS@us-east.notes"), nil, 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "geomq.yaml"), nil, 0o600))
-	must(t, PlanAside(dir, "aside-1"))
-	must(t, os.MkdirAll(filepath.Join(dir, "aside-1"), 0o700)) // the interrupted first attempt
-	must(t, os.Rename(filepath.Join(dir, "running"), filepath.Join(dir, "aside-1", "running")))
-	must(t, SetAside(dir))
+	must.NoError(t, os.MkdirAll(filepath.Join(dir, "jetstream", "APP"), 0o700))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "ORDERS@us-east.notes"), nil, 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "geomq.yaml"), nil, 0o600))
+	must.NoError(t, PlanAside(dir, "aside-1"))
+	must.NoError(t, os.MkdirAll(filepath.Join(dir, "aside-1"), 0o700)) // the interrupted first attempt
+	must.NoError(t, os.Rename(filepath.Join(dir, "running"), filepath.Join(dir, "aside-1", "running")))
+	must.NoError(t, SetAside(dir))
 	for _, name := range []string{"running", "identity", "jetstream/APP", "ORDERS@us-east.notes"} {
 		if _, err := os.Stat(filepath.Join(dir, "aside-1", name)); err != nil {
 			t.Error(err)
@@ -30,7 +32,7 @@ func TestSetAsideRunsOnce(t *testing.T) {
 	if m := start(t, dir, "monday"); !m.Previous().Missing {
 		t.Error("the directory still looks used")
 	}
-	must(t, SetAside(dir))
+	must.NoError(t, SetAside(dir))
 	if m := start(t, dir, "monday"); m.Previous().Missing {
 		t.Error("SetAside ran twice")
 	}
@@ -47,19 +49,19 @@ func TestDirIsNewUntilRestartAfterCatchUp(t *testing.T) {
 	want(start(t, dir, "monday"), true, false)
 	m := start(t, dir, "tuesday")
 	want(m, true, false)
-	must(t, m.MarkCaughtUp())
+	must.NoError(t, m.MarkCaughtUp())
 	want(m, true, true)
 	m = start(t, dir, "tuesday")
 	want(m, false, false)
-	must(t, m.MarkCaughtUp())
+	must.NoError(t, m.MarkCaughtUp())
 	want(m, false, false)
 }
 
 func TestDirBelongsToOneRegion(t *testing.T) {
 	dir := t.TempDir()
-	must(t, start(t, dir, "monday").Claim("us-east"))
+	must.NoError(t, start(t, dir, "monday").Claim("us-east"))
 	m := start(t, dir, "monday")
-	must(t, m.Claim("us-east"))
+	must.NoError(t, m.Claim("us-east"))
 	if err := m.Claim("eu-west"); !errors.Is(err, ErrOwner) {
 		t.Errorf("eu-west runs in the directory of us-east: %v", err)
 	}

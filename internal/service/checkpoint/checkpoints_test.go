@@ -10,12 +10,13 @@ import (
 	"pgregory.net/rapid"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 func openCheckpoints(t *testing.T, dir string) *Checkpoints {
 	t.Helper()
 	n, err := OpenCheckpoints(dir, nil)
-	must(t, err)
+	must.NoError(t, err)
 	return n
 }
 
@@ -30,17 +31,17 @@ func wantCheckpoint(t *testing.T, n *Checkpoints, stream string, seen, ceiling g
 func TestCheckpointOfRemovedLog(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "notes")
 	n := openCheckpoints(t, dir)
-	must(t, n.Seen(orders, 10, 0))
+	must.NoError(t, n.Seen(orders, 10, 0))
 	before, _ := n.Checkpoint(orders)
-	must(t, n.Removed(orders))
+	must.NoError(t, n.Removed(orders))
 	if checkpoint, _ := openCheckpoints(t, dir).Checkpoint(orders); !checkpoint.Removed || checkpoint.Ceiling != before.Ceiling {
 		t.Errorf("%+v", checkpoint)
 	}
-	must(t, n.Seen(orders, 11, 0))
+	must.NoError(t, n.Seen(orders, 11, 0))
 	if checkpoint, _ := openCheckpoints(t, dir).Checkpoint(orders); checkpoint.Removed {
 		t.Errorf("%+v", checkpoint)
 	}
-	must(t, n.Removed("BILLS@us-east"))
+	must.NoError(t, n.Removed("BILLS@us-east"))
 	if _, known := n.Checkpoint("BILLS@us-east"); known {
 		t.Error("a log that was never written has a checkpoint")
 	}
@@ -51,12 +52,12 @@ func TestCheckpointRecordsFlushPolicy(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "notes")
 	for i, flushed := range []bool{false, true, false, true} {
 		n, err := OpenCheckpoints(dir, func(stream string) bool { return flushed && stream == orders })
-		must(t, err)
-		must(t, n.Seen(orders, 10, 0))
+		must.NoError(t, err)
+		must.NoError(t, n.Seen(orders, 10, 0))
 		if checkpoint, _ := openCheckpoints(t, dir).Checkpoint(orders); checkpoint.Flushed != flushed || checkpoint.Seen != 10 {
 			t.Errorf("flushed is %v, and the checkpoint is %+v", flushed, checkpoint)
 		}
-		must(t, n.RaiseCeiling(orders, geo.Offset(60_000+i)))
+		must.NoError(t, n.RaiseCeiling(orders, geo.Offset(60_000+i)))
 		if checkpoint, _ := n.Checkpoint(orders); checkpoint.Flushed {
 			t.Errorf("Flushed is set for a ceiling from other nodes: %+v", checkpoint)
 		}
@@ -69,28 +70,28 @@ func TestCheckpointIsRewrittenHalfwayToCeiling(t *testing.T) {
 	if _, ok := n.Checkpoint(orders); ok {
 		t.Error("an unknown log has a checkpoint")
 	}
-	must(t, n.Seen(orders, 0, 0))
+	must.NoError(t, n.Seen(orders, 0, 0))
 	wantCheckpoint(t, n, orders, 0, 50_000)
-	must(t, n.Seen(orders, 25_000, 0))
+	must.NoError(t, n.Seen(orders, 25_000, 0))
 	wantCheckpoint(t, n, orders, 0, 50_000)
-	must(t, n.Seen(orders, 25_001, 0))
+	must.NoError(t, n.Seen(orders, 25_001, 0))
 	wantCheckpoint(t, n, orders, 25_001, 75_001)
-	must(t, n.Seen(orders, 25_002, 150_000)) // it has become fast
+	must.NoError(t, n.Seen(orders, 25_002, 150_000)) // it has become fast
 	wantCheckpoint(t, n, orders, 25_002, 475_002)
-	must(t, n.Seen(orders, 800_000, 10)) // the peak rate still applies
+	must.NoError(t, n.Seen(orders, 800_000, 10)) // the peak rate still applies
 	wantCheckpoint(t, n, orders, 800_000, 1_250_000)
-	must(t, n.Seen(orders, 20, 0)) // a lost tail does not lower the ceiling
+	must.NoError(t, n.Seen(orders, 20, 0)) // a lost tail does not lower the ceiling
 	wantCheckpoint(t, n, orders, 800_000, 1_250_000)
-	must(t, n.Seen("odd/../name", 7, 0))
+	must.NoError(t, n.Seen("odd/../name", 7, 0))
 
 	n = openCheckpoints(t, dir)
 	wantCheckpoint(t, n, orders, 800_000, 1_250_000)
 	wantCheckpoint(t, n, "odd/../name", 7, 50_007)
-	must(t, n.Seen(orders, 2_300_001, 0))
+	must.NoError(t, n.Seen(orders, 2_300_001, 0))
 	wantCheckpoint(t, n, orders, 2_300_001, 2_750_001)
 
-	must(t, n.Forget(orders))
-	must(t, n.Forget("NEVER@was"))
+	must.NoError(t, n.Forget(orders))
+	must.NoError(t, n.Forget("NEVER@was"))
 	if _, ok := openCheckpoints(t, dir).Checkpoint(orders); ok {
 		t.Error("a forgotten log has a checkpoint")
 	}
@@ -127,39 +128,39 @@ func TestCeilingHoldsAfterCrash(t *testing.T) {
 func TestFullDiskKeepsOldCheckpoint(t *testing.T) {
 	dir := t.TempDir()
 	n := openCheckpoints(t, dir)
-	must(t, n.Seen(orders, 100, 0))
+	must.NoError(t, n.Seen(orders, 100, 0))
 	end := obstruct(t, filepath.Join(dir, fileName(orders)))
 	if err := n.Seen(orders, 45_000, 0); err == nil {
 		t.Error("a failed write returned no error")
 	}
-	must(t, n.Seen(orders, 101, 0)) // nothing to write
+	must.NoError(t, n.Seen(orders, 101, 0)) // nothing to write
 	wantCheckpoint(t, n, orders, 100, 50_100)
 	wantCheckpoint(t, openCheckpoints(t, dir), orders, 100, 50_100)
 	end()
-	must(t, n.Seen(orders, 45_000, 0))
+	must.NoError(t, n.Seen(orders, 45_000, 0))
 	wantCheckpoint(t, openCheckpoints(t, dir), orders, 45_000, 95_000)
 }
 
 func TestCorruptCheckpointCountsAsMissing(t *testing.T) {
 	dir := t.TempDir()
-	must(t, openCheckpoints(t, dir).Seen(orders, 100, 0))
+	must.NoError(t, openCheckpoints(t, dir).Seen(orders, 100, 0))
 	path := filepath.Join(dir, fileName(orders))
 	whole, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	for cut := range whole {
-		must(t, os.WriteFile(path, whole[:cut], 0o600))
+		must.NoError(t, os.WriteFile(path, whole[:cut], 0o600))
 		n := openCheckpoints(t, dir)
 		if _, ok := n.Checkpoint(orders); ok {
 			t.Fatalf("a checkpoint truncated to %d bytes was accepted", cut)
 		}
 	}
-	must(t, os.Rename(path, filepath.Join(dir, fileName(events))))
-	must(t, os.WriteFile(filepath.Join(dir, fileName(events)), whole, 0o600))
+	must.NoError(t, os.Rename(path, filepath.Join(dir, fileName(events))))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, fileName(events)), whole, 0o600))
 	n := openCheckpoints(t, dir)
 	if _, ok := n.Checkpoint(events); ok {
 		t.Error("one log's checkpoint was accepted for another")
 	}
-	must(t, n.Seen(events, 3, 0))
+	must.NoError(t, n.Seen(events, 3, 0))
 	wantCheckpoint(t, openCheckpoints(t, dir), events, 3, 50_003)
 }
 

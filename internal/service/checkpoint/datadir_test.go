@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -14,7 +15,7 @@ var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-e
 func factsAfterStart(t *testing.T, dir string, cluster bool) (*DataDir, Facts) {
 	t.Helper()
 	f, err := OpenDataDir(dir, "us-east", cluster, nil)
-	must(t, err)
+	must.NoError(t, err)
 	facts := Facts{Log: ordersLog}
 	f.FillFacts(&facts, false)
 	return f, facts
@@ -24,20 +25,20 @@ func TestCopyIsRememberedUntilFloorIsRaised(t *testing.T) {
 	original, image := t.TempDir(), filepath.Join(t.TempDir(), "image")
 	began := time.Now()
 	f, _ := factsAfterStart(t, original, false)
-	must(t, f.Settle(ordersLog, 100))
+	must.NoError(t, f.Settle(ordersLog, 100))
 	copied := time.Now()
-	must(t, os.CopyFS(image, os.DirFS(original)))
+	must.NoError(t, os.CopyFS(image, os.DirFS(original)))
 	for start := range 2 { // the first start crashes before the log opens
 		var facts Facts
 		if f, facts = factsAfterStart(t, image, false); facts.RestoredFrom.Before(began) || facts.RestoredFrom.After(copied) {
 			t.Errorf("start %d: %+v", start, facts)
 		}
 	}
-	must(t, f.Checkpoints.RaiseCeiling(ordersLog.Stream(), 90_000)) // as for a log that is not configured
+	must.NoError(t, f.Checkpoints.RaiseCeiling(ordersLog.Stream(), 90_000)) // as for a log that is not configured
 	if checkpoint, _ := f.Checkpoints.Checkpoint(ordersLog.Stream()); checkpoint.RestoredFrom.IsZero() {
 		t.Errorf("a ceiling that does not allow for the copy's age has cleared it: %+v", checkpoint)
 	}
-	must(t, f.Checkpoints.RaiseFloor(ordersLog.Stream(), 10_000_100))
+	must.NoError(t, f.Checkpoints.RaiseFloor(ordersLog.Stream(), 10_000_100))
 	if _, facts := factsAfterStart(t, image, false); !facts.RestoredFrom.IsZero() || facts.TailSafe || !facts.Checkpoint.Stale || facts.Checkpoint.Ceiling != 10_000_100 {
 		t.Errorf("after raising the floor: %+v", facts)
 	}
@@ -45,7 +46,7 @@ func TestCopyIsRememberedUntilFloorIsRaised(t *testing.T) {
 
 func TestRestoredClusterDoesNotTrustItsLogs(t *testing.T) {
 	dir, taken := t.TempDir(), time.Unix(1_800_000_000, 0)
-	must(t, RecordBackup(dir, taken, map[geo.CommitLog]geo.Offset{ordersLog: 1000}))
+	must.NoError(t, RecordBackup(dir, taken, map[geo.CommitLog]geo.Offset{ordersLog: 1000}))
 	for start := range 2 {
 		if _, facts := factsAfterStart(t, dir, true); facts.TailSafe || !facts.Backup || facts.Checkpoint.Ceiling != 1000 || !facts.RestoredFrom.Equal(taken) {
 			t.Errorf("start %d: %+v", start, facts)
@@ -60,7 +61,7 @@ func TestCopiedViewSkipsOnce(t *testing.T) {
 	if ceiling, err := f.ViewCeiling(view, 100); ceiling != 0 || err != nil {
 		t.Errorf("the original has ceiling %d, %v", ceiling, err)
 	}
-	must(t, os.CopyFS(image, os.DirFS(original)))
+	must.NoError(t, os.CopyFS(image, os.DirFS(original)))
 	f, _ = factsAfterStart(t, image, false)
 	first, err := f.ViewCeiling(view, 100)
 	if err != nil || first < 100+geo.GrowthBound(0) {

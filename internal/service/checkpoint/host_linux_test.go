@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestVolumeIDCoversUnderlyingDevices(t *testing.T) {
@@ -24,8 +26,8 @@ func TestVolumeIDCoversUnderlyingDevices(t *testing.T) {
 		sysfs := t.TempDir()
 		for file, text := range test.files {
 			path := filepath.Join(sysfs, file)
-			must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-			must(t, os.WriteFile(path, []byte(text), 0o600))
+			must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+			must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		}
 		if got := volumeID(filepath.Join(sysfs, test.device)); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)

@@ -1,6 +1,10 @@
 package checkpoint
 
-import "testing"
+import (
+	"testing"
+
+	"geomq/internal/testkit/must"
+)
 
 func TestStartOnChangedHost(t *testing.T) {
 	before := host{boot: "monday", mount: "1", volume: "a"}
@@ -26,16 +30,16 @@ func TestStartOnChangedHost(t *testing.T) {
 			for clean, reason := range map[bool]string{false: test.killed, true: test.stopped} {
 				dir := t.TempDir()
 				m, err := openOn(dir, func(string) host { return before })
-				must(t, err)
-				must(t, m.Settle(orders))
+				must.NoError(t, err)
+				must.NoError(t, m.Settle(orders))
 				if test.otherDevice {
-					must(t, m.change(func(r *record) { r.Identity.Device++ }))
+					must.NoError(t, m.change(func(r *record) { r.Identity.Device++ }))
 				}
 				if clean {
-					must(t, m.MarkClean())
+					must.NoError(t, m.MarkClean())
 				}
 				m, err = openOn(dir, func(string) host { return test.after })
-				must(t, err)
+				must.NoError(t, err)
 				wantSafe(t, m, orders, reason == "", reason)
 			}
 		})
@@ -45,16 +49,16 @@ func TestStartOnChangedHost(t *testing.T) {
 func TestFailedSyncSurvivesCleanShutdown(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "monday")
-	must(t, m.Settle(orders))
-	must(t, m.MarkRejoined())
-	must(t, m.MarkSyncFailed())
-	must(t, m.MarkClean())
+	must.NoError(t, m.Settle(orders))
+	must.NoError(t, m.MarkRejoined())
+	must.NoError(t, m.MarkSyncFailed())
+	must.NoError(t, m.MarkClean())
 
 	m = start(t, dir, "monday")
 	wantSafe(t, m, orders, false, "failed to sync")
 	if !m.NeedsRejoin() {
 		t.Error("the broker would vote although it may have lost entries")
 	}
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	wantSafe(t, start(t, dir, "monday"), orders, true, "")
 }

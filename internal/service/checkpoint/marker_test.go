@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 const orders, events = "ORDERS@us-east", "EVENTS@us-east"
@@ -22,16 +24,9 @@ func openAs(dir, bootID string) (*Marker, error) {
 func start(t *testing.T, dir, bootID string) *Marker {
 	t.Helper()
 	m, err := openAs(dir, bootID)
-	must(t, err)
-	must(t, m.MarkRunning())
+	must.NoError(t, err)
+	must.NoError(t, m.MarkRunning())
 	return m
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func wantSafe(t *testing.T, m *Marker, stream string, safe bool, words string) {
@@ -49,7 +44,7 @@ func TestOnlyUncleanRebootMakesTailUnsafe(t *testing.T) {
 		t.Errorf("%+v", m.Previous())
 	}
 	wantSafe(t, m, orders, false, "no shutdown marker")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	wantSafe(t, m, orders, true, "")
 
 	m = start(t, dir, "monday") // after kill -9
@@ -57,7 +52,7 @@ func TestOnlyUncleanRebootMakesTailUnsafe(t *testing.T) {
 		t.Errorf("%+v", m.Previous())
 	}
 	wantSafe(t, m, orders, true, "")
-	must(t, m.MarkClean())
+	must.NoError(t, m.MarkClean())
 
 	m = start(t, dir, "tuesday") // after a clean reboot
 	if m.Previous() != (Previous{Clean: true}) {
@@ -72,26 +67,26 @@ func TestOnlyUncleanRebootMakesTailUnsafe(t *testing.T) {
 func TestUncleanStateSurvivesCrashDuringRecovery(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "monday")
-	must(t, m.Settle(orders))
-	must(t, m.Settle(events))
-	m = start(t, dir, "tuesday") // power cut
-	must(t, m.Settle(events))    // ORDERS waits for its holders, and the process is killed
+	must.NoError(t, m.Settle(orders))
+	must.NoError(t, m.Settle(events))
+	m = start(t, dir, "tuesday")      // power cut
+	must.NoError(t, m.Settle(events)) // ORDERS waits for its holders, and the process is killed
 
 	m = start(t, dir, "tuesday")
 	wantSafe(t, m, events, true, "")
 	wantSafe(t, m, orders, false, "power cut")
-	must(t, m.MarkClean()) // an operator stops the node
+	must.NoError(t, m.MarkClean()) // an operator stops the node
 
 	m = start(t, dir, "tuesday")
 	wantSafe(t, m, orders, false, "power cut")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	wantSafe(t, m, orders, true, "")
 	wantSafe(t, m, "NEW@us-east", false, "power cut")
 
-	must(t, m.MarkUnclean(orders, "eu-west is ahead"))
+	must.NoError(t, m.MarkUnclean(orders, "eu-west is ahead"))
 	m = start(t, dir, "tuesday")
 	wantSafe(t, m, orders, false, "eu-west is ahead")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	wantSafe(t, start(t, dir, "tuesday"), orders, true, "")
 }
 
@@ -108,43 +103,43 @@ func TestNeedsRejoinUntilMarkRejoined(t *testing.T) {
 	want(m, true)
 	m = start(t, dir, "monday") // killed before it rejoined
 	want(m, true)
-	must(t, m.MarkRejoined())
+	must.NoError(t, m.MarkRejoined())
 	want(start(t, dir, "monday"), false)
 	m = start(t, dir, "tuesday") // power cut
 	want(m, true)
-	must(t, m.MarkClean())
+	must.NoError(t, m.MarkClean())
 	m = start(t, dir, "tuesday")
 	want(m, true)
-	must(t, m.MarkRejoined())
-	must(t, m.MarkClean())
+	must.NoError(t, m.MarkRejoined())
+	must.NoError(t, m.MarkClean())
 	want(start(t, dir, "wednesday"), false)
 }
 
 func TestWithoutBootIDOnlyCleanShutdownIsSafe(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	m = start(t, dir, "")
 	wantSafe(t, m, orders, false, "")
-	must(t, m.Settle(orders))
-	must(t, m.MarkClean())
+	must.NoError(t, m.Settle(orders))
+	must.NoError(t, m.MarkClean())
 	wantSafe(t, start(t, dir, ""), orders, true, "")
 }
 
 func TestCopiedDirIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "monday")
-	must(t, m.Settle(orders))
-	must(t, m.MarkClean())
+	must.NoError(t, m.Settle(orders))
+	must.NoError(t, m.MarkClean())
 	backup := filepath.Join(t.TempDir(), "backup")
-	must(t, os.CopyFS(backup, os.DirFS(dir)))
+	must.NoError(t, os.CopyFS(backup, os.DirFS(dir)))
 
 	m = start(t, backup, "monday")
 	if p := m.Previous(); !p.Restored || !p.Clean {
 		t.Errorf("%+v", p)
 	}
 	wantSafe(t, m, orders, false, "copy")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	wantSafe(t, start(t, backup, "monday"), orders, true, "") // the copy now has its own identity
 	wantSafe(t, start(t, dir, "monday"), orders, true, "")    // the original is unaffected
 
@@ -163,39 +158,39 @@ func TestCopiedDirIsDetected(t *testing.T) {
 func TestCorruptMarkerCountsAsMissing(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "monday")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	path := filepath.Join(dir, "running")
 	whole, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	for n := range whole {
-		must(t, os.WriteFile(path, whole[:n], 0o600))
+		must.NoError(t, os.WriteFile(path, whole[:n], 0o600))
 		m, err := openAs(dir, "monday")
-		must(t, err)
+		must.NoError(t, err)
 		if !m.Previous().Missing {
 			t.Fatalf("truncated to %d bytes: %+v", n, m.Previous())
 		}
 	}
 	flipped := append([]byte(nil), whole...)
 	flipped[len(flipped)/2] ^= 1
-	must(t, os.WriteFile(path, flipped, 0o600))
+	must.NoError(t, os.WriteFile(path, flipped, 0o600))
 	wantSafe(t, start(t, dir, "monday"), orders, false, "no shutdown marker")
 
-	must(t, os.WriteFile(path, whole, 0o600))
-	must(t, os.Remove(filepath.Join(dir, "identity")))
+	must.NoError(t, os.WriteFile(path, whole, 0o600))
+	must.NoError(t, os.Remove(filepath.Join(dir, "identity")))
 	wantSafe(t, start(t, dir, "monday"), orders, false, "copy")
 }
 
 // obstruct makes a write of path fail before the rename, as on a full disk.
 func obstruct(t *testing.T, path string) (end func()) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Join(path+".new", "taken"), 0o700))
-	return func() { must(t, os.RemoveAll(path+".new")) }
+	must.NoError(t, os.MkdirAll(filepath.Join(path+".new", "taken"), 0o700))
+	return func() { must.NoError(t, os.RemoveAll(path+".new")) }
 }
 
 func TestFailedWriteKeepsOldMarker(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, dir, "monday")
-	must(t, m.Settle(orders))
+	must.NoError(t, m.Settle(orders))
 	end := obstruct(t, m.path())
 	for _, write := range []func() error{m.MarkRunning, m.MarkClean, func() error { return m.Settle(events) }, func() error { return m.MarkUnclean(orders, "x") }} {
 		if err := write(); err == nil || !strings.Contains(err.Error(), dir) {
@@ -205,7 +200,7 @@ func TestFailedWriteKeepsOldMarker(t *testing.T) {
 	wantSafe(t, m, events, false, "")
 	end()
 	m, err := openAs(dir, "monday")
-	must(t, err)
+	must.NoError(t, err)
 	if m.Previous() != (Previous{SameBoot: true, SameMount: true}) {
 		t.Errorf("%+v", m.Previous())
 	}
@@ -215,10 +210,10 @@ func TestFailedWriteKeepsOldMarker(t *testing.T) {
 func TestBootIDIsStable(t *testing.T) {
 	dir := t.TempDir()
 	m, err := Open(dir)
-	must(t, err)
-	must(t, m.MarkRunning())
+	must.NoError(t, err)
+	must.NoError(t, m.MarkRunning())
 	m, err = Open(dir)
-	must(t, err)
+	must.NoError(t, err)
 	if m.Previous().SameBoot != (hostOf(t.TempDir()).boot != "") {
 		t.Errorf("%+v on %q", m.Previous(), hostOf(t.TempDir()).boot)
 	}
@@ -226,13 +221,13 @@ func TestBootIDIsStable(t *testing.T) {
 
 func TestFsyncTreeReportsErrors(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.MkdirAll(filepath.Join(dir, "a", "b"), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "a", "b", "1.blk"), []byte("x"), 0o600))
-	must(t, os.Symlink("nowhere", filepath.Join(dir, "a", "dangling")))
-	must(t, FsyncTree(dir))
+	must.NoError(t, os.MkdirAll(filepath.Join(dir, "a", "b"), 0o700))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "a", "b", "1.blk"), []byte("x"), 0o600))
+	must.NoError(t, os.Symlink("nowhere", filepath.Join(dir, "a", "dangling")))
+	must.NoError(t, FsyncTree(dir))
 	link := filepath.Join(t.TempDir(), "link")
-	must(t, os.Symlink(dir, link))
-	must(t, FsyncTree(link))
+	must.NoError(t, os.Symlink(dir, link))
+	must.NoError(t, FsyncTree(link))
 	if err := FsyncTree(filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing directory: %v", err)
 	}

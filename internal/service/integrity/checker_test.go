@@ -18,25 +18,19 @@ import (
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/service/checkpoint"
+	"geomq/internal/testkit/must"
 )
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // withBroker runs use with a broker on the data directory.
 func withBroker(t *testing.T, data string, use func(*broker.Broker, jetstream.JetStream)) {
 	t.Helper()
 	b, err := broker.Open(t.Context(), broker.Config{Name: "us-east-1", Cluster: "us-east", Data: data, Listen: "127.0.0.1:0", Secret: []byte("secret")})
-	must(t, err)
+	must.NoError(t, err)
 	defer b.Close()
 	js, err := jetstream.New(b.Conn())
-	must(t, err)
+	must.NoError(t, err)
 	use(b, js)
 }
 
@@ -44,11 +38,11 @@ func withBroker(t *testing.T, data string, use func(*broker.Broker, jetstream.Je
 func newChecker(t *testing.T, data string) *Checker {
 	t.Helper()
 	marker, err := checkpoint.Open(data)
-	must(t, err)
-	must(t, marker.Settle(orders.Stream()))
-	must(t, marker.MarkClean())
+	must.NoError(t, err)
+	must.NoError(t, marker.Settle(orders.Stream()))
+	must.NoError(t, marker.MarkClean())
 	marker, err = checkpoint.Open(data)
-	must(t, err)
+	must.NoError(t, err)
 	return New(Config{Data: data, Region: "us-east", Marker: marker, Writable: func() bool { return true }, Log: slog.New(slog.DiscardHandler)})
 }
 
@@ -64,9 +58,9 @@ func repair(t *testing.T, c *Checker, wantFindings int) {
 func decay(t *testing.T, path string, edit func([]byte) []byte) {
 	t.Helper()
 	v, err := readVersion(path)
-	must(t, err)
+	must.NoError(t, err)
 	v.Data = edit(v.Data)
-	must(t, writeVersion(path, v))
+	must.NoError(t, writeVersion(path, v))
 }
 
 // createConsumer creates a log with ten messages, and a consumer that has acknowledged some of them.
@@ -74,17 +68,17 @@ func createConsumer(t *testing.T, data string, acknowledged int) (dir string) {
 	t.Helper()
 	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
 		_, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
-		must(t, err)
+		must.NoError(t, err)
 		for i := range 10 {
 			_, err = js.Publish(t.Context(), "orders.created", nil, jetstream.WithMsgID(fmt.Sprint(i)))
-			must(t, err)
+			must.NoError(t, err)
 		}
 		consumer, err := js.CreateConsumer(t.Context(), orders.Stream(), jetstream.ConsumerConfig{Durable: "AUDIT"})
-		must(t, err)
+		must.NoError(t, err)
 		for range acknowledged {
 			m, err := consumer.Next()
-			must(t, err)
-			must(t, m.DoubleAck(t.Context()))
+			must.NoError(t, err)
+			must.NoError(t, m.DoubleAck(t.Context()))
 		}
 	})
 	return filepath.Join(datadir.Stream(data, orders.Stream()), "obs", "AUDIT")
@@ -94,7 +88,7 @@ func nextOffset(t *testing.T, data string) (offset uint64) {
 	t.Helper()
 	withBroker(t, data, func(_ *broker.Broker, js jetstream.JetStream) {
 		consumer, err := js.Consumer(t.Context(), orders.Stream(), "AUDIT")
-		must(t, err)
+		must.NoError(t, err)
 		offset = consumer.CachedInfo().Delivered.Stream + 1
 	})
 	return offset
@@ -106,8 +100,8 @@ func TestConsumerFilesAreRestored(t *testing.T) {
 		"flipped bit": func(t *testing.T, path string) {
 			decay(t, path, func(data []byte) []byte { data[5] ^= 4; return data })
 		},
-		"emptied": func(t *testing.T, path string) { must(t, os.Truncate(path, 0)) },
-		"removed": func(t *testing.T, path string) { must(t, os.Remove(path)) },
+		"emptied": func(t *testing.T, path string) { must.NoError(t, os.Truncate(path, 0)) },
+		"removed": func(t *testing.T, path string) { must.NoError(t, os.Remove(path)) },
 	}
 	data := t.TempDir()
 	dir := createConsumer(t, data, 3)
@@ -131,9 +125,9 @@ func TestRecreatedConsumerDoesNotGetStateOfItsPredecessor(t *testing.T) {
 	data := t.TempDir()
 	dir := createConsumer(t, data, 3)
 	newChecker(t, data).Close()
-	must(t, os.RemoveAll(dir))
+	must.NoError(t, os.RemoveAll(dir))
 	createConsumer(t, data, 0)
-	must(t, os.RemoveAll(filepath.Join(dir, datadir.ConsumerStateFile)))
+	must.NoError(t, os.RemoveAll(filepath.Join(dir, datadir.ConsumerStateFile)))
 	repair(t, newChecker(t, data), 0)
 	if next := nextOffset(t, data); next != 1 {
 		t.Errorf("the new consumer starts at offset %d", next)
@@ -146,7 +140,7 @@ func TestSpareCopiesOfDeletedConsumersAreRemoved(t *testing.T) {
 	c := newChecker(t, data)
 	c.Close()
 	before, _ := os.ReadDir(c.spares.dir)
-	must(t, os.RemoveAll(dir))
+	must.NoError(t, os.RemoveAll(dir))
 	c.Close()
 	if after, _ := os.ReadDir(c.spares.dir); len(after) != len(before)-1 {
 		t.Errorf("%d of %d spare copies are left", len(after), len(before))
@@ -161,10 +155,10 @@ func damageJournal(t *testing.T, data string) {
 	createConsumer(t, data, 0)
 	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
 		journal, err := b.OpenJournal(t.Context(), broker.JournalConfig{Name: "DELETIONS"})
-		must(t, err)
+		must.NoError(t, err)
 		for _, key := range journalKeys {
 			_, err = journal.Put(t.Context(), key, []byte("value of "+key))
-			must(t, err)
+			must.NoError(t, err)
 		}
 	})
 	decay(t, filepath.Join(datadir.Stream(data, deletionsJournal), "msgs", "1.blk"), func(block []byte) []byte {
@@ -187,8 +181,8 @@ func TestDamagedJournalKeepsItsValidRecords(t *testing.T) {
 	var keys []string
 	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
 		journal, err := b.OpenJournal(t.Context(), broker.JournalConfig{Name: "DELETIONS"})
-		must(t, err)
-		must(t, journal.Each(t.Context(), 1, func(r broker.Record) error {
+		must.NoError(t, err)
+		must.NoError(t, journal.Each(t.Context(), 1, func(r broker.Record) error {
 			keys = append(keys, r.Key)
 			return nil
 		}))
