@@ -96,11 +96,13 @@ func TestSecondWriterIsFenced(t *testing.T) {
 			if w == direct { // it checks the end before its first entry
 				return
 			}
-			// Single entries in flight after the first rejection may still follow the end, where they are correct.
 			if err := connection().Ping(deadline(t)); err != nil {
 				t.Fatal(err)
 			}
 			last := probedEnd(t, l)
+			if last != 100 {
+				t.Fatalf("the log ends at %d", last)
+			}
 			sameEntries(t, readTo(t, l, 1, last), makeEntries(1, last))
 		})
 	}

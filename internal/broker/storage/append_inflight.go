@@ -12,15 +12,23 @@ import (
 	"geomq/internal/broker/jsapi"
 )
 
+// A batch ends when it reaches 1/batchShare of the window.
+const batchShare = 4
+
+// transport is the method by which a batch is sent.
+type transport int
+
 const (
-	// A batch ends when it reaches 1/batchShare of the window.
-	batchShare = 4
-	// batchEntries limits a batch, whose ack is the only sign of progress.
-	batchEntries = 100
+	published transport = iota // as a fast-ingest batch
+	proposed                   // to the Raft group, at its leader
 )
 
-// batch is the unit that one ack covers: consecutive proposals, or one published entry.
+// batchEntries limits a batch. The ack of proposals is their only sign of progress, so their batches are shorter.
+var batchEntries = [...]uint64{published: 500, proposed: 100}
+
+// batch is the unit that one ack covers.
 type batch struct {
+	transport   transport
 	number      uint64
 	first, last geo.Offset
 	bytes       int
@@ -39,6 +47,8 @@ type inFlight struct {
 	bytes    int        // total size of batches
 	applied  geo.Offset
 	skipping bool        // fillers are being applied, which are not reported
+	blocked  bool        // a sender waits for the window, with nothing partly sent
+	reported [2]uint64   // batch and sequence of the server's last report
 	progress time.Time   // time of the last progress
 	watchdog *time.Timer // runs while entries are in flight
 	watching bool
@@ -111,23 +121,11 @@ func (f *inFlight) startWatchdog() {
 	}
 }
 
-// watch fails the Appender after ackTimeout without progress. The timer stops while nothing is in flight.
-func (f *inFlight) watch() {
-	f.mu.Lock()
-	waiting := len(f.batches) > 0
-	silence := time.Since(f.progress)
-	f.watching = waiting && f.err == nil
-	if f.watching {
-		f.watchdog.Reset(ackTimeout / 5)
-	}
-	f.mu.Unlock()
-	if waiting && silence > ackTimeout {
-		f.fail(fmt.Errorf("%w: no ack for %v", jsapi.ErrSilent, ackTimeout))
-	}
-}
-
-// response is the server's reply to the last entry of a batch.
+// response is a server response about a batch.
 type response struct {
+	// Type is "ack" for progress, "gap" or "err" for a failed batch, and empty for the ack of a complete batch.
+	Type      string           `json:"type"`
+	Count     uint64           `json:"count"`
 	Seq       uint64           `json:"seq"`
 	Duplicate bool             `json:"duplicate"`
 	Error     *server.ApiError `json:"error"`
@@ -142,12 +140,20 @@ func (f *inFlight) check(number uint64, resp response) (geo.Offset, error) {
 		return 0, nil
 	}
 	b := f.batches[0]
+	complete := b.ended && (b.transport == proposed || resp.Count == b.count())
 	switch {
+	case resp.Type == "ack":
+		f.report(number, resp.Seq)
+		return 0, nil
 	case number < b.number: // a late response for a completed batch
 		return 0, nil
+	case resp.Error != nil && resp.Type == "err":
+		return 0, jsapi.Refusal(f.id.Stream(), b.first+geo.Offset(resp.Seq)-1, resp.Error)
 	case resp.Error != nil:
 		return 0, jsapi.Refusal(f.id.Stream(), b.first, resp.Error)
-	case number != b.number || !b.ended || resp.Seq != uint64(b.last) || resp.Duplicate:
+	case resp.Type != "":
+		return 0, fmt.Errorf("%w: the server is missing entries of the batch that starts at %d", jsapi.ErrRefused, b.first)
+	case number != b.number || !complete || resp.Seq != uint64(b.last) || resp.Duplicate:
 		return 0, fmt.Errorf("%w: offsets %d to %d (batch %d) were acknowledged with sequence %d (batch %d)",
 			jsapi.ErrRefused, b.first, b.last, b.number, resp.Seq, number)
 	}
@@ -158,4 +164,12 @@ func (f *inFlight) check(number uint64, resp response) (geo.Offset, error) {
 	f.applied = b.last
 	f.changed.Broadcast()
 	return b.last, nil
+}
+
+// report records a progress report. A repeated report does not count as progress, because a leader that stores nothing
+// still answers pings. The caller must hold f.mu.
+func (f *inFlight) report(number, sequence uint64) {
+	if now := [2]uint64{number, sequence}; now != f.reported {
+		f.reported, f.progress = now, time.Now()
+	}
 }

@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"time"
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
@@ -16,7 +18,9 @@ func (a *Appender) onResponse(m *wire.Msg) {
 		a.fail(fmt.Errorf("%w: the stream has no leader: %d %s", jsapi.ErrRefused, code, description))
 		return
 	}
-	number, ok := jsapi.Decimal(m.Subject[len(a.inbox)+1:])
+	id, _, _ := bytes.Cut(m.Subject[len(a.inbox)+1:], []byte("."))
+	_, digits, _ := bytes.Cut(id, []byte("-"))
+	number, ok := jsapi.Decimal(digits)
 	if !ok {
 		return
 	}
@@ -25,9 +29,11 @@ func (a *Appender) onResponse(m *wire.Msg) {
 		a.fail(fmt.Errorf("%w: unexpected response %q", jsapi.ErrRefused, jsapi.Shortened(m.Body)))
 		return
 	}
-	if err := a.flush(geo.Offset(resp.Seq)); err != nil {
-		a.fail(err)
-		return
+	if resp.Type != "ack" { // a progress report applies nothing
+		if err := a.flush(geo.Offset(resp.Seq)); err != nil {
+			a.fail(err)
+			return
+		}
 	}
 	applied, err := a.check(number, resp)
 	if err != nil {
@@ -47,5 +53,24 @@ func (a *Appender) announce(applied geo.Offset) {
 	if applied > a.notified {
 		a.notified = applied
 		a.onApplied(applied)
+	}
+}
+
+// watch fails the Appender after ackTimeout without progress. The timer stops while nothing is in flight.
+func (a *Appender) watch() {
+	a.mu.Lock()
+	idle := len(a.batches) == 0
+	silence := time.Since(a.progress)
+	a.watching = !idle && a.err == nil
+	if a.watching {
+		a.watchdog.Reset(ackTimeout / 5)
+	}
+	a.mu.Unlock()
+	switch {
+	case idle:
+	case silence > ackTimeout:
+		a.fail(fmt.Errorf("%w: no ack for %v", jsapi.ErrSilent, ackTimeout))
+	case silence > ackTimeout/10:
+		a.ping()
 	}
 }

@@ -5,7 +5,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/wire"
 )
 
 // propose proposes entries to the stream's Raft group, which this broker leads. Raft applies them in order, so only the
@@ -13,7 +12,7 @@ import (
 func (a *Appender) propose(entries []entry.Entry) error {
 	for i := range entries {
 		e := &entries[i]
-		b, err := a.enter(e.Offset, e.Size(), i == len(entries)-1)
+		b, err := a.enter(e.Offset, e.Size(), proposed, i == len(entries)-1)
 		if err != nil {
 			return err
 		}
@@ -29,57 +28,34 @@ func (a *Appender) propose(entries []entry.Entry) error {
 	return nil
 }
 
-// publishAll sends entries to a stream that another broker leads. The caller must hold a.sending.
-func (a *Appender) publishAll(entries []entry.Entry) error {
-	for i := range entries {
-		subject, header, body := a.stored(&entries[i])
-		if err := a.publish(wire.Pub{Subject: subject, Header: header, Body: body}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// publish sends the stored form of the next entry, and requests an ack for it. The caller must hold a.sending.
-func (a *Appender) publish(p wire.Pub) error {
-	a.subject = append(a.subject[:0], a.ingest...)
-	a.subject = append(a.subject, p.Subject...)
-	p.Subject = a.subject
-	b, err := a.enter(a.next, len(p.Subject)+len(p.Header)+len(p.Body), true)
-	if err != nil {
-		return err
-	}
-	a.next++
-	p.Reply = []byte(a.replySubject(b))
-	return a.conn.PublishParts(p)
-}
-
 func (a *Appender) replySubject(b *batch) string {
-	return a.inbox + "." + strconv.FormatUint(b.number, 10)
+	return a.inbox + "." + a.token + "-" + strconv.FormatUint(b.number, 10)
 }
 
 // enter waits for space in the window and adds offset to a batch, which it ends if full. An open batch is much smaller
 // than the window, so waiting for ended batches cannot deadlock. The caller must hold a.sending.
-func (a *Appender) enter(offset geo.Offset, size int, last bool) (*batch, error) {
+func (a *Appender) enter(offset geo.Offset, size int, via transport, last bool) (*batch, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for a.err == nil && a.bytes > 0 && a.bytes+size > a.window {
+		a.blocked = true
 		a.changed.Wait()
 	}
+	a.blocked = false
 	if a.err != nil {
 		return nil, a.err
 	}
 	b := a.open
 	if b == nil {
 		a.opened++
-		b = &batch{number: a.opened, first: offset}
+		b = &batch{number: a.opened, first: offset, transport: via}
 		a.batches = append(a.batches, b)
 		a.startWatchdog()
 	}
 	b.last = offset
 	b.bytes += size
 	a.bytes += size
-	b.ended = last || b.count() >= batchEntries || b.bytes >= a.window/batchShare
+	b.ended = last || b.count() >= batchEntries[via] || b.bytes >= a.window/batchShare
 	a.open = b
 	if b.ended {
 		a.open = nil

@@ -79,7 +79,7 @@ func (a *Appender) sendFillers(ctx context.Context, through geo.Offset) error {
 		header := append(a.header[:0], "NATS/1.0\r\nNats-Expected-Last-Sequence: "...)
 		header = append(strconv.AppendUint(header, uint64(a.next)-1, 10), "\r\n\r\n"...)
 		a.header = header[:0]
-		if err := a.publish(wire.Pub{Subject: subject, Header: header}); err != nil {
+		if err := a.publish(wire.Pub{Subject: subject, Header: header}, a.next == through); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"sync"
 	"time"
@@ -63,6 +64,7 @@ type AppenderConfig struct {
 type Appender struct {
 	log       *AppendTarget
 	inbox     string
+	token     string // makes batch ids unique in the stream
 	window    int
 	onApplied func(geo.Offset)
 
@@ -127,7 +129,7 @@ func (a *Appender) begin(ctx context.Context) error {
 	}
 	if err = a.findIngest(ctx); err == nil {
 		a.sync = a.log.Flusher()
-		_, err = conn.Subscribe(a.inbox+".*", a.onResponse)
+		_, err = conn.Subscribe(a.inbox+".>", a.onResponse)
 	}
 	if err == nil && a.replicated { // proposals bypass the connection, so an ack could precede the subscription
 		err = conn.Ping(ctx)
@@ -203,7 +205,7 @@ func newAppender(l *AppendTarget, cfg AppenderConfig) *Appender {
 		cfg.OnApplied = func(geo.Offset) {}
 	}
 	a := &Appender{
-		log: l, inbox: jsapi.NewInbox(),
+		log: l, inbox: jsapi.NewInbox(), token: rand.Text(),
 		onApplied: cfg.OnApplied,
 		window:    max(cfg.Window, batchShare*(l.MaxMessage)),
 		next:      cfg.Last + 1, notified: cfg.Last,

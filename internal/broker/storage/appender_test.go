@@ -121,7 +121,9 @@ func awaitEnd(t *testing.T, l *AppendTarget, want geo.Offset) {
 	}
 }
 
-func TestSecondWriterBetweenAppendsIsDetected(t *testing.T) {
+// Several nodes write different records to a control log. If one loses the race for an offset, the rest of its batch
+// must not follow the entries of the winner.
+func TestRejectionEndsBatch(t *testing.T) {
 	l := targetOf(t, 1<<20)
 	l.Standalone = false
 	first := openAppender(t, l, AppenderConfig{})
@@ -133,12 +135,17 @@ func TestSecondWriterBetweenAppendsIsDetected(t *testing.T) {
 	if err := errors.Join(second.Append(t.Context(), entriesToAppend(11, 12), false), second.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 12), false), first.Settle(t.Context()))
+	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 20), false), first.Settle(t.Context()))
 	var fenced *jsapi.FencedError
 	if !errors.As(err, &fenced) || fenced.Last != 12 || fenced.Offset != 11 {
 		t.Fatalf("got %v", err)
 	}
-	awaitEnd(t, l, 12)
+	if err := first.conn.Ping(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if end, err := l.ExactEnd(t.Context(), first.ingest); err != nil || end != 12 {
+		t.Fatalf("the log ends at %d, %v, want 12", end, err)
+	}
 }
 
 func TestAppendBlocksWhileWindowIsFull(t *testing.T) {
@@ -180,9 +187,10 @@ func TestAppenderTimesOutWithoutAcks(t *testing.T) {
 // A stalled link is better than diverging offsets.
 func TestUnexpectedAckFailsAppender(t *testing.T) {
 	for name, resp := range map[string]response{
-		"more entries":  {Seq: 12},
-		"fewer entries": {Seq: 10},
-		"a duplicate":   {Seq: 11, Duplicate: true},
+		"other sequence":  {Seq: 12, Count: 10},
+		"fewer entries":   {Seq: 11, Count: 9},
+		"a duplicate":     {Seq: 11, Count: 10, Duplicate: true},
+		"missing entries": {Type: "gap"},
 	} {
 		a := &inFlight{id: orders, batches: []*batch{{number: 1, first: 2, last: 11, ended: true}}}
 		a.changed.L = &a.mu

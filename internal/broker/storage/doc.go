@@ -21,7 +21,7 @@
 // On a standalone broker, an Appender calls the server's function for mirrored messages. In a cluster, it proposes
 // entries to the Raft group at the stream's leader. Both paths keep the origin's timestamp, so retention and start
 // times behave the same on replicas and origins. A stored timestamp is never earlier than the previous one. If another
-// broker leads the stream, the Appender publishes each entry and awaits an ack for each.
+// broker leads the stream, the Appender publishes JetStream's fast-ingest batches.
 //
 // There are other ways to exclude foreign writers, but none works as well. Only JetStream's own mirroring can write to
 // a stream without subjects. With an account per replica, a client could not read all origins over one connection.
