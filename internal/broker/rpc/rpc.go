@@ -50,7 +50,7 @@ func Serve[Request any](ctx context.Context, conn *nats.Conn, subject string, li
 	slots := make(chan struct{}, limit)
 	sub, err := conn.Subscribe(subject, func(m *nats.Msg) {
 		switch {
-		case !FromBroker(m.Reply):
+		case ctx.Err() != nil, !FromBroker(m.Reply):
 		case limit == InOrder:
 			serve(m)
 		case len(slots) < limit: // only this goroutine takes slots

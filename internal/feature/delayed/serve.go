@@ -16,6 +16,7 @@ import (
 	"geomq/internal/base/jserr"
 	"geomq/internal/base/schedule"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/rpc"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service/logs"
 )
@@ -51,6 +52,9 @@ func (s *server) serve(ctx context.Context) {
 	}
 	defer listen(s.acks+">", func(ack *nats.Msg) { s.relayAck(ctx, ack) })()
 	defer listen(PeerSubject+string(s.name), func(m *nats.Msg) {
+		if !rpc.FromBroker(m.Reply) {
+			return
+		}
 		s.spawn(func() {
 			loading, cancel := context.WithTimeout(ctx, peerTimeout)
 			defer cancel()

@@ -123,7 +123,7 @@ func (mgr *Manager) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 // clientStreams returns the streams that clients have created, by region.
 func (mgr *Manager) clientStreams(ctx context.Context) ([]api.ClientStreams, error) {
 	here := api.ClientStreams{Region: mgr.Config.Region}
-	local, err := mgr.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
+	local, err := mgr.Broker.OwnStreams(ctx) // mgr.ClientStreams may be several seconds old
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", api.ErrNotReady, here.Region, err)
 	}
