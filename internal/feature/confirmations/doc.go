@@ -33,7 +33,7 @@
 // leader change, before the stream subscribes. geomq's own connection is exempt, because it restores a log before links
 // may read it. The delivery of a delayed message therefore calls Await.
 //
-// The acknowledgement of a duplicate waits too. Of a fast-ingest batch, only the final acknowledgement does. A delayed
+// The acknowledgement of a duplicate waits too, and so does every acknowledgement of a fast-ingest batch. A delayed
 // or transactional message is acknowledged when other regions have it in the log of pending messages, and a commit when
 // they also have the delivered message.
 //
