@@ -4,13 +4,7 @@
 // lane of the registers. A Batch uses 16 lanes with AVX-512, and 8 with AVX2 on a processor without SHA instructions.
 // Elsewhere, and for messages that would leave most lanes empty, it calls crypto/sha256. The sums are the same in every case.
 //
-// These times are for an entry of 500 bytes, measured once in batches of 256 on a 2.6 GHz Xeon. The last row needs
-// GODEBUG=cpu.sha=off.
-//
-//	AVX-512, 16 lanes                    0.20 µs
-//	AVX2, 8 lanes                        0.41 µs
-//	crypto/sha256 with SHA instructions  0.41 µs
-//	crypto/sha256 without them           1.30 µs
+// This command compares the implementations. GODEBUG=cpu.sha=off hides the SHA instructions from crypto/sha256.
 //
 //	go test -run - -bench Sums ./geo/entry/internal/multisha
 //
