@@ -198,26 +198,9 @@
 // delivery with a wrong count, or a retry that is early or more than 3 s late. The upgrade from the previous release
 // fails the test only if a message is lost.
 //
-// One run on two cores, at about 160 publishes per second, had these longest waits in seconds, as publish/delivery
-// pause:
-//
-//	                                           nats.go  RocketMQ Go  RocketMQ Java
-//	drain a region                             0.1/1.2  0.7/1.0      0.7/0.9
-//	fail back                                  0.1/1.3  0.1/2.0      0.2/2.7
-//	drill                                      0.2/2.5  0.7/3.0      0.6/2.2
-//	restart three brokers in turn              0.3/0.4  0.2/0.7      0.3/0.6
-//	drain, restart and fail back one broker    0.2/1.7  0.4/1.8      0.4/1.8
-//	reload with a new log                      0.2/0.6  0.4/0.6      0.5/1.1
-//	renew all certificates                     0.1/0.3  0.1/0.1      0.2/0.1
-//	replace the CA                             0.1/0.3  0.1/0.1      0.2/0.1
-//	add a region                               0.4/1.1  0.4/0.9      0.4/0.8
-//	remove a region                            0.5/1.5  0.9/1.3      1.1/2.2
-//
-// Five runs of all operations in turn, 6 s apart, had longest delivery pauses of 1.7 to 2.8 s, and no publish took more
-// than 1.0 s. If two operations overlap, an ordered group can wait for more than 3 s.
-//
 // # Failover times
 //
+// TestSlowFailoverTimeline kills and restarts a region under the same applications; docs/failover.md has its command.
 // TestSlowRegionFailureAtFullRate measures the failover of a region at 2,000 messages per second.
 // TestSlowClientFailoverLatency and TestSlowClientsInJavaScript measure that of clients behind a gateway, and
 // TestSlowMasterFailoverLatency, as root, that of a master.

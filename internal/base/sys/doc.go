@@ -62,7 +62,4 @@
 // stall after 200 ms. Producers count as busy when a standalone broker accepts more than 3,000 messages in a second.
 // The entries of such a burst reach other regions up to 10 ms later, and their seals up to 4 s later. The links of a
 // cluster are not throttled.
-//
-// Running more threads than cores made the pauses longer. Pausing the links until timers fire on time did not shorten
-// them.
 package sys

@@ -34,7 +34,7 @@
 //
 //	GEOMQ_EVENTS=events.json.gz go test -run RealEventsAreSmall -bench 'Pack$' -v ./mirror
 //
-// These alternatives were measured and rejected:
+// These alternatives were rejected:
 //
 //   - One column per JSON field takes more bytes, because the values of one event correlate.
 //   - zstd's default level would save 8 % of the bytes of a fast stream, but slows catch-up by 10 % or more. Older
