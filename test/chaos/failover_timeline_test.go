@@ -32,6 +32,7 @@ const (
 func TestSlowFailoverTimeline(t *testing.T) {
 	g := startGenerated(t, generatedOptions{edit: withTwoQueues, groups: plannedGroups(), gatewayTLS: "terminate"})
 	graceEnds := time.Now().Add(startupGrace)
+	g.awaitBackends("east")
 	var apps []*trackedApp
 	for _, client := range plannedClients {
 		apps = append(apps, client.start(g)...)
@@ -77,6 +78,19 @@ func TestSlowFailoverTimeline(t *testing.T) {
 		testkit.Await(t, rocketMQResumeTimeout, func(context.Context) error { return app.checkDelivered(time.Now()) })
 		line.report(app)
 	}
+}
+
+// awaitBackends waits until a region's gateway considers all brokers up. If west became ready first, it would otherwise
+// move early clients there for home_after, and they would not notice the outage.
+func (g *generated) awaitBackends(region string) {
+	brokers := len(g.nodes("east")) + len(g.nodes("west"))
+	testkit.Await(g.t, time.Minute, func(context.Context) error {
+		out, _ := g.run("gateway", "status", "--admin", g.gateway(region).host+":8310") // the output shows a failure
+		if strings.Count(out, " up ") < brokers {
+			return fmt.Errorf("not all backends are up:\n%s", out)
+		}
+		return nil
+	})
 }
 
 // checkPublishing returns an error if a publish has failed in the last few seconds.
