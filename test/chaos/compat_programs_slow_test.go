@@ -21,7 +21,7 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// compatAckWait is shorter than the default of 30 s, which lengthens the pause after a failback: see docs/compatibility.md.
+// compatAckWait is shorter than the default of 30 s, so that a message whose acknowledgement is lost is redelivered sooner.
 const compatAckWait = 10 * time.Second
 
 // A compatProgram is an ordinary NATS application, and a row of the table in docs/compatibility.md. It knows one

@@ -13,7 +13,7 @@
 //     features read.
 //   - A decider takes part in the votes about one region. Takeover, drain, failover and failback are claims on the same
 //     target, so concurrent ones are serialised, and the later one replaces the earlier or becomes unnecessary.
-//   - Commands are an operator's requests. They wait for a majority and report their progress.
+//   - An operator's commands, such as Controller.Failover, wait for a majority and report their progress.
 //   - Adding or removing a region is recorded, and then changes the running configuration of every node. A removal
 //     takes effect once the voters have changed.
 //

@@ -3,8 +3,7 @@
 //
 //	s := logadmin.New(logadmin.Deps{…})
 //	outcome, err := s.Delete(ctx, op, report)
-//	ledger := logadmin.Ledger{Service: s}
-//	go ledger.RunRetention(ctx)
+//	go s.RunLedgerRetention(ctx)
 //
 // # Retired logs
 //
@@ -25,7 +24,7 @@
 // that limit allows. It never does so for delayed messages.
 //
 // If an origin is removed or has not answered for 5 s, another region that holds the log records a purge in its own
-// control log. PendingPurges collects these records, and a PurgeApplier applies them to each copy, with provisional
+// control log. PendingPurges collects these records, and Service.ApplyPurges applies them to each copy, with provisional
 // deletions. An origin that returns numbers them as its own.
 //
 // The other region may not number the deletion itself, because the origin may have unreplicated deletions, or may only

@@ -1,8 +1,8 @@
 // Package migrate migrates streams from other NATS servers into logs.
 //
 //	m := migrate.New(migrate.Deps{…})
-//	go m.Work(ctx, log)                  // for each log that the node leads
-//	migrate.Operations{m}.TakeLog(ctx, …) // start, cut over or abort
+//	go m.Work(ctx, log) // for each log that the node leads
+//	m.TakeLog(ctx, …)   // start, cut over or abort
 //
 // During a migration the log is closed to producers, and receives the stream's messages at the same offsets through the
 // restore path. It is served and replicated as usual. At the operator's cut-over the stream loses its subjects, and the

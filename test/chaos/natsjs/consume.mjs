@@ -6,7 +6,7 @@ import { AckPolicy, connect, nanos } from "nats";
 
 const [servers, durable, ackWait] = process.argv.slice(2);
 
-// docs/producing.md recommends this timeout behind a gateway.
+// docs/failover.md recommends this timeout behind a gateway.
 const nc = await connect({ servers, timeout: 2000 });
 if (durable) {
   const jsm = await nc.jetstreamManager();
