@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/rpc"
 	"geomq/internal/testkit/natstest"
@@ -18,7 +19,7 @@ import (
 func connect(t *testing.T, local func(stream string) *server.StreamInfo) *View {
 	t.Parallel()
 	s := natstest.Start(t, &server.Options{DontListen: true, MaxPayload: 64 << 10})
-	conn := natstest.Connect(t, s)
+	conn := natstest.Connect(t, s, nats.CustomInboxPrefix(rpc.InboxPrefix))
 	responder := &Responder{Broker: "b1", Local: func(stream string, _ bool) *server.StreamInfo { return local(stream) }}
 	if err := responder.Serve(conn); err != nil {
 		t.Fatal(err)

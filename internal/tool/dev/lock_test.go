@@ -3,6 +3,7 @@ package dev
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/broker"
@@ -26,20 +27,21 @@ func TestLockWaitsForKilledProcess(t *testing.T) {
 
 // The error names the directory, and comes only after the timeout.
 func TestLockFailsIfDirectoryStaysInUse(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	other, err := broker.LockDataDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close()
-	o := Options{Data: dir}
-	began := time.Now()
-	var used *broker.DataInUseError
-	if _, err := o.acquire(t.Context()); !errors.As(err, &used) || used.Folder != dir {
-		t.Errorf("%v", err)
-	}
-	if took := time.Since(began); took < lockTimeout {
-		t.Errorf("gave up after %s", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		other, err := broker.LockDataDir(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Close()
+		o := Options{Data: dir}
+		began := time.Now()
+		var used *broker.DataInUseError
+		if _, err := o.acquire(t.Context()); !errors.As(err, &used) || used.Folder != dir {
+			t.Errorf("%v", err)
+		}
+		if took := time.Since(began); took < lockTimeout {
+			t.Errorf("gave up after %s", took)
+		}
+	})
 }
