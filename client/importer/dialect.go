@@ -34,6 +34,9 @@ type dialect struct {
 func openCSV(content io.Reader, limit int, separator rune) (*rows, error) {
 	s := sample{in: bufio.NewReaderSize(&pushback{from: content}, sampleBytes), limit: limit}
 	d, err := s.detect(separator)
+	if err == nil && separator == 0 {
+		err = s.checkTitle(d)
+	}
 	if err != nil {
 		return nil, err
 	}

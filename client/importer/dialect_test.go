@@ -49,6 +49,9 @@ func TestChoiceBetweenSeparators(t *testing.T) {
 		{"rows decide", "a;b\tc\n1\t2\n", 0, `{"a;b":"1","c":"2"}`},
 		{"one row is enough for commas", "a;b,c\n1;2\n3;4\n5,6\n", 0, `{"a;b":"5","c":"6"}`},
 		{"one column", "tags\na;b\n", 0, `{"tags":"a;b"}`},
+		{"one column of pairs", "tags\na;b\nc;d\n", 0, `{"tags":"c;d"}`},
+		{"one column of numbers", "point\n1;2\n3;4\n", 0, `{"point":"3;4"}`},
+		{"explicit, with one column", "tags\na;b\n1;2\n", ',', `{"tags":"1;2"}`},
 		{"CR is text in a file with LF", "a,b\n1\r2,3\n", 0, `{"a":"1\r2","b":"3"}`},
 		{"LF at the end of a file with CR", "a,b\r1,2\r3,4\n", 0, `{"a":"3","b":"4"}`},
 		{"explicit", "a;b,c\r1;2,3\r", ';', `{"a":"1","b,c":"2,3"}`},
@@ -64,15 +67,18 @@ func TestChoiceBetweenSeparators(t *testing.T) {
 
 func TestAmbiguousTableIsRefusedBeforeItsFirstRow(t *testing.T) {
 	for content, want := range map[string]string{
-		"Orders\na,b\n1,2\n":                      "title",
-		"Orders\rMarch\r\ra,b\r1,2\r":             "title",
-		"Orders,,\nMarch,,\na,b,c\n1,2,3\n":       "title",
-		"Orders;;\na;b;c\n1;2;3\n":                "title",
-		"Orders; March\na,b\n1,2\n3,x;y\n":        "title",
-		"Account;7\nMonth;3\na;b;c\n1;2;3\n4;5;6": "title",
-		"a;b\tc\n1;2\t3\n":                        `both ';' and '\t'`,
-		"a;a\n1;2\n":                              "name of column 1",
-		"a,b\r,c\n1,2\r,3\n":                      "mixes CR and LF",
+		"Orders\na,b\n1,2\n":                       "title",
+		"Orders\rMarch\r\ra,b\r1,2\r":              "title",
+		"Orders,,\nMarch,,\na,b,c\n1,2,3\n":        "title",
+		"Edits, May\npage;user\nA;ann\nB, C;bob\n": "table below it",
+		"Edits\n\npage\tuser\nB, C\tbob\n":         "table below it",
+		"Orders\rid;total\r1;12;;\r":               "table below it",
+		"Orders;;\na;b;c\n1;2;3\n":                 "title",
+		"Orders; March\na,b\n1,2\n3,x;y\n":         "title",
+		"Account;7\nMonth;3\na;b;c\n1;2;3\n4;5;6":  "title",
+		"a;b\tc\n1;2\t3\n":                         `both ';' and '\t'`,
+		"a;a\n1;2\n":                               "name of column 1",
+		"a,b\r,c\n1,2\r,3\n":                       "mixes CR and LF",
 	} {
 		_, err := pieces(t, strings.NewReader(content), Config{Format: CSV})
 		if !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), want) {

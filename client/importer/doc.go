@@ -19,6 +19,7 @@
 //
 // A header with one column is taken for a title if one of the next 100 rows has more, and nothing is published. A slow
 // stream therefore waits for 100 rows if it has one column, CR line endings, or a detected separator other than a comma.
+// Without Config.Separator, a line above a table with another separator is refused too.
 //
 // # Guarantees
 //

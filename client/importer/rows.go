@@ -71,7 +71,7 @@ func (r *rows) setHeader(header *csvRow) error {
 	case !utf8.Valid(text):
 		return errNotUTF8
 	case len(header.fields) == 1 && strings.ContainsAny(header.fields[0], ","+otherSeparators):
-		return fmt.Errorf("%s is a single column; %s, or else specify the separator, e.g. --separator ';'", excerpt(text), titleAdvice)
+		return fmt.Errorf("%s is a single column; %s, or else give the file's separator, e.g. --separator ';'", excerpt(text), titleAdvice)
 	case header.err != nil:
 		return header.err
 	}
