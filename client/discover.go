@@ -116,7 +116,7 @@ func (s *session) notFoundError(ctx context.Context) error {
 	}
 	slices.Sort(here)
 	if len(here) == 0 {
-		here = []string{"no log at all"}
+		here = []string{"no log that this user may read"}
 	}
 	return fmt.Errorf("%w is named %s; it holds %s", ErrNoLog, strings.Join(wanted, ", "), strings.Join(here, ", "))
 }
