@@ -3,6 +3,7 @@
 package lint
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -113,6 +114,7 @@ rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
 		"config: {scrub: {rate: 1MiB}}":                                             false,
 		"config: {scrub: {rate: 0}}":                                                true,
 		"certificate: {crt: a, key: a, ca: b}":                                      false,
+		"logs: [{name: A, topics: [a], flush: SYNC}]":                               true,
 		"logs: [{name: A, topics: [a], flush: sync}]":                               true,
 	}
 	// The reference lists the options of both kinds, and its own test compares it with the code.
@@ -120,12 +122,13 @@ rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
 	if len(rows) != 2 {
 		t.Fatalf("the reference has %d rows of reloadable options", len(rows))
 	}
+	booleans := map[string]string{"insecure": "true", "tls.verify": "false", "gateway.elsewhere": "false"} // the schema checks their type
 	for _, row := range rows {
 		for option := range strings.SplitSeq(strings.ReplaceAll(row[2], "`", ""), ", ") {
 			if section, key, nested := strings.Cut(option, "."); !nested {
-				restarts["config: {"+option+": {changed: 1}}"] = row[1] == "restart"
+				restarts["config: {"+option+": "+cmp.Or(booleans[option], "{changed: 1}")+"}"] = row[1] == "restart"
 			} else if section != "logs[]" {
-				restarts["config: {"+section+": {"+key+": 7}}"] = row[1] == "restart"
+				restarts["config: {"+section+": {"+key+": "+cmp.Or(booleans[option], "7")+"}}"] = row[1] == "restart"
 			}
 		}
 	}
