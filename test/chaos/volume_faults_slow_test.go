@@ -33,6 +33,11 @@ func newThinVolume(t testing.TB, kind, dir string) *volume {
 // exhaustPool makes a thin volume fail to write back new data until extend is called. Writes to the page cache still succeed.
 func (v *volume) exhaustPool(t testing.TB) (extend func()) {
 	t.Helper()
+	// If the node creates a directory whose block cannot be written, ext4 shuts down. The blocks of these directories
+	// keep their space in the pool, and new directories reuse them.
+	runTool(t, "mkdir", "-p", v.dir+strings.Repeat("/reserve", 16))
+	runTool(t, "sync", "--file-system", v.dir)
+	runTool(t, "rm", "-r", filepath.Join(v.dir, "reserve"))
 	runTool(t, "sync", "--file-system", v.dir)
 	ballast := filepath.Join(filepath.Dir(v.image), "ballast")
 	v.fill(t, ballast)

@@ -181,6 +181,7 @@ func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
 		recorded(t, r, "us-east", control.NodeStarted, "started")
 		extend := disk.exhaustPool(t)
 		fillWith(t, r, holeHistory(), 1, 20, largeBody)
+		runTool(t, "mkdir", filepath.Join(disk.dir, "new")) // as the node does at times; it must not shut the file system down
 		if err := exec.Command("sync", "--file-system", disk.dir).Run(); err == nil {
 			t.Fatal("writeback has not failed")
 		}
