@@ -95,6 +95,9 @@ func send[S string | []byte](c *Conn, subject, reply S, header, body []byte) err
 	if limit := c.MaxPayload(); limit > 0 && size > limit {
 		return fmt.Errorf("%w: %d bytes for %q, %d allowed", ErrMaxPayload, size, string(subject), limit)
 	}
+	if err := c.Err(); err != nil { // the outbox fails only after Done is closed
+		return err
+	}
 	return publish(c.out, subject, reply, header, body)
 }
 
