@@ -217,11 +217,13 @@ func (s *durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *grou
 	defer cancel()
 	now := time.Now()
 	wasStopped := old == nil || old.Paused(now) || wasReset
+	starts := wasStopped && !g.Paused(now)
 	parts := s.catalog.Parts(r.Stream.Log)
-	for _, part := range parts {
-		starts := wasStopped && !g.Paused(now)
+	parallel(len(parts), func(i int) error {
+		part := parts[i]
 		sys.Poll(ctx, applyInterval, func() bool { return s.isApplied(ctx, part, g, starts && s.canDeliver(ctx, g, part)) })
-	}
+		return nil
+	})
 }
 
 // startTimeout replaces applyTimeout for a new or ephemeral group, whose client may fetch only once, and for a reset, which

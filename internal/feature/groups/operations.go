@@ -209,16 +209,17 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 	})
 }
 
-// awaitConsumer reports whether the consumer exists before ctx ends. In a cluster it queries the broker, because another node may
-// create it. It backs off, because hundreds of polling operations would starve that.
+// awaitConsumer reports whether the consumer exists before ctx ends. In a cluster another node may create it, so that node is
+// queried. Hundreds of polling operations would starve the creation, so the interval grows with the time waited.
 func (o Operations) awaitConsumer(ctx context.Context, log *logs.Log, name string) bool {
 	l := o.of(log)
-	backoff := sys.Backoff{Min: createPollInterval / 5, Max: 2 * createPollInterval}
+	began := time.Now()
 	for !l.isCreated(name) {
 		if o.Role.SharesStreams() && l.hasConsumer(ctx, name) {
 			return true
 		}
-		if !sys.Sleep(ctx, backoff.Next()) {
+		interval := createPollInterval/10 + time.Since(began)/4
+		if !sys.Sleep(ctx, min(interval, 2*createPollInterval)) {
 			return false
 		}
 	}

@@ -150,7 +150,7 @@ func (w *logWorker) quiet() bool {
 		return false
 	default:
 	}
-	busy := func(c *consumer) bool { return c.needsRounds() && !c.events.idle }
+	busy := func(c *consumer) bool { return !c.events.idle && c.needsRounds() }
 	healthy := w.log.known && len(w.log.silent) == 0
 	return healthy && w.log.written != nil && !slices.ContainsFunc(w.states, busy)
 }
