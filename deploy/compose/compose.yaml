@@ -13,7 +13,7 @@
 name: geomq
 
 x-geomq: &geomq
-  image: ${GEOMQ_IMAGE:-geomq:0.4.0}
+  image: ${GEOMQ_IMAGE:-geomq:0.5.0}
   restart: unless-stopped
   depends_on: {init: {condition: service_completed_successfully}}
   environment: &environment
@@ -42,7 +42,7 @@ services:
   # Writes certificates, keys and configurations at the first start. The other services mount its volume with nocopy:
   # otherwise Docker would first fill it from the image's /etc/geomq, which belongs to root.
   init:
-    image: ${GEOMQ_IMAGE:-geomq:0.4.0}
+    image: ${GEOMQ_IMAGE:-geomq:0.5.0}
     command: [init, --if-missing, --dir, /data, --region, "us-east=us-east-1,us-east-2,us-east-3", --region, eu-west=eu-west-1, --region, ap-south=ap-south-1,
       --gateway, us-east=us-east, --gateway, eu-west=eu-west, --gateway, ap-south=ap-south, --gateway-tls, passthrough]
     volumes: ["deployment:/data"]
