@@ -20,8 +20,10 @@ const (
 	maxQueued = 4096
 	// refreshInterval is the interval between checks for records that must be rewritten.
 	refreshInterval = time.Hour
-	// maxBatch limits the records in one write.
-	maxBatch = 256
+	// If a write spanned two batches of an Appender and lost the race for its first offset, its second batch could follow the
+	// winner's records. A write therefore ends after maxBatch records or maxBatchBytes.
+	maxBatch      = 256
+	maxBatchBytes = 512 << 10
 	// The nodes of a cluster often record the same decision at once, and all but one then lose the race for the next
 	// offset. The first retries are therefore quick, and are not logged.
 	minRetryDelay = 20 * time.Millisecond
@@ -217,7 +219,11 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 	var records []control.Record
 	var entries []entry.Entry
 	keys := map[string]bool{}
+	size := 0
 	for _, q := range w.waiting[:min(len(w.waiting), maxBatch)] {
+		if size >= maxBatchBytes {
+			break
+		}
 		if q.Record == (control.Record{}) {
 			break // it only asks to catch up, which the next call does
 		}
@@ -237,6 +243,7 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 		entries = append(entries, entry.Entry{Offset: at, Time: time.Now().UnixNano(), Subject: []byte(q.Subject()), Body: body})
 		records = append(records, q.Record)
 		keys[q.Key] = true
+		size += len(body)
 	}
 	if len(entries) == 0 {
 		return n, nil

@@ -4,6 +4,8 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,8 +18,9 @@ import (
 
 // memoryLog is a Log that starts empty and has one writer. A broker cannot run for weeks of fake time.
 type memoryLog struct {
-	mu      sync.Mutex
-	entries []entry.Entry
+	mu           sync.Mutex
+	entries      []entry.Entry
+	largestWrite int // in bytes
 }
 
 func (l *memoryLog) Extent(context.Context) (geo.Extent, error) {
@@ -34,6 +37,11 @@ func (l *memoryLog) Write(_ context.Context, entries []entry.Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries = append(l.entries, entries...)
+	size := 0
+	for i := range entries {
+		size += entries[i].Size()
+	}
+	l.largestWrite = max(l.largestWrite, size)
 	return nil
 }
 
@@ -61,6 +69,25 @@ func TestOnlyCurrentRecordsAreRewritten(t *testing.T) {
 			if r, err := control.Decode(e.Body); err != nil || r.Key != "current" || r.First.Offset != 3 {
 				t.Errorf("got %+v and %v, want the record that was first at offset 3", r, err)
 			}
+		}
+	})
+}
+
+func TestWriteFitsIntoOneBatchOfAnAppender(t *testing.T) {
+	const records, appenderBatch = 50, 1 << 20
+	synctest.Test(t, func(t *testing.T) {
+		log := &memoryLog{}
+		w := NewWriter(slog.New(slog.DiscardHandler))
+		payload := control.Payload(strconv.Quote(strings.Repeat("x", 60<<10)))
+		var written <-chan struct{}
+		for i := range records {
+			written = w.Put(control.Record{Kind: control.GroupDefined, Key: strconv.Itoa(i), Region: "us-east", At: time.Now(), Payload: payload})
+		}
+		go w.Run(t.Context(), log, func(context.Context) bool { return true })
+		<-written
+
+		if len(log.entries) != records || log.largestWrite >= appenderBatch {
+			t.Errorf("%d of %d records were written, up to %d bytes at a time", len(log.entries), records, log.largestWrite)
 		}
 	})
 }
