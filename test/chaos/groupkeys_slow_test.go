@@ -61,6 +61,9 @@ func TestSlowGroupDeduplicatesAcrossRegions(t *testing.T) {
 	path.Reset()
 	path.Heal()
 	p.await(t, 500)
+	for _, region := range away { // a group delivers both copies if they are in flight together
+		l.awaitEndOf(t, region)
+	}
 	r.Restart(t, home[0].Name)
 	p.await(t, 500)
 	l.startMembersIn(t, home)
@@ -197,4 +200,19 @@ func (p *retryingProducer) await(t *testing.T, more int) {
 func (p *retryingProducer) stop() {
 	p.ending()
 	p.tries.Wait()
+}
+
+// awaitEndOf waits until the group has processed the last message that a region's own log has now.
+func (l *groupWorkload) awaitEndOf(t *testing.T, region Region) {
+	t.Helper()
+	log := must.Get(connect(t, region).Stream(t.Context(), stream(region.Name)))(t)
+	last := position{stream(region.Name), log.CachedInfo().State.LastSeq}
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if last.offset > 0 && len(l.done[last]) == 0 {
+			return fmt.Errorf("%v is not processed", last)
+		}
+		return nil
+	})
 }
