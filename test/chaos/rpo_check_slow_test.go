@@ -97,6 +97,18 @@ func (c regionContent) read(ctx context.Context, js jetstream.JetStream, name st
 	}
 }
 
+// has reports whether a message is at its acknowledged offset. While the lost region refuses publishes, it forwards RocketMQ
+// sends. Their results name its broker, but have an offset in another origin's log.
+func (c regionContent) has(ack rpoAck) bool {
+	for stream, bodies := range c {
+		forwarded := ack.kind == rocketMQAck && !strings.HasSuffix(stream, "@"+lostRegion)
+		if (stream == ack.stream || forwarded) && bodies[ack.offset] == ack.id {
+			return true
+		}
+	}
+	return false
+}
+
 // end returns the last offset of a stream.
 func (c regionContent) end(stream string) (last geo.Offset) {
 	for offset := range c[stream] {
@@ -212,7 +224,7 @@ func (f *rpoFindings) err() error {
 // missingIn returns the surviving regions that do not have a message at its acknowledged offset.
 func (h *rpoHistory) missingIn(ack rpoAck) (regions []string) {
 	for _, region := range survivingRegions {
-		if h.copies[region][ack.stream][ack.offset] != ack.id {
+		if !h.copies[region].has(ack) {
 			regions = append(regions, region)
 		}
 	}
