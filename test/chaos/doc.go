@@ -50,6 +50,13 @@
 //   - "damaged block files" and "damaged compressed files" kill a region, and then remove or truncate a full block file
 //     of one of its logs, or flip a bit in it.
 //
+// # The rate mix
+//
+// The mix "rate" (rate_*_test.go) offers 10,000 messages per second to three regions of one broker, and a group consumes them.
+// One region at a time is killed, frozen or cut off for up to 10 s, or drained, and then fails back. Each producer has 1,000
+// messages in flight, and catches up after an outage. The checks are those of "lost regions and orders", but the logs are read
+// only at the end. A run needs two cores to itself, and 2 GB in TMPDIR for each minute.
+//
 // # The feature mix
 //
 // In the mix "features" (features_*_test.go), clients in every region send and cancel delayed messages, commit and roll

@@ -68,7 +68,7 @@ func (m mix) inject(t *testing.T, r *result) {
 		rate, round = 10, l.featureRound
 		l.startFeatures()
 	}
-	l.load = startWorkload(t, l.regions, rate, m.padding, r.Seed)
+	l.load = startWorkload(t, l.regions, traffic{rate: rate, padding: m.padding}, r.Seed)
 	l.load.Include(t, l.regions.Slaves()...)
 	l.recover() // a log that was never replicated can lose even its offsets with a disk
 	m.network(l)

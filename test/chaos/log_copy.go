@@ -65,6 +65,9 @@ func (h *History) name(id string) string {
 	return id
 }
 
+// readTimeout limits the wait for the next entry of a copy. A busy broker may drop the consumer, which would block forever.
+const readTimeout = 20 * time.Second
+
 // ReadCopy reads a region's whole copy of stream as a plain NATS client.
 func (h *History) ReadCopy(ctx context.Context, region Region, stream string) (LogCopy, error) {
 	return h.readCopyUpTo(ctx, region, stream, 0)
@@ -72,6 +75,11 @@ func (h *History) ReadCopy(ctx context.Context, region Region, stream string) (L
 
 // readCopyUpTo is like ReadCopy, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
 func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string, n int) (LogCopy, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stalled := time.AfterFunc(readTimeout, cancel)
+	defer stalled.Stop()
+
 	logCopy := LogCopy{Region: region.Name}
 	nc, err := nats.Connect(region.NATS, region.optionalTLS)
 	if err != nil {
@@ -97,6 +105,7 @@ func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string
 	}
 	last = logCopy.lastEntry(last, s.CachedInfo().State.FirstSeq)
 	err = h.follow(ctx, s, nil, func(e StoredEntry) bool {
+		stalled.Reset(readTimeout)
 		logCopy.Entries = append(logCopy.Entries, e)
 		return e.Offset < last
 	})
@@ -107,9 +116,7 @@ func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string
 func (h *History) readCopyWithRetry(ctx context.Context, region Region, stream string) (LogCopy, error) {
 	logCopy := LogCopy{Region: region.Name}
 	err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
-		trying, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
-		logCopy, err = h.ReadCopy(trying, region, stream)
+		logCopy, err = h.ReadCopy(ctx, region, stream)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return nil
 		}

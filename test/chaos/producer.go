@@ -6,12 +6,31 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/base/sys"
 )
+
+// traffic describes the messages that each region's producer publishes.
+type traffic struct {
+	rate    int // messages per second
+	padding int // bytes added to each body
+	// window is the number of messages in flight. If it is zero, the producer waits for each acknowledgement.
+	window int
+}
+
+// sequenceOf returns a name that is equal for the keys whose messages must be stored in order.
+func (t traffic) sequenceOf(key string) string {
+	if t.window == 0 {
+		return ""
+	}
+	return strconv.Itoa(positionOf(key) % t.window)
+}
 
 // producer publishes in one region.
 type producer struct {
@@ -19,16 +38,19 @@ type producer struct {
 	history   *History
 	region    string
 	throttled *atomic.Bool
-	interval  time.Duration
-	padding   int // bytes added to each body
-	rng       *rand.Rand
-	stop      chan struct{}
-	done      chan struct{}
+	traffic
+	rng  *rand.Rand
+	stop chan struct{}
+	done chan struct{}
 }
 
 func (p *producer) run(ctx context.Context) {
 	defer close(p.done)
-	ticker := time.NewTicker(p.interval)
+	if p.window > 0 {
+		p.runPipelined(ctx)
+		return
+	}
+	ticker := time.NewTicker(time.Second / time.Duration(p.rate))
 	defer ticker.Stop()
 	for n, tick := 1, 0; ; tick++ {
 		select {
@@ -41,24 +63,49 @@ func (p *producer) run(ctx context.Context) {
 		if p.throttled.Load() && tick%16 > 0 {
 			continue
 		}
-		p.publish(ctx, n)
+		p.publish(ctx, p.message(n))
 		n++
 	}
 }
 
-// publish tries until the message is acknowledged or ctx ends.
-func (p *producer) publish(ctx context.Context, n int) {
+// runPipelined publishes up to a window of messages at a time. After an outage, it catches up with its schedule.
+func (p *producer) runPipelined(ctx context.Context) {
+	began := time.Now()
+	next := 1
+	for !sys.IsClosed(p.stop) && sys.Sleep(ctx, windowDelay) {
+		due := int(time.Since(began).Seconds() * float64(p.rate))
+		last := min(due, next+p.window-1)
+		var inFlight sync.WaitGroup
+		for ; next <= last; next++ {
+			m := p.message(next)
+			inFlight.Go(func() { p.publish(ctx, m) })
+		}
+		inFlight.Wait()
+	}
+}
+
+// windowDelay is the pause between two windows.
+const windowDelay = 20 * time.Millisecond
+
+// message returns the producer's nth message.
+func (p *producer) message(n int) *nats.Msg {
 	m := &nats.Msg{Subject: "orders.created." + strconv.Itoa(p.rng.IntN(50)), Data: p.body(), Header: nats.Header{}}
 	id := fmt.Sprintf("%s-%d", p.region, n)
 	m.Header.Set("Nats-Msg-Id", id)
 	m.Header["Trace"] = []string{id, "", "b"}
-	p.history.Sent(strconv.Itoa(n))
+	return m
+}
+
+// publish tries until the message is acknowledged or ctx ends.
+func (p *producer) publish(ctx context.Context, m *nats.Msg) {
+	id := m.Header.Get("Nats-Msg-Id")
+	p.history.Sent(lineOf(id))
 	for ctx.Err() == nil {
 		trying, cancel := context.WithTimeout(ctx, 2*time.Second)
 		ack, err := p.js.PublishMsg(trying, m, jetstream.WithRetryAttempts(0))
 		cancel()
 		if err == nil {
-			p.history.Acked(strconv.Itoa(n), ack.Sequence)
+			p.history.Acked(lineOf(id), ack.Sequence)
 			p.history.RecordRead(p.region, ack.Sequence, DigestMessage(m.Subject, id, m.Data))
 			return
 		}

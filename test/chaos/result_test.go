@@ -34,6 +34,8 @@ type result struct {
 	Recovery float64 `json:"recovery"`
 	// Outcomes counts the operations of the feature workload by kind and outcome, or the duplicates of the retries mix by cause.
 	Outcomes map[string]int `json:"outcomes,omitempty"`
+	// Rate is the number of messages per second that the rate mix had acknowledged, on average over its faults.
+	Rate int `json:"rate,omitempty"`
 	// Resume is the longest time, in seconds, that work took to resume during a fault.
 	Resume float64 `json:"resume,omitempty"`
 }

@@ -23,6 +23,7 @@ type Workload struct {
 	Histories map[string]*History // keyed by origin
 
 	regions  []Region
+	traffic  traffic
 	clients  map[string]jetstream.JetStream
 	producer map[string]*producer
 	quit     context.CancelFunc    // ends the readers
@@ -35,15 +36,17 @@ type Workload struct {
 // messages per second sequentially, and retries every message until it is acknowledged.
 func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...string) *Workload {
 	t.Helper()
-	return startWorkload(t, r, rate, 0, seed, origins...)
+	return startWorkload(t, r, traffic{rate: rate}, seed, origins...)
 }
 
-// startWorkload is like StartWorkload, and adds padding bytes to each message.
-func startWorkload(t testing.TB, r *Regions, rate, padding int, seed uint64, origins ...string) *Workload {
+// startWorkload is like StartWorkload, for any traffic. A reader starts from the beginning after each restart, and could not keep up
+// with pipelined producers. Their logs are therefore read only at the end.
+func startWorkload(t testing.TB, r *Regions, load traffic, seed uint64, origins ...string) *Workload {
 	t.Helper()
 	w := idleWorkload(t, r, origins...)
 	reading, quit := context.WithCancel(t.Context())
 	w.quit = quit
+	w.traffic = load
 	for i, origin := range w.regions {
 		h := w.Histories[origin.Name]
 		if h == nil {
@@ -51,9 +54,11 @@ func startWorkload(t testing.TB, r *Regions, rate, padding int, seed uint64, ori
 		}
 		h.Key = lineOf
 		for _, region := range w.regions {
-			go h.Observe(reading, region, stream(origin.Name))
+			if load.window == 0 {
+				go h.Observe(reading, region, stream(origin.Name))
+			}
 		}
-		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, padding: padding, interval: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
+		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, traffic: load, stop: make(chan struct{}), done: make(chan struct{})}
 		p.rng = rand.New(rand.NewPCG(seed, uint64(i)))
 		w.producer[origin.Name] = p
 		go p.run(t.Context())
@@ -218,7 +223,7 @@ func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]st
 		if err != nil {
 			return sum, err
 		}
-		account, err := h.Evaluate(logCopies, CheckOptions{Order: positionOf, Ledger: ledger[origin], Holes: w.lost[origin]})
+		account, err := h.Evaluate(logCopies, CheckOptions{Order: positionOf, Producer: w.traffic.sequenceOf, Ledger: ledger[origin], Holes: w.lost[origin]})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", stream(origin), err))
 		}
@@ -232,9 +237,7 @@ func (w *Workload) readCopies(ctx context.Context, origin string) ([]LogCopy, er
 	for _, region := range w.regions {
 		var logCopy LogCopy
 		err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
-			trying, cancel := context.WithTimeout(ctx, 20*time.Second) // a busy broker may drop the consumer, which would block forever
-			defer cancel()
-			if logCopy, err = w.Histories[origin].ReadCopy(trying, region, stream(origin)); err != nil {
+			if logCopy, err = w.Histories[origin].ReadCopy(ctx, region, stream(origin)); err != nil {
 				err = fmt.Errorf("read %s in %s (got %d entries): %w", stream(origin), region.Name, len(logCopy.Entries), err)
 			}
 			return err
