@@ -252,33 +252,43 @@ func checkInterruptedEpoch(t *testing.T, w *deployment, brokers []geo.Region) {
 func checkOpenLogRestoresCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
 	w.awaitCopies(brokers[0], orders, 3)
-	log, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), orders)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := log.KeepCopies(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-	w.awaitCopies(brokers[0], orders, 1)
+	w.dropCopies(brokers[0], orders)
 	w.awaitCopies(brokers[0], orders, 3)
 }
 
-// awaitCopies waits until a log has want copies, and every other log at least three.
-func (w *deployment) awaitCopies(at geo.Region, id geo.CommitLog, want int) {
+// dropCopies reduces a log to one copy. The leader may restore the others before a query has shown that, so it repeats both.
+func (w *deployment) dropCopies(at geo.Region, id geo.CommitLog) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		held, err := w.nodes[at].Broker().CommitLogs(ctx)
-		if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
-			err = fmt.Errorf("%s is not there", id)
+		log, err := w.nodes[at].Broker().Lookup(ctx, id)
+		if err != nil {
+			return err
 		}
-		for _, h := range held {
-			behind := slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.Leads && !c.InSync })
-			if len(h.Copies) != want && h.ID == id || len(h.Copies) < 3 && h.ID != id || behind {
-				err = fmt.Errorf("%s is kept by %+v", h.ID, h.Copies)
-			}
+		if err := log.KeepCopies(ctx, 1); err != nil {
+			return err
 		}
-		return err
+		return w.checkCopies(ctx, at, id, 1)
 	})
+}
+
+func (w *deployment) awaitCopies(at geo.Region, id geo.CommitLog, want int) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error { return w.checkCopies(ctx, at, id, want) })
+}
+
+// checkCopies returns an error unless a log has want copies, and every other log at least three.
+func (w *deployment) checkCopies(ctx context.Context, at geo.Region, id geo.CommitLog, want int) error {
+	held, err := w.nodes[at].Broker().CommitLogs(ctx)
+	if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
+		err = fmt.Errorf("%s is not there", id)
+	}
+	for _, h := range held {
+		behind := slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.Leads && !c.InSync })
+		if len(h.Copies) != want && h.ID == id || len(h.Copies) < 3 && h.ID != id || behind {
+			err = fmt.Errorf("%s is kept by %+v", h.ID, h.Copies)
+		}
+	}
+	return err
 }
 
 // checkControlLogCopies checks that every broker gets the other regions' control logs, even if an older version kept
@@ -295,10 +305,7 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := log.KeepCopies(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-	w.awaitCopies(brokers[0], control, 1)
+	w.dropCopies(brokers[0], control)
 	w.nodes["eu-west"].Event(testRecord("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")
 	w.awaitCopies(brokers[0], control, 3)

@@ -309,7 +309,7 @@ func (c *comparison) reset() {
 	if c.several {
 		sequence = max(sequence, 1)
 	}
-	fields := []string{"name", "num_pending", "num_ack_pending", "paused"}
+	fields := append(c.counters(name), "name", "paused")
 	if sequence > 0 { // the ack floor may or may not have passed the messages that do not match
 		fields = append(fields, "reset_seq")
 	}
@@ -347,9 +347,20 @@ func (c *comparison) pause() {
 
 func (c *comparison) consumerInfo() { c.compareInfo(c.consumer()) }
 
+// counters returns the fields of a consumer's info that count messages. If a new message matches two filters, nats-server
+// adds it to num_pending twice, although it delivers it once. That field is then no reference.
+func (c *comparison) counters(name string) []string {
+	filters, _ := c.config(name)["filter_subjects"].([]any)
+	if len(filters) == 2 && geo.Topic(filters[0].(string)).Overlaps(geo.Topic(filters[1].(string))) {
+		return []string{"num_ack_pending"}
+	}
+	return []string{"num_pending", "num_ack_pending"}
+}
+
 func (c *comparison) compareInfo(name string) {
+	fields := append(c.counters(name), "name", "stream_name", "config", "paused")
 	c.read("info of "+name, func(e *endpoint) string {
-		return e.api("CONSUMER.INFO.ORDERS."+name, nil, "name", "stream_name", "config", "paused", "num_pending", "num_ack_pending")
+		return e.api("CONSUMER.INFO.ORDERS."+name, nil, fields...)
 	})
 	c.read("names", func(e *endpoint) string { return e.api("CONSUMER.NAMES.ORDERS", nil, "consumers") })
 }
