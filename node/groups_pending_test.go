@@ -16,6 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // movingMember consumes the durable consumer "billing" of ORDERS, and leaves the replies to the test.
@@ -156,4 +157,33 @@ func checkPendingMessagesMove(t *testing.T, w *deployment, at, remote geo.Region
 func TestHandoverKeepsPendingMessages(t *testing.T) {
 	t.Parallel()
 	checkPendingMessagesMove(t, newDeployment(t, nil, "us-east", "eu-west"), "us-east", "eu-west")
+}
+
+// A member with the ack policy all moves to another region. It needs more messages before it acknowledges any, so the
+// handover must not wait for the ack wait.
+func TestGroupFollowsAMemberThatAcknowledgesCumulatively(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	producer := w.client("us-east")
+	cfg := jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour}
+	received := make(chan jetstream.Msg, 10)
+	for _, region := range []geo.Region{"us-east", "eu-west"} {
+		member := w.client(region)
+		consumer := must.Get(member.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+		must.Get(consumer.Consume(func(m jetstream.Msg) { received <- m }))(t)
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			part, err := member.Consumer(ctx, orders.Stream(), "billing")
+			if err == nil && part.CachedInfo().Paused {
+				return fmt.Errorf("the group is not active in %s", region)
+			}
+			return err
+		})
+		w.publish(producer, 1)
+		select {
+		case <-received:
+		case <-time.After(startTimeout):
+			t.Fatalf("the member has received no message in %s", region)
+		}
+		member.Conn().Close()
+	}
 }

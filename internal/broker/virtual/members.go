@@ -93,6 +93,7 @@ func (m *members) announceDepartures(api *jsapi.Client, sessions *sessionTable) 
 }
 
 // closeIfUnused closes a session of the named group if it has no clients, because its probes would count as members.
+// With the ack policy all, a client may reconnect and acknowledge the session's earlier deliveries, so it only suspends that one.
 //
 // It returns false if that must be repeated later, because a pull is in flight. Only an open session receives its messages
 // and returns them. Otherwise they would be redelivered after the ack wait.
@@ -103,14 +104,30 @@ func closeIfUnused(s *session, name string) (settled bool) {
 		return true
 	}
 	s.dropAbandoned()
-	if len(s.waiting) > 0 || len(s.unacked.order) > 0 {
+	if len(s.waiting) > 0 {
 		return true
 	}
 	if slices.ContainsFunc(s.sources, func(src *source) bool { return src.pull.active() }) {
 		return false
 	}
-	s.closeLocked("")
+	if len(s.unacked.order) > 0 {
+		s.suspend()
+	} else {
+		s.closeLocked("")
+	}
 	return true
+}
+
+// suspend stops a session from counting as a member until its next request. A probe cannot be cancelled, but ends when its
+// inbox has no subscriber, so each source is replaced. The new one opens first, so that no acknowledgement is missed.
+func (s *session) suspend() {
+	previous := s.sources
+	s.sources = nil
+	for _, src := range previous {
+		s.openSource(&source{part: src.part}, src.consumer)
+		s.closeSource(src)
+	}
+	s.announced = s.lastActive
 }
 
 // clear forgets all members. A restarted server gives their IDs to other connections.
