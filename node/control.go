@@ -23,7 +23,7 @@ func (d dispatcher) run(ctx context.Context) {
 	follower := &controllog.Follower{
 		Region: d.region, Store: d.shared.Store, Recent: d.metadata.recent, Workers: d.shared.Workers,
 		Log:     d.shared.Log.With("log", geo.ControlLog(d.region).Stream()),
-		HasRead: d.hasRead, OnRead: d.onRead, OnRelease: d.onRelease,
+		HasRead: d.hasRead, OnRead: d.onRead, OnRelease: d.onRelease, OnReplayed: d.onReplayed,
 	}
 	follower.Run(ctx)
 }
@@ -31,6 +31,12 @@ func (d dispatcher) run(ctx context.Context) {
 func (d dispatcher) hasRead(at geo.Offset) {
 	d.components.failover.HasRead(d.region, at)
 	d.components.groups.Tombstones.HasRead(d.region, at)
+}
+
+func (d dispatcher) onReplayed() {
+	if d.region == d.shared.Config.Region {
+		d.components.replicas.Tuning.NoteReplayed()
+	}
 }
 
 func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool) {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -71,6 +73,9 @@ func TestPauseLinks(t *testing.T) {
 	paused := func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 }
 	op := admin.PauseLinksRequest{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
 
+	for i := range 3000 { // the restarted node reads these records before it finds the pause
+		w.nodes["ap-south"].Event(testRecord(strconv.Itoa(i), strings.Repeat("x", 4000)))
+	}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 0)(w.nodes["ap-south"].Backend().PauseLinks(t.Context(), dry, ignoreSteps))
@@ -81,6 +86,10 @@ func TestPauseLinks(t *testing.T) {
 	w.stop("ap-south")
 	w.start("ap-south")
 	w.awaitLink("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	replica := must.Get(w.client("ap-south").Stream(t.Context(), log))(t)
+	if last := replica.CachedInfo().State.LastSeq; last != 10 {
+		t.Errorf("the paused replica has advanced from offset 10 to %d during a restart", last)
+	}
 
 	other := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
 	_, err := w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps)

@@ -38,6 +38,8 @@ type Follower struct {
 	OnRelease func(control.Record)
 	// HasRead is called with the last offset read, or with 0 when reading restarts.
 	HasRead func(geo.Offset)
+	// OnReplayed is called, at least once, after the records that were stored when reading began.
+	OnReplayed func()
 
 	next geo.Offset
 	gate control.Gate
@@ -76,6 +78,10 @@ func (f *Follower) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	stored, err := held.Extent(ctx)
+	if err != nil {
+		return err
+	}
 	reader, err := held.Read(ctx, max(f.next, 1))
 	if errors.Is(err, broker.ErrBeyondEnd) {
 		f.Log.Warn("the control log is shorter than before, and may have been recreated: rereading it", "next", f.next)
@@ -91,6 +97,9 @@ func (f *Follower) read(ctx context.Context) error {
 	defer reader.Close()
 	defer f.task().Connected(ctx)()
 	for {
+		if stored.Entries == 0 || f.next > stored.Last {
+			f.OnReplayed()
+		}
 		batch, err := f.nextBatch(ctx, reader)
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,12 +26,18 @@ type Tuning struct {
 	overrides overrideSet
 	limiters  limiterSet
 	pool      *mirror.CreditPool // credit pool of all links
-	restored  atomic.Bool        // the control log has been read beyond this node's start
+	restored  atomic.Bool        // the overrides from before this node's start have been applied
+	// restoreDeadline returns the time at which AwaitOverrides gives up. Its first call sets it.
+	restoreDeadline func() time.Time
 }
 
 // NewTuning returns a Tuning without overrides.
 func NewTuning(deps TuningDeps) *Tuning {
-	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(deps.Memory.CreditPool())}
+	return &Tuning{
+		TuningDeps:      deps,
+		pool:            mirror.NewCreditPool(deps.Memory.CreditPool()),
+		restoreDeadline: sync.OnceValue(func() time.Time { return time.Now().Add(restoreTimeout) }),
+	}
 }
 
 // restoreTimeout limits the wait of AwaitOverrides, since the control log may be waiting for an unreachable region.
@@ -43,15 +50,23 @@ func (tn *Tuning) NoteStart(r control.Record) {
 	}
 }
 
-// AwaitOverrides delays the first transfer of a log to an empty disk until the region's rate limits have been recovered with its
-// control log. A slave writes no record of its start, and gets the limits from its master without crossing a limited path.
+// NoteReplayed is called when the stored records of this region's control log have been read. They include all overrides,
+// unless the disk was empty and the control log has yet to be recovered.
+func (tn *Tuning) NoteReplayed() {
+	if !tn.DataDir.Marker.Previous().Missing {
+		tn.restored.Store(true)
+	}
+}
+
+// AwaitOverrides delays the first transfer of a log until the region's pauses and rate limits have been read from its control
+// log. A slave writes no record of its start, and gets the limits from its master without crossing a limited path.
 func (tn *Tuning) AwaitOverrides(ctx context.Context, id geo.CommitLog) {
-	if id.Control() || !tn.DataDir.Marker.Previous().Missing {
+	if id.Control() {
 		return
 	}
 	sys.Poll(ctx, 50*time.Millisecond, func() bool {
 		isSlave := tn.Role.HasStandbys() && tn.Role.CheckLeader() != nil
-		return isSlave || tn.restored.Load() || time.Since(tn.Started) > restoreTimeout
+		return isSlave || tn.restored.Load() || time.Now().After(tn.restoreDeadline())
 	})
 }
 
