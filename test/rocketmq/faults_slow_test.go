@@ -27,6 +27,8 @@ const (
 	// outage exceeds the 30 s for which clients cache a route, so they use a route without the region.
 	outage   = 33 * time.Second
 	maxPause = 10 * time.Second
+	// routeDelay is how long consumers may need to receive the messages of a region that has returned.
+	routeDelay = 35 * time.Second
 )
 
 func TestSlowKilledRegionLosesNothing(t *testing.T) {
@@ -152,7 +154,8 @@ func runFault(t *testing.T, fail, restore func(*lab.Node)) {
 	time.Sleep(outage)
 	restore(victim)
 	must.NoError(t, victim.AwaitReady(t.Context()))
-	time.Sleep(10 * time.Second) // keeps the load on during the failback
+	// If the load ended earlier, with a message to the victim, the wait for that message would look like a pause of all queues.
+	time.Sleep(routeDelay)
 	stop()
 
 	if len(unpinned.failures) > 0 {
