@@ -55,7 +55,8 @@
 // The mix "rate" (rate_*_test.go) offers 10,000 messages per second to three regions of one broker, and a group consumes them.
 // One region at a time is killed, frozen or cut off for up to 10 s, or drained, and then fails back. Each producer has 1,000
 // messages in flight, and catches up after an outage. The checks are those of "lost regions and orders", but the logs are read
-// only at the end. A run needs two cores to itself, and 2 GB in TMPDIR for each minute.
+// only at the end, and order is checked only among every 1,000th message of a producer. A run needs two cores to itself, and
+// several gigabytes in TMPDIR.
 //
 // # The feature mix
 //

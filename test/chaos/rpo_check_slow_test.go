@@ -329,6 +329,14 @@ func TestRPOCheckerDetectsEachViolation(t *testing.T) {
 		loseDelivery(h)
 		h.deliveredByOrigin = map[geo.Offset]bool{1: true}
 	}
+	forward := func(body string, offset geo.Offset) func(*rpoHistory) {
+		return func(h *rpoHistory) {
+			remove(log, offset, survivingRegions...)(h)
+			for _, region := range survivingRegions {
+				h.copies[region][stream("eu-west")][offset] = body
+			}
+		}
+	}
 	for _, c := range []struct {
 		name, output string
 		change       func(*rpoHistory)
@@ -336,6 +344,9 @@ func TestRPOCheckerDetectsEachViolation(t *testing.T) {
 	}{
 		{"intact", "", func(*rpoHistory) {}, false},
 		{"lost", "", loseLast, true},
+		{"forwarded RocketMQ send", "", forward("c", 3), false},
+		{"another message at a RocketMQ send's offset", "", forward("x", 3), true},
+		{"NATS publish in another log", "", forward("b", 2), true},
 		{"missing in one region", "", remove(log, 3, "ap-south"), true},
 		{"not processed", "", func(h *rpoHistory) { delete(h.processed, "b") }, true},
 		{"transaction lost", "", remove(lostDelayedStream, 1, survivingRegions...), true},
