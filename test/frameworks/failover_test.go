@@ -23,8 +23,8 @@ import (
 
 const (
 	// resumeTimeout is how long a program may be without messages. With default settings, a message that was in flight
-	// waits for 30 s, and a client takes up to 45 s to notice missing heartbeats.
-	resumeTimeout = 90 * time.Second
+	// waits for 30 s, and jnats takes up to 90 s to notice missing heartbeats: it checks every 45 s for a silence of 45 s.
+	resumeTimeout = 2 * time.Minute
 	// failbackTimeout includes the default home_after of the region and of its gateway.
 	failbackTimeout = 3 * time.Minute
 	// settleTime is enough for an acknowledgement to reach the other region.

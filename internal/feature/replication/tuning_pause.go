@@ -171,7 +171,7 @@ func (tn *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogNam
 		if rate > 0 {
 			why = fmt.Sprintf(", which needs %s", perSecond(needs))
 		}
-		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", api.ErrRefused, to, c.ID.Stream(), why, from, hint)
+		return fmt.Errorf("%w: no replica outside %s has the newest messages of %s%s: they would be lost with %s; %s", api.ErrRefused, to, c.ID.Stream(), why, from, hint)
 	}
 	return nil
 }
