@@ -187,3 +187,41 @@ func TestGroupFollowsAMemberThatAcknowledgesCumulatively(t *testing.T) {
 		member.Conn().Close()
 	}
 }
+
+// A slow member gets a new session for each fetch. Each origin must get its turns, also one whose messages exceed a batch.
+func TestInfrequentFetchesStarveNoOrigin(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{10, 600 << 10} {
+		t.Run(fmt.Sprint(size, " bytes"), func(t *testing.T) {
+			t.Parallel()
+			testInfrequentFetches(t, size)
+		})
+	}
+}
+
+func testInfrequentFetches(t *testing.T, localSize int) {
+	const fetches, minShare = 40, 6
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	for region, size := range map[geo.Region]int{"us-east": localSize, "eu-west": 10} {
+		producer := w.client(region)
+		for range fetches {
+			must.Get(producer.Publish(t.Context(), "orders."+string(region), make([]byte, size)))(t)
+		}
+	}
+	w.holds("us-east", "ORDERS@eu-west", fetches)
+	must.Get(w.client("us-east").CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "billing"}))(t)
+	received := map[string]int{}
+	for range fetches {
+		member := w.client("us-east")
+		consumer := must.Get(member.Consumer(t.Context(), "ORDERS", "billing"))(t)
+		m := must.Get(consumer.Next())(t)
+		must.NoError(t, m.DoubleAck(t.Context()))
+		received[m.Subject()]++
+		if min(received["orders.us-east"], received["orders.eu-west"]) == minShare {
+			return
+		}
+		member.Conn().Close() // this ends the session sooner than a timeout
+		time.Sleep(500 * time.Millisecond)
+	}
+	t.Errorf("both origins have a backlog, but the member has received %v", received)
+}

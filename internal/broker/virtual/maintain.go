@@ -418,10 +418,15 @@ func (s *session) countBacklog(progress []Progress, now time.Time) {
 			if src.received == 0 {
 				src.counted = info.NumPending
 			}
-			if first {
-				s.uncounted--
-				s.advance()
+			if !first {
+				return
 			}
+			// The source's probe may still be in flight. If it had to wait for that, a faster source would take all the demand.
+			if p.Assigned && src.counted > 0 && src.emptyAt.IsZero() {
+				src.ready = true
+			}
+			s.uncounted--
+			s.advance()
 		}()
 	}
 }

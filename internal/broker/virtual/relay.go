@@ -1,6 +1,8 @@
 package virtual
 
 import (
+	"math"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -100,6 +102,8 @@ func (rl *relay) openSession(stream Stream, name string, e *ephemeral) (*session
 		return nil, err
 	}
 	one := &session{relay: rl, sender: sender, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
+	// A slow member gets a new session for each fetch. If all began at the same part, that one would starve the others.
+	one.turn = rand.IntN(math.MaxInt16)
 	if e != nil {
 		one.pausedUntil = e.pausedUntil
 	}

@@ -253,6 +253,9 @@ func (s *session) receiveStatus(src *source, m *wire.Msg) {
 		if isPull {
 			src.oversize = !ended.received && !ended.clientLimit
 		}
+		if isPull && src.oversize { // it has delivered nothing, so it keeps its turn
+			s.turn = max(slices.Index(s.sources, src), 0)
+		}
 		if ended.clientLimit && len(s.waiting) > 0 && s.waiting[0].arrived.Before(ended.sent) {
 			s.finish(s.waiting[0], statusTooLarge)
 		}
