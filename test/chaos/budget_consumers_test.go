@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -137,7 +138,7 @@ func (c remotingClient) call(code int, fields remoting.Fields, body []byte) (*re
 }
 
 // consumeSlowly publishes to consumers of which all but one are slow. That one must finish while the others have a backlog.
-// Their path then recovers, and each must receive every message on its first connection.
+// Their path then recovers, and each must receive every message on its first connection. The fast consumer uses the first broker.
 func (l *budgetLab) consumeSlowly(subject string, consumers, messages int, kind consumerKind) {
 	l.flood(l.brokers, subject, 1, messages)
 	path := &slowPath{}
@@ -145,10 +146,10 @@ func (l *budgetLab) consumeSlowly(subject string, consumers, messages int, kind 
 	var starts []func()
 	for i := range consumers {
 		slow = append(slow, newNumberSet())
-		starts = append(starts, kind(i, path, slow[i]))
+		starts = append(starts, kind(i+1, path, slow[i]))
 	}
 	fast := newNumberSet()
-	startFast := kind(consumers, &slowPath{}, fast)
+	startFast := kind(0, &slowPath{}, fast)
 	eachHas := func(want int) error {
 		done := 0
 		for _, got := range slow {
@@ -188,8 +189,14 @@ func TestSlowRocketMQConsumersStayWithinMemoryBudget(t *testing.T) {
 
 func TestSlowConsumersOfClientStreamStayWithinMemoryBudget(t *testing.T) {
 	withBudget(t, []string{"us-east"}, func(l *budgetLab) {
-		_, err := l.connect(l.brokers[0]).CreateStream(l.t.Context(), jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own"}})
+		own, err := l.connect(l.brokers[0]).CreateStream(l.t.Context(), jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own"}})
 		l.must(err)
+		// Messages from another broker would wait behind those of slow clients, as docs/tuning.md states. The fast consumer
+		// therefore connects to the stream's broker.
+		if len(l.brokers) > 1 {
+			leader := slices.Index(l.brokers, l.site(l.t, own.CachedInfo().Cluster.Leader))
+			l.brokers = slices.Concat(l.brokers[leader:], l.brokers[:leader])
+		}
 		l.consumeSlowly("own", *slowConsumers/5, 24, l.group("OWN"))
 	})
 }
