@@ -12,8 +12,7 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// The round is too short for its figures to mean anything, so the test does not require that goals are met.
-func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
+func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 	profiles := t.TempDir()
 	args := strings.Fields("-rounds 1 -warm-up 0 -events 2000 -volume 5000 -groups 3 -logs 2 -history 10 -rest 1s -pause 0s -heap 512m")
 	args = append(args, "-input", os.Getenv("GEOMQ_EVENTS"), "-geomq", os.Getenv("GEOMQ_BINARY"), "-profiles", profiles)
@@ -24,21 +23,30 @@ func TestSlowEveryComparisonPrintsItsGoals(t *testing.T) {
 	t.Log(out.String())
 	must.NoError(t, err)
 
-	verdict := regexp.MustCompile(`: (met|\*\*missed\*\*) \|\n`)
 	tables := strings.Split(out.String(), "\n### ")[1:]
-	goals := []int{4, 4, 0, 4, 2, 2, 0, 0, 2, 1}
-	if len(tables) != len(goals) {
-		t.Fatalf("got %d tables, want %d", len(tables), len(goals))
+	if len(tables) != len(comparisons) {
+		t.Fatalf("got %d tables, want %d", len(tables), len(comparisons))
 	}
 	for i, table := range tables {
-		if got := len(verdict.FindAllString(table, -1)); got != goals[i] {
-			t.Errorf("%s has %d goals, want %d", comparisons[i].name, got, goals[i])
-		}
+		checkTable(t, comparisons[i].name, table)
 	}
 
 	profile, err := os.ReadFile(filepath.Join(profiles, "kafka.catching-up-wan.eu-west-1.1.pprof"))
 	must.NoError(t, err)
 	if !strings.HasPrefix(string(profile), "\x1f\x8b") {
 		t.Errorf("the profile is not gzipped: %.40q", profile)
+	}
+}
+
+// checkTable checks that a table has results of geomq, and a ratio if it has a peer. The round is too short for the values to mean anything.
+func checkTable(t *testing.T, name, table string) {
+	t.Helper()
+	result := regexp.MustCompile(`(?m)^\| [^|]+ \| \d`)
+	if !result.MatchString(table) {
+		t.Errorf("%s has no result of geomq", name)
+	}
+	ratio := regexp.MustCompile(`(?m) \| \d+\.\d\d \|$`)
+	if strings.Contains(table, "| Ratio |") && !ratio.MatchString(table) {
+		t.Errorf("%s has no ratio", name)
 	}
 }

@@ -17,10 +17,10 @@ const (
 	fetchSize       = 100
 )
 
-var (
-	consumeCallback = workload{"`Consume`", goal{ratioToPeer, 0.9}}
-	fetchBatches    = workload{"`Fetch(100)`", goal{ratioToPeer, 0.9}}
-	confirmEach     = workload{name: "`Next` and `DoubleAck`"}
+const (
+	consumeCallback workload = "`Consume`"
+	fetchBatches    workload = "`Fetch(100)`"
+	confirmEach     workload = "`Next` and `DoubleAck`"
 )
 
 // compareDurableConsumers reads ORDERS in one of three regions, where it is a virtual stream, and on plain servers.

@@ -46,15 +46,6 @@ type producer struct {
 	workloads []workload
 }
 
-var replicationGoals = []struct {
-	path            path
-	untilReplicated float64
-	catchingUp      float64
-}{
-	{wanPath, 1.0, 1.8},
-	{loopbackPath, 0.7, 1.1},
-}
-
 func compareReplication(ctx context.Context, s *session) error {
 	var all []regionPair
 	for _, b := range append(s.binaries(), binary{"geomq, `compress: true`", compressed, s.geomq}) {
@@ -75,17 +66,16 @@ func compareReplication(ctx context.Context, s *session) error {
 }
 
 func replicate(pair regionPair, ctx context.Context, t turn) error {
-	for _, goals := range replicationGoals {
-		pair.network().setPath(goals.path)
-		// The goal is for geomq's fastest producer, which is the one without message IDs.
-		plain := workload{"Publishing until replicated, " + goals.path.name, goal{ratioToPeer, goals.untilReplicated}}
-		withIDs := workload{name: plain.name + ", with `client.ProduceAsync`"}
+	for _, route := range []path{wanPath, loopbackPath} {
+		pair.network().setPath(route)
+		plain := workload("Publishing until replicated, " + route.name)
+		withIDs := plain + ", with `client.ProduceAsync`"
 		for _, p := range pair.producers(plain, withIDs) {
 			if err := untilReplicated(ctx, t, pair, p); err != nil {
 				return err
 			}
 		}
-		catchingUp := workload{"Catching up, " + goals.path.name, goal{ratioToPeer, goals.catchingUp}}
+		catchingUp := workload("Catching up, " + route.name)
 		if err := catchUp(ctx, t, pair, catchingUp); err != nil {
 			return err
 		}
@@ -137,7 +127,7 @@ func catchUp(ctx context.Context, t turn, pair regionPair, w workload) error {
 	if err := t.throughput(ctx, count, work, w); err != nil {
 		return err
 	}
-	t.record(row{label: w.name + ", bytes per message"}, float64(bytes)/float64(count))
+	t.record(row{label: string(w) + ", bytes per message"}, float64(bytes)/float64(count))
 	return checkCounts(ctx, pair, before+count)
 }
 

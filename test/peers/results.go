@@ -22,25 +22,7 @@ type row struct {
 	label          string
 	decimals       int
 	higherIsBetter bool
-	goal           goal
 }
-
-// A goal bounds a quantity from below in a row where higher is better, and otherwise from above.
-type goal struct {
-	quantity quantity
-	bound    float64
-}
-
-// A quantity is derived from the subject's median.
-type quantity int
-
-const (
-	noGoal quantity = iota
-	ownValue
-	ratioToPeer
-	ratioToBaseline
-	differenceToBaseline
-)
 
 type column struct {
 	name string
@@ -92,41 +74,21 @@ func (r *results) best(row row, role role) (float64, bool) {
 	}
 }
 
-// derive returns a quantity of a row, and whether the systems that it needs have results.
-func (r *results) derive(row row, q quantity) (float64, bool) {
-	own, measured := r.best(row, subject)
-	ofPeer, hasPeer := r.best(row, peer)
-	ofBaseline, hasBaseline := r.best(row, baseline)
-	switch q {
-	case ownValue:
-		return own, measured
-	case ratioToPeer:
-		return own / ofPeer, measured && hasPeer
-	case ratioToBaseline:
-		return own / ofBaseline, measured && hasBaseline
-	case differenceToBaseline:
-		return own - ofBaseline, measured && hasBaseline
-	default:
-		return 0, false
-	}
-}
-
 // table returns the results in Markdown.
 func (r *results) table() string {
 	header := []string{"Measure"}
-	var ratios []quantity
+	var ratios []role
 	for _, c := range r.columns {
 		header = append(header, c.name)
 	}
 	if r.has(peer) {
 		header = append(header, "Ratio")
-		ratios = append(ratios, ratioToPeer)
+		ratios = append(ratios, peer)
 	}
 	if r.has(baseline) {
 		header = append(header, "Ratio to the baseline")
-		ratios = append(ratios, ratioToBaseline)
+		ratios = append(ratios, baseline)
 	}
-	header = append(header, "Goal")
 
 	text := tableLine(header) + strings.Repeat("|---", len(header)) + "|\n"
 	for _, row := range r.rows {
@@ -134,10 +96,9 @@ func (r *results) table() string {
 		for _, c := range r.columns {
 			cells = append(cells, summarize(r.values[cell{c.name, row}], row.decimals))
 		}
-		for _, q := range ratios {
-			cells = append(cells, r.ratio(row, q))
+		for _, other := range ratios {
+			cells = append(cells, r.ratio(row, other))
 		}
-		cells = append(cells, r.verdict(row))
 		text += tableLine(cells)
 	}
 	return text
@@ -147,37 +108,14 @@ func (r *results) has(role role) bool {
 	return slices.ContainsFunc(r.columns, func(c column) bool { return c.role == role })
 }
 
-func (r *results) ratio(row row, q quantity) string {
-	value, ok := r.derive(row, q)
-	if !ok {
+// ratio divides the subject's median by the best median of another role. It is empty unless both have results.
+func (r *results) ratio(row row, other role) string {
+	own, measured := r.best(row, subject)
+	theirs, compared := r.best(row, other)
+	if !measured || !compared {
 		return ""
 	}
-	return formatNumber(value, 2)
-}
-
-// verdict states a row's goal and whether it is met. It is empty if the run lacks a system that the goal refers to.
-func (r *results) verdict(row row) string {
-	value, ok := r.derive(row, row.goal.quantity)
-	if !ok {
-		return ""
-	}
-	relation, met := "at most", value <= row.goal.bound
-	if row.higherIsBetter {
-		relation, met = "at least", value >= row.goal.bound
-	}
-	bound := strconv.FormatFloat(row.goal.bound, 'f', -1, 64)
-	switch row.goal.quantity {
-	case ratioToPeer:
-		relation = "ratio " + relation
-	case ratioToBaseline:
-		bound += " times the baseline"
-	case differenceToBaseline:
-		bound += " above the baseline"
-	}
-	if met {
-		return fmt.Sprintf("%s %s: met", relation, bound)
-	}
-	return fmt.Sprintf("%s %s: **missed**", relation, bound)
+	return formatNumber(own/theirs, 2)
 }
 
 func tableLine(cells []string) string {

@@ -14,14 +14,14 @@ import (
 	"geomq/internal/tool/lab"
 )
 
-var (
-	syncSends    = workload{"Synchronous sends from 64 threads", goal{ratioToPeer, 0.9}}
-	asyncSends   = workload{"Asynchronous sends, 256 in flight", goal{ratioToPeer, 0.9}}
-	batchSends   = workload{"Batches of 100 from 8 threads", goal{ratioToPeer, 0.5}}
-	pushConsumer = workload{"A push consumer reads a backlog", goal{ratioToPeer, 0.6}}
-
-	growthRow = row{label: "CPU per send, afterwards divided by at the start", decimals: 2, goal: goal{ownValue, 1.2}}
+const (
+	syncSends    workload = "Synchronous sends from 64 threads"
+	asyncSends   workload = "Asynchronous sends, 256 in flight"
+	batchSends   workload = "Batches of 100 from 8 threads"
+	pushConsumer workload = "A push consumer reads a backlog"
 )
+
+var growthRow = row{label: "CPU per send, afterwards divided by at the start", decimals: 2}
 
 const (
 	// singleSendsPercent is the share of a backlog that is sent synchronously, and also the share that is sent
@@ -35,15 +35,6 @@ type remotingServer struct {
 	*system
 	client     *javaClient
 	nameServer string
-	copies     int
-}
-
-// rated returns w without its goal if the server replicates, because the goals are for one broker.
-func (r remotingServer) rated(w workload) workload {
-	if r.copies > 1 {
-		w.goal = goal{}
-	}
-	return w
 }
 
 func compareRocketMQ(flush configs.Flush, copies int) func(context.Context, *session) error {
@@ -74,7 +65,7 @@ func (r remotingServer) sendAndConsume(ctx context.Context, t turn) error {
 		return err
 	}
 	consume := func() (float64, error) { return r.call(ctx, "consume", topic) }
-	if err := t.throughput(ctx, backlog, consume, r.rated(pushConsumer)); err != nil {
+	if err := t.throughput(ctx, backlog, consume, pushConsumer); err != nil {
 		return err
 	}
 	_, err := r.call(ctx, "checkPosition", topic)
@@ -83,7 +74,7 @@ func (r remotingServer) sendAndConsume(ctx context.Context, t turn) error {
 
 func (r remotingServer) measureSends(ctx context.Context, t turn, w workload, method, topic string, count int) error {
 	send := func() (float64, error) { return r.send(ctx, method, topic, count) }
-	return t.throughput(ctx, count, send, r.rated(w))
+	return t.throughput(ctx, count, send, w)
 }
 
 // send returns the messages per second.
@@ -107,8 +98,8 @@ func compareVolume(ctx context.Context, s *session) error {
 			return r.measureSends(ctx, t, w, "sync", volumeTopic, s.events*singleSendsPercent/100)
 		})
 	}
-	before := workload{name: "Synchronous sends at the start"}
-	after := workload{name: fmt.Sprintf("The same after %s messages", formatNumber(float64(s.volume), 0))}
+	before := workload("Synchronous sends at the start")
+	after := workload(fmt.Sprintf("The same after %s messages", formatNumber(float64(s.volume), 0)))
 
 	for _, r := range all {
 		if _, err := r.call(ctx, "create", volumeTopic); err != nil {
@@ -131,8 +122,8 @@ func compareVolume(ctx context.Context, s *session) error {
 		if _, err := r.call(ctx, "checkCount", volumeTopic); err != nil {
 			return err
 		}
-		cpuBefore := median(s.results.values[cell{r.name, cpuRow(before.name)}])
-		cpuAfter := median(s.results.values[cell{r.name, cpuRow(after.name)}])
+		cpuBefore := median(s.results.values[cell{r.name, before.cpuRow()}])
+		cpuAfter := median(s.results.values[cell{r.name, after.cpuRow()}])
 		s.record(r.system, growthRow, cpuAfter/cpuBefore)
 	}
 	return nil
@@ -169,7 +160,7 @@ func startRemotingServers(ctx context.Context, s *session, flush configs.Flush, 
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, remotingServer{d.system, client, d.nodes[0].Config.Listen.RocketMQ, copies})
+		all = append(all, remotingServer{d.system, client, d.nodes[0].Config.Listen.RocketMQ})
 	}
 	if s.alone {
 		return all, nil
@@ -186,7 +177,7 @@ func startRemotingServers(ctx context.Context, s *session, flush configs.Flush, 
 		}
 		rocketMQ := s.addSystem(java.systemName("RocketMQ"), peer, s.watch(brokers, stores))
 		rocketMQ.warmUp = s.warmUp
-		all = append(all, remotingServer{rocketMQ, client, nameServer, copies})
+		all = append(all, remotingServer{rocketMQ, client, nameServer})
 	}
 	return all, nil
 }

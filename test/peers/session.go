@@ -65,7 +65,7 @@ func (s *session) run(ctx context.Context, c comparison) (err error) {
 
 var (
 	diskRow   = row{label: "Disk space per message, bytes"}
-	memoryRow = row{label: "Peak memory, MiB", goal: goal{ratioToBaseline, 1.2}}
+	memoryRow = row{label: "Peak memory, MiB"}
 )
 
 func (s *session) onClose(cleanup func()) {

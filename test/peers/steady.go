@@ -58,10 +58,10 @@ func measureSteadyLink(ctx context.Context, t turn, g *geomqPair, p path) error 
 	}
 
 	slices.Sort(latencies)
-	t.record(row{label: name + ", TCP payload per event, bytes", goal: goal{ownValue, 220}}, float64(wireBytes)/float64(len(bodies)))
-	t.record(row{label: name + ", median latency, ms", decimals: 2, goal: goal{differenceToBaseline, 0.5}}, median(latencies))
+	t.record(row{label: name + ", TCP payload per event, bytes"}, float64(wireBytes)/float64(len(bodies)))
+	t.record(row{label: name + ", median latency, ms", decimals: 2}, median(latencies))
 	t.record(row{label: name + ", p99 latency, ms", decimals: 2}, latencies[len(latencies)*99/100])
-	t.record(cpuRow(name), cpu)
+	t.record(workload(name).cpuRow(), cpu)
 	return checkCounts(ctx, g, g.messages)
 }
 

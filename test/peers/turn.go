@@ -17,17 +17,14 @@ type turn struct {
 }
 
 // A workload names a measurement of throughput.
-type workload struct {
-	name string
-	goal goal
-}
+type workload string
 
 func (w workload) rateRow() row {
-	return row{label: w.name + ", messages/s", higherIsBetter: true, goal: w.goal}
+	return row{label: string(w) + ", messages/s", higherIsBetter: true}
 }
 
-func cpuRow(name string) row {
-	return row{label: name + ", server CPU per message, µs", decimals: 1}
+func (w workload) cpuRow() row {
+	return row{label: string(w) + ", server CPU per message, µs", decimals: 1}
 }
 
 func (t turn) record(r row, value float64) {
@@ -40,7 +37,7 @@ func (t turn) record(r row, value float64) {
 // servers' CPU time under each of the workloads.
 func (t turn) throughput(ctx context.Context, messages int, work func() (perSecond float64, err error), workloads ...workload) error {
 	var perSecond float64
-	cpu, err := t.cpuPerMessage(ctx, workloads[0].name, messages, func() (err error) {
+	cpu, err := t.cpuPerMessage(ctx, string(workloads[0]), messages, func() (err error) {
 		perSecond, err = work()
 		return err
 	})
@@ -49,7 +46,7 @@ func (t turn) throughput(ctx context.Context, messages int, work func() (perSeco
 	}
 	for _, w := range workloads {
 		t.record(w.rateRow(), perSecond)
-		t.record(cpuRow(w.name), cpu)
+		t.record(w.cpuRow(), cpu)
 	}
 	return nil
 }
