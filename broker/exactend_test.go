@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,13 +48,16 @@ func flood(t *testing.T, b *Broker) (stop func() (highest uint64)) {
 			}
 		}()
 	}
-	return func() (limit uint64) {
+	stop = sync.OnceValue(func() (limit uint64) {
 		close(quit)
 		for range publishers {
 			limit = max(limit, <-highest)
 		}
 		return limit
-	}
+	})
+	// If the test fails first, the publishers would spin on closed connections and starve the other tests.
+	t.Cleanup(func() { stop() })
+	return stop
 }
 
 // newestAck waits until the acks stop coming.
