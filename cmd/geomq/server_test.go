@@ -10,6 +10,7 @@ import (
 )
 
 func TestWatchReloadsEachChangeOnce(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	put := func(name, text string) { // atomically, as Kubernetes does
 		t.Helper()

@@ -72,6 +72,7 @@ func TestCorruptBlockIsPatchedAndReportedUntilRepaired(t *testing.T) {
 }
 
 func TestMissingEntriesAreServedFromPatches(t *testing.T) {
+	t.Parallel()
 	for name, corrupt := range map[string]func(*memory){
 		"one entry":             func(m *memory) { m.lose(geo.Range{First: 2000, Last: 2000}) },
 		"a block's beginning":   func(m *memory) { m.lose(geo.Range{First: 1025, Last: 1300}) },
@@ -241,6 +242,7 @@ func TestSurplusEntryIsDropped(t *testing.T) {
 }
 
 func TestNewestBlocksAreScrubbedFirst(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short: needs a log of 300 blocks")
 	}
@@ -285,6 +287,7 @@ func TestBrokerErrorIsNotCorruption(t *testing.T) {
 
 // Three logs of 20 blocks each must together take as long as the rate requires.
 func TestScrubbersShareRateLimit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		pace := NewRateLimiter(1 << 20)
 		const n = 20 * geo.BlockSize
