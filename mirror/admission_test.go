@@ -175,7 +175,6 @@ func TestRetriesKeepTheTimeOfTheFirstFailure(t *testing.T) {
 }
 
 func TestLinksWarnOncePerPartition(t *testing.T) {
-	t.Parallel()
 	withManyLinks(t, nil, func(c *manyLinks) { c.hole(true) }, func(c *manyLinks) {
 		time.Sleep(5 * time.Minute)
 		if lines := c.lines.Load(); lines != linkCount {
@@ -185,7 +184,6 @@ func TestLinksWarnOncePerPartition(t *testing.T) {
 }
 
 func TestManyLinksFailOverToRelayAndBack(t *testing.T) {
-	t.Parallel()
 	withManyLinks(t, []geo.Region{"ap-south"}, func(*manyLinks) {}, func(c *manyLinks) {
 		c.stream(time.Second, "us-east")
 		c.hole(true)

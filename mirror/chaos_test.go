@@ -18,7 +18,6 @@ var (
 // TestReplicaMatchesOriginUnderNetworkFaults runs random fault schedules. A failure prints its seed, which -chaos.seed
 // replays.
 func TestReplicaMatchesOriginUnderNetworkFaults(t *testing.T) {
-	t.Parallel()
 	seen := map[Cause]uint64{}
 	for run := range *chaosRuns {
 		seed := uint64(run) + 1

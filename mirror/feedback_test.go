@@ -10,7 +10,6 @@ import (
 )
 
 func TestFrameSizeChangesWithinASession(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 4<<20, 256<<10
 		w.net.delay = 40 * time.Millisecond

@@ -71,7 +71,6 @@ func (r *slowReader) Next(ctx context.Context) (one []entry.Entry, err error) {
 
 // If the Welcome waited for the verification of the first block, every handshake would time out.
 func TestLargeFirstBlockDoesNotDelayTheWelcome(t *testing.T) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := newMemLog(1)
 		body := make([]byte, 128<<10)

@@ -14,7 +14,6 @@ import (
 )
 
 func TestEachFaultIsCountedUnderItsCause(t *testing.T) {
-	t.Parallel()
 	for what, cause := range map[fault]Cause{
 		drop: CauseNumber, repeat: CauseNumber, swap: CauseNumber, flip: CauseDamaged, truncate: CauseDamaged, cutOff: CauseLost, replay: CauseSession,
 	} {
@@ -463,7 +462,6 @@ func TestReplicaFollowsOriginRetention(t *testing.T) {
 }
 
 func TestReplicaMayStartInsideBlock(t *testing.T) {
-	t.Parallel()
 	for _, first := range []geo.Offset{2, 500, 1024, 1025, 1026, 3001} {
 		t.Run(fmt.Sprint(first), func(t *testing.T) {
 			inWorld(t, func(w *world) {

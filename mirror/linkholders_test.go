@@ -210,7 +210,6 @@ func (r *regions) relayed(name geo.Region) {
 var apSouth = []geo.Region{"ap-south"}
 
 func TestLinkFailsOverToRelayDuringPartition(t *testing.T) {
-	t.Parallel()
 	for _, kind := range []string{"black hole", "jam", "reset"} {
 		t.Run(kind, func(t *testing.T) {
 			withRelays(t, apSouth, func(r *regions) { r.relays["ap-south"].net.delay = 20 * time.Millisecond }, func(r *regions) {

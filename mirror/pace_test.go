@@ -22,7 +22,6 @@ func (w *world) narrow(rate int) { w.net.set(func() { w.net.rate = rate }) }
 
 // One frame of the configured size would take longer than three heartbeats.
 func TestLinkCatchesUpOnSlowPath(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
 		w.write(1500, 2000)
@@ -60,7 +59,6 @@ func TestLargeEntryOnSlowPath(t *testing.T) {
 
 // Settings for a slow path must not limit the link permanently.
 func TestLinkAdaptsToMoreBandwidth(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
 		w.net.delay = 40 * time.Millisecond
@@ -82,7 +80,6 @@ func TestLinkAdaptsToMoreBandwidth(t *testing.T) {
 
 // The full credit is in flight when the bandwidth drops.
 func TestLinkAdaptsToLessBandwidth(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) { w.write(5000, 2000) }, func(w *world) {
 		w.caughtUp()
 		w.narrow(60_000)

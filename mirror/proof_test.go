@@ -162,7 +162,6 @@ func consecutive(t *testing.T, got []geo.Offset, first, last geo.Offset) {
 }
 
 func TestProveReturnsLogEntries(t *testing.T) {
-	t.Parallel()
 	for _, from := range []geo.Offset{1, 2, 1000, 1024, 1025, 3000, 4096, 4097, 5000, 5001} {
 		for _, size := range []int{1, 7, 64, 100, 5000} {
 			provingLog(t, 5000, func(t *testing.T, log *proofLog) {

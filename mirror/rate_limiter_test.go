@@ -34,7 +34,6 @@ func (w *world) tune(limiter *RateLimiter) {
 
 // A rate limit is set while the link catches up over a fast path with high latency, and is then changed and removed.
 func TestRateLimitIsExact(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
 		w.net.delay = 40 * time.Millisecond
@@ -87,7 +86,6 @@ func TestRateLimitPreventsBurstAfterIdle(t *testing.T) {
 // Several links together stay within the limit. The link with priority gets most of it until it has caught up, and the
 // others still progress.
 func TestLinksShareRateLimit(t *testing.T) {
-	t.Parallel()
 	const links, rate = 4, 400_000
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10

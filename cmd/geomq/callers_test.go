@@ -46,7 +46,6 @@ func TestReleasedInterfaceIsUnchanged(t *testing.T) {
 
 // A package that users can import must be one whose names are recorded.
 func TestPackagesOutsideInternalAreStable(t *testing.T) {
-	t.Parallel()
 	module := loadModule(t)
 	api := describeAPI(t, module, readRecorded(t))
 	for path := range module.packages {

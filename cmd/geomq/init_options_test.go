@@ -34,7 +34,6 @@ func identityIn(t *testing.T, dir, name string) *certs.Identity {
 }
 
 func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
-	t.Parallel()
 	users, gateway := filepath.Join(t.TempDir(), "users.yaml"), fmt.Sprint("127.0.0.40:", freeNodePort(t))
 	succeed(t, "user", "team", "add", "shop", "--publish", "orders.>", "--file", users)
 	s := startLayout(t, "--region", "us=@1", "--gateway", "us="+gateway, "--users", users, "--node-gateways")

@@ -46,7 +46,6 @@ func TestEveryCommandHasHelp(t *testing.T) {
 }
 
 func TestExamplesUseFlagsThatExist(t *testing.T) {
-	t.Parallel()
 	walk(newRoot(newCLI(nil).app), func(cmd *cobra.Command) {
 		for line := range strings.SplitSeq(cmd.Example, "\n") {
 			if _, after, ok := strings.Cut(line, "geomq "); ok {
@@ -63,7 +62,6 @@ var (
 )
 
 func TestDocumentedCommandsExist(t *testing.T) {
-	t.Parallel()
 	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../docs/design/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		if err != nil || len(pages) == 0 {

@@ -10,7 +10,6 @@ import (
 )
 
 func TestWatchReloadsEachChangeOnce(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	put := func(name, text string) { // atomically, as Kubernetes does
 		t.Helper()

@@ -15,7 +15,6 @@ import (
 
 // The generated password is shown once and never stored.
 func TestUserLifecycle(t *testing.T) {
-	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	user := func(code int, args ...string) result {
 		t.Helper()

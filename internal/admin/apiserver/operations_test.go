@@ -268,7 +268,6 @@ func TestOperationRunsOnLeader(t *testing.T) {
 
 // While a log's leadership moves between brokers, all of them decline its operations.
 func TestOperationWaitsForLeaderChange(t *testing.T) {
-	t.Parallel()
 	for _, asked := range []string{"next", "far"} {
 		next, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
 		var attempts atomic.Int32
@@ -308,21 +307,18 @@ func TestOperationDuringElectionSuggestsRetry(t *testing.T) {
 		}
 	}
 	for name, s := range servers {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			_, err := dial(t, s.URL()).Do(t.Context(), purge, nil)
-			if !errors.Is(err, api.ErrRefused) {
-				t.Fatalf("got %v, want ErrRefused", err)
+		_, err := dial(t, s.URL()).Do(t.Context(), purge, nil)
+		if !errors.Is(err, api.ErrRefused) {
+			t.Fatalf("request to %s: %v", name, err)
+		}
+		for _, part := range []string{"n2 is not the master", "connection refused at http://127.0.0.1:1", "elected within seconds: try again"} {
+			if !strings.Contains(err.Error(), part) {
+				t.Errorf("request to %s: %q is missing: %v", name, part, err)
 			}
-			for _, part := range []string{"n2 is not the master", "connection refused at http://127.0.0.1:1", "elected within seconds: try again"} {
-				if !strings.Contains(err.Error(), part) {
-					t.Errorf("%q is missing: %v", part, err)
-				}
-			}
-			if strings.Contains(err.Error(), "geomq dev") {
-				t.Errorf("the error suggests geomq dev: %v", err)
-			}
-		})
+		}
+		if strings.Contains(err.Error(), "geomq dev") {
+			t.Errorf("request to %s: %v", name, err)
+		}
 	}
 }
 

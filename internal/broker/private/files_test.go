@@ -224,7 +224,6 @@ func (s *fileServer) mutate(t *rapid.T) {
 // A start from a checkpoint has the same result as the server's own rebuild from all blocks, under retention, deletions,
 // trimming, skipped offsets, compression and a torn last write.
 func TestReindexMatchesFullRebuild(t *testing.T) {
-	t.Parallel()
 	if testing.Short() { // rapid would run two cases, which are too few for the ratio below
 		must.NoError(t, flag.Set("test.short", "false"))
 		defer flag.Set("test.short", "true")
@@ -482,7 +481,6 @@ func TestCheckFindsDamageOutsideOfMessages(t *testing.T) {
 
 // Whatever happens to older block files, Fill restores the stream, and its result survives a rebuild from the files.
 func TestFillRestoresDamagedBlocks(t *testing.T) {
-	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		dir := t.TempDir()
 		defer os.RemoveAll(dir)

@@ -36,7 +36,6 @@ func TestRecentIDsForgetUnwrittenAndExpiredMessages(t *testing.T) {
 }
 
 func TestGroupCommitDetectsDuplicatesOnlyWithinTheWindow(t *testing.T) {
-	t.Parallel()
 	const window = 2 * time.Second
 	s := newSyncedStream(t, jetstream.StreamConfig{Duplicates: window}, true)
 	var messages []*nats.Msg

@@ -52,7 +52,6 @@ func TestReturnedDeliveryIsNotCounted(t *testing.T) {
 }
 
 func TestReturnedMessageKeepsItsBackoff(t *testing.T) {
-	t.Parallel()
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	const first = 300 * time.Millisecond
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", BackOff: []time.Duration{first, time.Hour}})
@@ -106,7 +105,6 @@ func TestLimitStopsAtAnExactOffset(t *testing.T) {
 }
 
 func TestLimitAllowsAllRedeliveriesOfAWindow(t *testing.T) {
-	t.Parallel()
 	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
 	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 8})
 	must.NoError(t, err)

@@ -23,7 +23,6 @@ func (s *fileServer) search(t rapid.TB, filter string) (found, corrupt geo.Range
 
 // Search finds what a filtered consumer receives, whether summaries are missing, outdated or corrupt.
 func TestSearchMatchesServer(t *testing.T) {
-	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		dir := t.TempDir()
 		defer os.RemoveAll(dir)

@@ -120,7 +120,6 @@ func startReplicatedStream(t *testing.T) (leader *server.Server) {
 }
 
 func TestReplicatedStreamKeepsTheServersModes(t *testing.T) {
-	t.Parallel()
 	s := startReplicatedStream(t)
 	w := writerOf(t, s)
 

@@ -16,7 +16,6 @@ import (
 
 // The test corrupts a log at random, patches it, and reads it from a random offset in random batches.
 func TestPatchedLogMatchesOriginal(t *testing.T) {
-	t.Parallel()
 	original := list(3*geo.BlockSize+100, 10)
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {

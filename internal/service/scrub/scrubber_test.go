@@ -72,7 +72,6 @@ func TestCorruptBlockIsPatchedAndReportedUntilRepaired(t *testing.T) {
 }
 
 func TestMissingEntriesAreServedFromPatches(t *testing.T) {
-	t.Parallel()
 	for name, corrupt := range map[string]func(*memory){
 		"one entry":             func(m *memory) { m.lose(geo.Range{First: 2000, Last: 2000}) },
 		"a block's beginning":   func(m *memory) { m.lose(geo.Range{First: 1025, Last: 1300}) },
@@ -242,7 +241,6 @@ func TestSurplusEntryIsDropped(t *testing.T) {
 }
 
 func TestNewestBlocksAreScrubbedFirst(t *testing.T) {
-	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short: needs a log of 300 blocks")
 	}
@@ -287,7 +285,6 @@ func TestBrokerErrorIsNotCorruption(t *testing.T) {
 
 // Three logs of 20 blocks each must together take as long as the rate requires.
 func TestScrubbersShareRateLimit(t *testing.T) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		pace := NewRateLimiter(1 << 20)
 		const n = 20 * geo.BlockSize
