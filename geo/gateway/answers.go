@@ -14,6 +14,11 @@ import (
 // of a node that sends no report.
 const anyLog = geo.LogName("")
 
+// openingGrace is how long a log that is added to a running node may take to accept its first publish. A cluster can need
+// many seconds for that. All logs count for a connection whose TLS is passed through, so it would otherwise leave for a
+// region that has opened the log sooner.
+const openingGrace = time.Minute
+
 // answerSet debounces a backend's answers. The regions notice the start and the end of a partition at slightly different
 // times, and clients would otherwise move in between. The zero value has no answers.
 type answerSet struct {
@@ -31,6 +36,8 @@ type answer struct {
 	changed         time.Duration
 	// heldUntil is the earliest failback after the log's last trouble.
 	heldUntil time.Duration
+	// openBy is the end of an added log's openingGrace. It is zero once the log has accepted publishes.
+	openBy time.Duration
 }
 
 // update records a readiness response.
@@ -67,7 +74,13 @@ func (s *answerSet) set(name geo.LogName, latest serving.Answer, initial bool) {
 		if !initial { // a new log, or the log of a new master, needs a moment to open
 			a.settled = serving.Full()
 		}
+		if s.detailed { // the previous report did not have this log
+			a.openBy = s.clock + openingGrace
+		}
 		s.byLog[name] = a
+	}
+	if latest.Accepts {
+		a.openBy = 0
 	}
 	a.latest.Why = latest.Why // another explanation is not a change
 	if a.latest != latest {
@@ -80,7 +93,7 @@ func (s *answerSet) set(name geo.LogName, latest serving.Answer, initial bool) {
 // a start or an election, which does not delay a failback any further.
 func (s *answerSet) settle(ready bool, opts Options) {
 	for _, a := range s.byLog {
-		if s.clock-a.changed >= opts.DeadAfter {
+		if s.clock-a.changed >= opts.DeadAfter && s.clock >= a.openBy {
 			a.settled = a.latest
 		}
 		if ready && a.best().Troubled() {

@@ -97,7 +97,8 @@
 // Each node reports which logs its region accepts and delivers (answers.go), and the gateway records which of them each
 // connection uses (usage.go). A client leaves a backend that responds only for one that serves every log that works for it
 // now (relocation.go). If its logs are unknown, as at the start of a connection, all logs of the gateway's region count.
-// A client that cannot be moved is disconnected only if its next connection would also meet that condition.
+// A client that cannot be moved is disconnected only if its next connection would also meet that condition. A log that is
+// added to a running node has a minute to open before it counts as refused.
 //
 // A node fails /readyz until its own logs are open, which can take hours with an empty disk. The gateway then prefers
 // any backend that accepts publishes, even a remote one that is on probation or catching up. Clients stay if

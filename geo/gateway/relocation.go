@@ -145,6 +145,10 @@ func (m *Machine) namesOf(logs logSet, from *health) []geo.LogName {
 	switch {
 	case len(names) > 0:
 		return names
+	case from.Region == m.opts.home() && from.answers.detailed:
+		// While a region's nodes are reloaded one by one, another node may already report a new log. That must not move
+		// the clients of this one.
+		report = from.answers.report
 	case report == nil:
 		return []geo.LogName{anyLog}
 	}

@@ -122,6 +122,54 @@ func TestOnlyTheClientsOfARecoveredLogWaitBeforeTheyFailBack(t *testing.T) {
 	dr.wantDestination("west-1", "B", "east-1")
 }
 
+// A reload adds B to all regions, and a cluster needs longer than a single broker to open it.
+func TestAddedLogMovesNoClientsWhileItOpens(t *testing.T) {
+	addLog := func(t *testing.T) *driver {
+		dr := newThreeRegions(t)
+		dr.report("w-", "w-", "w-")
+		dr.run(time.Minute)
+		dr.report("wr", "ww", "ww")
+		dr.run(30 * time.Second)
+		dr.wantDestination("east-1", allLogs, "east-1")
+		if got := dr.connect(); got != "east-1" {
+			t.Fatalf("a new connection is routed to %s", got)
+		}
+		return dr
+	}
+	t.Run("it never opens", func(t *testing.T) {
+		dr := addLog(t)
+		dr.run(31 * time.Second)
+		dr.wantDestination("east-1", "B", "west-1")
+	})
+	t.Run("it opens and then refuses", func(t *testing.T) {
+		dr := addLog(t)
+		dr.report("ww")
+		dr.report("wr")
+		dr.run(3 * time.Second)
+		dr.wantDestination("east-1", "B", "west-1")
+	})
+}
+
+func TestReloadOfOneBrokerMovesNoClientsOfAnother(t *testing.T) {
+	dr := newDriver(t, Options{Region: "us-east"}, east(1), east(2), west(1))
+	dr.step(answers("ww").readiness("west-1"))
+	dr.step(answers("w-").readiness("east-2"))
+	dr.step(answers("ww").readiness("east-1"))
+	dr.run(time.Minute)
+	dr.wantDestination("east-2", allLogs, "east-2")
+}
+
+// A slave reports no logs, so all of them appear with its election.
+func TestLogsOfANewMasterDoNotCountAsAdded(t *testing.T) {
+	dr := newThreeRegions(t)
+	dr.report("ww", "ww", "ww")
+	dr.step(Readiness{Backend: "east-1"})
+	dr.run(time.Minute)
+	dr.report("wr")
+	dr.run(20 * time.Second)
+	dr.wantDestination("east-1", "B", "west-1")
+}
+
 func TestClientWithoutLogsLeavesOnlyAnIsolatedRegion(t *testing.T) {
 	dr := newThreeRegions(t)
 	dr.report("wr", "ww", "ww")
