@@ -69,7 +69,8 @@ type watcher struct {
 	client    *Client  // of the node at connected; it keeps its connection between polls
 	connected string
 	cache     gateway.Cache
-	decided   states.Table
+	// decided keeps the last state of a removed region, whose brokers stay in the cache for a while.
+	decided states.Table
 	// hasHomeOrder is set once a node of the gateway's region has reported that region's failover order.
 	hasHomeOrder bool
 	triedHome    time.Time // when the nodes of the gateway's region were last put first in sources
@@ -130,14 +131,17 @@ func (w *watcher) disconnect() {
 func (w *watcher) update(regions []api.Region) {
 	var backends []gateway.Backend
 	var discovered, home []string
-	w.decided = states.Table{}
+	if w.decided == nil {
+		w.decided = states.Table{}
+	}
 	for _, r := range regions {
-		if r.Standing.Region == r.Name {
-			w.decided[r.Name] = r.Standing
-		}
 		// Gossip also lists witnesses, and regions that have not been added yet. Neither can serve another region's clients.
 		if !r.Configured && r.Name != w.directory.Region {
 			continue
+		}
+		delete(w.decided, r.Name)
+		if r.Standing.Region == r.Name {
+			w.decided[r.Name] = r.Standing
 		}
 		for _, n := range r.Nodes {
 			b, err := gateway.BackendOf(n.Region, n.Name, n.NATS, n.Admin)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/geo/gateway"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 )
@@ -39,4 +40,24 @@ func TestDirectoryRanksRegionsAndSkipsWitnesses(t *testing.T) {
 	expect("from its own region", "east 0 0, south 1 0, west 2 1")
 	w.update(response("west", westFirst...))
 	expect("from a region whose file lacks a log", "east 0 0, south 1 0, west 2 1")
+}
+
+// The nodes stop listing a region when it is removed, but its brokers stay in the cache for a minute.
+func TestRemovedRegionStaysDrained(t *testing.T) {
+	region := func(name geo.Region, state states.State) api.Region {
+		n := api.Node{Region: name, Name: "n", NATS: "nats://" + string(name) + ":4222"}
+		return api.Region{Name: name, Configured: true, Nodes: []api.Node{n}, Standing: states.Decision{Region: name, State: state}}
+	}
+	w := watcher{directory: &Directory{Region: "east"}, sources: []string{"seed"}}
+	north := func() gateway.Availability { return w.cache.Entries(w.decided)[1].Standing }
+
+	w.update([]api.Region{region("east", states.Up), region("north", states.Drained)})
+	w.update([]api.Region{region("east", states.Up)})
+	if got := north(); got != gateway.Draining {
+		t.Errorf("after its removal, north is %v", got)
+	}
+	w.update([]api.Region{region("east", states.Up), region("north", states.Up)})
+	if got := north(); got != gateway.Serving {
+		t.Errorf("after its return, north is %v", got)
+	}
 }
