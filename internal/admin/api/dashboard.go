@@ -189,14 +189,15 @@ func (s *Status) unreachableLinks() (all []Link) {
 
 // unreachableText describes why and since when the region is unreachable, and what to do.
 func (r *Region) unreachableText() string {
-	away := r.Standing.State == states.Suspect || r.Standing.State == states.Down
 	switch {
 	case r.State == RegionSlow:
 		return fmt.Sprintf("%s responds too slowly: try again", r.Name)
 	case !r.Stopped.IsZero():
 		return fmt.Sprintf("%s was shut down cleanly at %s: start its nodes to resume", r.Name, r.Stopped.UTC().Format(time.RFC3339))
-	case away && !r.Standing.Since.IsZero():
-		return fmt.Sprintf("%s has been %s since %s: start its nodes, or check the network", r.Name, r.Standing.State, r.Standing.Since.UTC().Format(time.RFC3339))
+	case r.Standing.State == states.Suspect: // this is not a decision, so Since does not apply to it
+		return fmt.Sprintf("%s; start its nodes, or check the network", r.Standing)
+	case r.Standing.State == states.Down && !r.Standing.Since.IsZero():
+		return fmt.Sprintf("%s has been down since %s: start its nodes, or check the network", r.Name, r.Standing.Since.UTC().Format(time.RFC3339))
 	}
 	return fmt.Sprintf("%s does not respond: start its nodes, or check the network", r.Name)
 }

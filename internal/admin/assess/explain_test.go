@@ -133,6 +133,10 @@ func TestExplainUnreachableRegion(t *testing.T) {
 		"eu-west was shut down cleanly at 2026-03-01T12:00:00Z: start its nodes to resume.":        {State: api.RegionUnknown, Stopped: noon, Standing: states.Decision{State: states.Down, Since: noon}},
 		"eu-west does not respond: start its nodes, or check the network.":                         {State: api.RegionUnreachable, Standing: states.Decision{State: states.Up, Since: noon}},
 		"eu-west responds too slowly: try again.":                                                  {State: api.RegionSlow},
+		// Since is the time of the last decision, which found the region up.
+		"eu-west is suspect: us-east cannot reach it; start its nodes, or check the network.": {
+			State: api.RegionUnreachable, Standing: states.Decision{Region: "eu-west", StandIn: "eu-west", State: states.Suspect, Since: noon, Reason: "us-east cannot reach it"},
+		},
 	} {
 		s := apitest.ThreeRegionStatus(apitest.Held("us-east", 9), apitest.Held("ap-south", 9), apitest.Pulled("ap-south", 9, 9, new(0.1)))
 		r.Name = "eu-west"

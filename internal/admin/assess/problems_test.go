@@ -180,6 +180,29 @@ func TestSuspectRegionReportsManualFailover(t *testing.T) {
 	}
 }
 
+func TestSuspectRegionMayBeBehindACutPath(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*api.Status)
+		want   bool
+	}{
+		"three regions": {func(*api.Status) {}, true},
+		"two regions":   {func(s *api.Status) { s.Regions = s.Regions[:2] }, false},
+		"two regions and a witness": {func(s *api.Status) {
+			s.Regions = s.Regions[:2]
+			s.Witnesses = []api.Witness{{Name: "office"}}
+		}, true},
+		"it responds": {func(s *api.Status) { s.Regions[1].Standing.Impairment = "no master" }, false},
+	} {
+		s := apitest.ThreeRegionStatus()
+		s.Regions[1].Standing = states.Decision{Region: "eu-west", State: states.Suspect, StandIn: "eu-west"}
+		c.change(&s)
+		text := regionProblems(&s, &s.Regions[1])[0].Text
+		if strings.Contains(text, "only one path is cut") != c.want {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+}
+
 func TestCriticalProblemsComeFirst(t *testing.T) {
 	s := apitest.ThreeRegionStatus(apitest.Held("us-east", 9, func(l *api.Log) { l.Ledger = &api.LedgerCount{Open: 1} }), apitest.Held("eu-west", 9), disk(api.Disk{State: api.DiskFull}))
 	if all := Assess(s).Troubles; len(all) != 2 || all[0].Kind != api.ProblemDisk || all[1].Kind != api.ProblemLedger {
