@@ -404,6 +404,21 @@ func TestAddedRegionsGetTheRocketMQSettings(t *testing.T) {
 	}
 }
 
+func TestFirewallRulesAdmitGateways(t *testing.T) {
+	spec := specOf(t, "east=a")
+	spec.ExistingGateways = true
+	plan, err := New(spec, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rule := range plan.Rules() {
+		want := rule.Port == defaultPorts.nats || rule.Port == defaultPorts.admin
+		if strings.Contains(rule.From, "gateways") != want {
+			t.Errorf("port %d is open to %s", rule.Port, rule.From)
+		}
+	}
+}
+
 func TestClustersBehindGatewaysDoNotAdvertise(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*Spec)

@@ -52,6 +52,10 @@ type Rule struct {
 
 // Rules returns the rules for all nodes, including existing ones.
 func (p *Plan) Rules() (all []Rule) {
+	servers := "nodes"
+	if p.hasGateways() {
+		servers = "nodes, gateways"
+	}
 	for _, n := range p.nodes {
 		c := n.config
 		add := func(from, address, protocol, purpose string, peers func(*node) bool) {
@@ -73,7 +77,7 @@ func (p *Plan) Rules() (all []Rule) {
 		if c.Role == configs.RoleWitness {
 			add("nodes", c.Advertise.NATS, "tcp", "control logs (NATS)", every)
 		} else {
-			add("clients, nodes", c.Advertise.NATS, "tcp", "clients and replication (NATS)", every)
+			add("clients, "+servers, c.Advertise.NATS, "tcp", "clients and replication (NATS)", every)
 		}
 		if c.Listen.Gateway != "" {
 			purpose := "clients, proxied to a healthy broker (NATS)"
@@ -88,7 +92,7 @@ func (p *Plan) Rules() (all []Rule) {
 		}
 		add("nodes", c.Advertise.Gossip, "tcp", "gossip: node discovery", every)
 		add("nodes", c.Advertise.Gossip, "udp", "gossip: node discovery", every)
-		add("operators, nodes", c.Advertise.Admin, "tcp", "admin API: geomq status, metrics, operations", every)
+		add("operators, "+servers, c.Advertise.Admin, "tcp", "admin API: geomq status, metrics, operations", every)
 	}
 	return all
 }

@@ -85,9 +85,11 @@ func (p *Plan) Write(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(
-		replace(filepath.Join(dir, PortsFile), "Connections that firewalls must allow, by source.\n\n"+Table(p.Rules())),
-		replace(filepath.Join(dir, EnvFile), env))
+	ports := "Connections that firewalls must allow, by source.\n\n" + Table(p.Rules())
+	if p.hasGateways() {
+		ports += "\nClients and operators must also reach each standalone gateway, at the port in its gateway.yaml.\n"
+	}
+	return errors.Join(replace(filepath.Join(dir, PortsFile), ports), replace(filepath.Join(dir, EnvFile), env))
 }
 
 // staging holds a run's output before it is renamed into place.
