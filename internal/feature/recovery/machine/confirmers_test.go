@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -21,5 +22,16 @@ func TestConfirmedLogDoesNotWaitForNodesOfItsRegion(t *testing.T) {
 	}
 	if _, opens := m.Step(Response{Region: "eu-west", Exists: true, Extent: own}).(NewEpoch); !opens {
 		t.Errorf("with eu-west: %s", m.Decision())
+	}
+}
+
+// A confirmed log stores entries before it acknowledges them, so the entries that it loses are normally unacknowledged.
+func TestConfirmedLogDoesNotReportLostEntriesAsAcknowledged(t *testing.T) {
+	m := New(checkpoint.Facts{Log: orders, Confirmers: 1})
+	for _, lost := range []Lost{{}, {Known: true, AtMost: 9}, {Known: true, AtLeast: 2, AtMost: 9}} {
+		text := m.describeLost(lost)
+		if strings.Contains(text, "acknowledged entries") || !strings.Contains(text, "option confirm") {
+			t.Errorf("%+v: %s", lost, text)
+		}
 	}
 }

@@ -127,27 +127,36 @@ func (m *Machine) blank() bool {
 }
 
 func (m *Machine) describeLost(lost Lost) string {
+	switch {
+	case m.facts.Checkpoint.Removed && lost.AtMost == 0:
+		return "Nothing is missing except what an operator removed"
+	case lost.Known && lost.AtMost == 0:
+		return "No acknowledged entry is missing"
+	case m.facts.Confirmers > 0:
+		return m.describeMissing(lost, "stored entries") +
+			". The log has the option confirm, so it acknowledged an entry that no other region had only while it ran asynchronously"
+	}
+	return m.describeMissing(lost, "acknowledged entries")
+}
+
+// describeMissing describes a loss that may not be empty. entries names what was lost.
+func (m *Machine) describeMissing(lost Lost, entries string) string {
 	asked := "in any region"
 	if len(m.awaited()) > 0 {
 		asked = "in any reachable region"
 	}
 	switch {
-	case m.facts.Checkpoint.Removed && lost.AtMost == 0:
-		return "Nothing is missing except what an operator removed"
 	case !lost.Known:
-		return m.describeEstimate(asked)
-	case lost.AtMost == 0:
-		return "No acknowledged entry is missing"
+		return m.describeEstimate(fmt.Sprintf("The origin has no checkpoint to show how many %s are not %s", entries, asked))
 	case lost.AtLeast == 0:
 		// The bound is the checkpoint's headroom, which says nothing about the actual loss, so it comes last.
-		return fmt.Sprintf("Its last acknowledged entries may not be %s. They cannot be counted, and are usually few or none; the upper bound is the %d offsets that were reserved", asked, lost.AtMost)
+		return fmt.Sprintf("Its last %s may not be %s. They cannot be counted, and are usually few or none; the upper bound is the %d offsets that were reserved", entries, asked, lost.AtMost)
 	}
-	return fmt.Sprintf("At least %d and ≤ %d acknowledged entries are not %s", lost.AtLeast, lost.AtMost, asked)
+	return fmt.Sprintf("At least %d and ≤ %d %s are not %s", lost.AtLeast, lost.AtMost, entries, asked)
 }
 
-// describeEstimate estimates the loss without a checkpoint, from the last heartbeat that another region received.
-func (m *Machine) describeEstimate(asked string) string {
-	unknown := "The origin has no checkpoint to show how many acknowledged entries are not " + asked
+// describeEstimate continues the sentence unknown with an estimate from the last heartbeat that another region received.
+func (m *Machine) describeEstimate(unknown string) string {
 	h := m.latestHeartbeat()
 	if h == nil {
 		return unknown + ", and no reachable region knows its last offset: any entries after the newest remaining one are missing"
