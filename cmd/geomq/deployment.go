@@ -93,6 +93,9 @@ func (a *app) find(ctx context.Context, w connectionFlags) (*deployment, error) 
 	if len(refused) > 0 { // the nodes are running, so do not suggest starting one
 		return nil, errors.Join(refused...)
 	}
+	if strings.HasPrefix(tried[0], "https://") { // geomq dev has no TLS
+		return nil, fmt.Errorf("%w at %s; start the nodes, or check these addresses and the network", errNoDeployment, strings.Join(tried, ", "))
+	}
 	return nil, fmt.Errorf("%w at %s; start one with: geomq dev, or specify one with --admin", errNoDeployment, strings.Join(tried, ", "))
 }
 

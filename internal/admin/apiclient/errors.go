@@ -56,6 +56,8 @@ type UnreachableError struct {
 // Error describes the failure and what to try.
 func (e *UnreachableError) Error() string {
 	switch {
+	case errors.Is(e.Err, syscall.ECONNREFUSED) && strings.HasPrefix(e.URL, "https://"): // geomq dev has no TLS
+		return fmt.Sprintf("connection refused at %s: start its node, or check the address", e.URL)
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("connection refused at %s: is a node running? start one with `geomq dev`, or specify another with --admin", e.URL)
 	case isTimeout(e.Err):

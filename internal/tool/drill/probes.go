@@ -3,9 +3,9 @@ package drill
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -122,17 +122,20 @@ func Check(ctx context.Context, plan *Plan, access Access) error {
 
 func (p *Probes) addGateways() error {
 	for _, address := range p.plan.gateways {
-		err := p.addGateway(address)
-		if err == nil {
-			continue
+		if err := p.addGateway(address); err != nil {
+			return fmt.Errorf("cannot probe the gateway at %s: %w; %s, or add --skip %[1]s", address, err, gatewayRemedy(err))
 		}
-		remedy := "start it"
-		if errors.Is(err, nats.ErrAuthorization) {
-			remedy = "set GEOMQ_USER and GEOMQ_PASSWORD if it terminates TLS"
-		}
-		return fmt.Errorf("cannot probe the gateway at %s: %w; %s, or add --skip %[1]s", address, err, remedy)
 	}
 	return nil
+}
+
+// gatewayRemedy returns advice for an error of a connection to a gateway.
+func gatewayRemedy(err error) string {
+	// If the broker gives a reason, nats.go returns its text instead of nats.ErrAuthorization.
+	if strings.Contains(strings.ToLower(err.Error()), nats.ErrAuthorization.Error()) {
+		return "set GEOMQ_USER and GEOMQ_PASSWORD if it terminates TLS"
+	}
+	return "start it"
 }
 
 func (p *Probes) start(ctx context.Context) error {
@@ -159,8 +162,11 @@ func (p *Probes) start(ctx context.Context) error {
 			return fmt.Errorf("cannot probe %s: %w; fix that, or add --skip %s", path, err, prober.skip)
 		}
 	}
-	if lost, err := p.replicas.await(ctx); lost > 0 {
-		return errors.Join(fmt.Errorf("a probe has not reached all regions within %s; see geomq link ls", ReplicationTimeout), err)
+	switch lost, err := p.replicas.await(ctx); {
+	case lost > 0 && err != nil:
+		return fmt.Errorf("cannot check that the probes are replicated: %w", err)
+	case lost > 0:
+		return fmt.Errorf("a probe has not reached all regions within %s; see geomq link ls", ReplicationTimeout)
 	}
 
 	// Clients had to connect and readers had to catch up, which is not part of a failover.
