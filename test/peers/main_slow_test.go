@@ -23,12 +23,28 @@ func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 	t.Log(out.String())
 	must.NoError(t, err)
 
+	// The round is too short for the values to mean anything, so the test only counts them.
+	want := map[string]tableSize{
+		"rocketmq-async":      {results: 10, ratios: 10},
+		"rocketmq-sync":       {results: 10, ratios: 10},
+		"rocketmq-replicated": {results: 10, ratios: 10},
+		"kafka":               {results: 16, ratios: 16},
+		"nats":                {results: 8, ratios: 8},
+		"nats-replicated":     {results: 8, ratios: 8},
+		"groups":              {results: 7, ratios: 6},
+		"logs":                {results: 6, ratios: 5},
+		"steady":              {results: 10},
+		"volume":              {results: 7, ratios: 7},
+	}
 	tables := strings.Split(out.String(), "\n### ")[1:]
-	if len(tables) != len(comparisons) {
-		t.Fatalf("got %d tables, want %d", len(tables), len(comparisons))
+	if len(tables) != len(want) {
+		t.Fatalf("got %d tables, want %d", len(tables), len(want))
 	}
 	for i, table := range tables {
-		checkTable(t, comparisons[i].name, table)
+		name := comparisons[i].name
+		if got := sizeOf(table); got != want[name] {
+			t.Errorf("%s has %+v, want %+v", name, got, want[name])
+		}
 	}
 
 	profile, err := os.ReadFile(filepath.Join(profiles, "kafka.catching-up-wan.eu-west-1.1.pprof"))
@@ -38,15 +54,15 @@ func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 	}
 }
 
-// checkTable checks that a table has results of geomq, and a ratio if it has a peer. The round is too short for the values to mean anything.
-func checkTable(t *testing.T, name, table string) {
-	t.Helper()
+// tableSize counts the rows that have a result of geomq, and those that have a ratio to a peer.
+type tableSize struct{ results, ratios int }
+
+func sizeOf(table string) tableSize {
 	result := regexp.MustCompile(`(?m)^\| [^|]+ \| \d`)
-	if !result.MatchString(table) {
-		t.Errorf("%s has no result of geomq", name)
+	ratio := regexp.MustCompile(`(?m) \| [\d,]+\.\d\d \|$`)
+	size := tableSize{results: len(result.FindAllString(table, -1))}
+	if strings.Contains(table, "| Ratio |") {
+		size.ratios = len(ratio.FindAllString(table, -1))
 	}
-	ratio := regexp.MustCompile(`(?m) \| \d+\.\d\d \|$`)
-	if strings.Contains(table, "| Ratio |") && !ratio.MatchString(table) {
-		t.Errorf("%s has no ratio", name)
-	}
+	return size
 }
