@@ -284,7 +284,8 @@ func (e *Server) stop() {
 }
 
 // abortCatchUps stops the Raft members that wait for the entries of a leader that does not exist. They retry every 5 s, and
-// Shutdown would wait for a random number of those attempts for each stream.
+// Shutdown would wait for a random number of those attempts for each stream in turn. After an attempt, a stopped member still
+// makes another in half of the cases, but all streams do so in parallel.
 func abortCatchUps(s *server.Server) {
 	nodes, _ := private.RaftNodes(s) // without them, the shutdown only takes longer
 	for _, node := range nodes {
