@@ -60,13 +60,13 @@
 //
 // docs/performance.md has the results and their commands. Clients, servers, proxies and idle systems share the cores,
 // so a client's CPU time lowers both rates and moves their ratio towards 1. Byte counts exclude TCP and IP headers, and
-// backlogs are read from the page cache. The page divides the medians of the two sides. `geomq bench` prints the median
-// of the ratios of its pairs of rounds instead, which can differ slightly.
+// backlogs are read from the page cache. `geomq bench` prints the median of the ratios of its pairs of rounds, which
+// can differ from the ratio of the two medians.
 //
 //   - Catching up with one broker runs in one process, without TLS. In the other comparisons each broker is a process,
 //     and all connections use TLS. With three brokers, both the plain stream and its mirror have three replicas.
-//   - With three brokers, `geomq bench mirror` gives publishing, catching up, peak memory, and the idle CPU time and
-//     writes. `geomq bench publish` gives the rate until replicated, the latency and the idle memory.
+//   - With three brokers, `geomq bench mirror` gives publishing, catching up, peak memory, and the idle costs.
+//     `geomq bench publish` gives the rate until replicated and the latency.
 //   - Idle costs are measured for 4 s, beginning 2 s after the deployment is healthy. Memory is the resident set,
 //     including the program's code.
 //   - Before each measurement of separate processes, the benchmark touches and frees some memory. A virtual machine may
