@@ -22,7 +22,7 @@ func regionProblems(s *api.Status, r *api.Region) []api.Problem {
 			p.Text = fmt.Sprintf("%s; failover.takeover is manual, so it will not fail over until you run: geomq failover --from %s", r.Standing, r.Name)
 		}
 		if hasThirdSite := len(s.Regions)+len(s.Witnesses) > 2; hasThirdSite && r.Standing.Impairment == "" {
-			p.Text += ". Check another site with --admin first: if the region is up there, only one path is cut, and it needs no failover"
+			p.Text += ". Check a third site with --admin first: if the region is up there, only one path is cut, and it needs no failover"
 		}
 	case states.Down:
 		p.Grave = true
