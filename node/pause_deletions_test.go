@@ -17,17 +17,23 @@ import (
 // pause pauses the links from us-east into a region for an hour.
 func (w *deployment) pause(region geo.Region) {
 	w.t.Helper()
-	// A node with an empty disk may be ready before its links start, and a link that has never run does not count as stopped.
-	testkit.Await(w.t, startTimeout, func(context.Context) error {
-		if w.nodes[region].LinkConnecting(orders) {
-			return fmt.Errorf("the link into %s has not started", region)
-		}
-		return nil
-	})
+	w.awaitLinkStarted(region, orders)
 	op := admin.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true}
 	wantOutcome(w.t, 0)(w.nodes[region].Backend().PauseLinks(w.t.Context(), op, ignoreSteps))
 	w.awaitLink(region, func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
 	w.awaitLinkStopped(region)
+}
+
+// awaitLinkStarted waits until the link of a log into a region has run. A node may be ready before its links start, and a link
+// that has never run does not count as stopped.
+func (w *deployment) awaitLinkStarted(region geo.Region, id geo.CommitLog) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		if w.nodes[region].LinkConnecting(id) {
+			return fmt.Errorf("the link of %s into %s has not started", id, region)
+		}
+		return nil
+	})
 }
 
 // awaitLinkStopped waits until the link of us-east's log into a region has ended its session.

@@ -189,6 +189,9 @@ func TestLostOrderRepeatsButDoesNotSkip(t *testing.T) {
 	j.expect(w.client("us-east"), "eu-west 1")
 	w.awaitOrder("eu-west", "us-east")
 	image := w.image("us-east")
+	messages := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
+	order := geo.CommitLog{Log: orders.Log.OrderLog(), Queue: geo.SoleQueue, Origin: "us-east"}
+	w.awaitLinkStarted("us-east", messages)
 
 	// us-east orders its own message first, and no other region learns of that.
 	for _, pause := range []admin.PauseLinksRequest{{From: "eu-west", To: "us-east"}, {From: "us-east", To: "eu-west"}} {
@@ -197,8 +200,6 @@ func TestLostOrderRepeatsButDoesNotSkip(t *testing.T) {
 		w.mustExecute(pause.To, pause)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		messages := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
-		order := geo.CommitLog{Log: orders.Log.OrderLog(), Queue: geo.SoleQueue, Origin: "us-east"}
 		if !w.nodes["us-east"].LinkStopped(messages) || !w.nodes["eu-west"].LinkStopped(order) {
 			return errors.New("a link is still running")
 		}
