@@ -180,12 +180,7 @@ func TestHalfCloseIsPropagated(t *testing.T) {
 		t.Fatal(err)
 	}
 	ended(t, r)
-	must.Eventually(t, 5*time.Second, func() error {
-		if g.row("a").Closed[gateway.CauseClient] != 1 {
-			return fmt.Errorf("%v", g.row("a").Closed)
-		}
-		return nil
-	})
+	g.awaitOneClosed(t, "a", gateway.CauseClient)
 }
 
 func TestConnectionLimit(t *testing.T) {
@@ -315,7 +310,5 @@ func TestClientsLeaveFencedBackendImmediately(t *testing.T) {
 		}
 		return nil
 	})
-	if g.row("a").Closed[gateway.CauseFenced] != 1 {
-		t.Errorf("%+v", g.row("a"))
-	}
+	g.awaitOneClosed(t, "a", gateway.CauseFenced)
 }

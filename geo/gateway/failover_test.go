@@ -63,9 +63,7 @@ func TestUnresponsiveBackendFailsOverInTime(t *testing.T) {
 	if took > 3*time.Second {
 		t.Errorf("publishing resumed only after %s", took)
 	}
-	if closed := g.row("a").Closed[gateway.CauseDead]; closed != 1 {
-		t.Errorf("a lost %v", g.row("a").Closed)
-	}
+	g.awaitOneClosed(t, "a", gateway.CauseDead)
 	a.resume()
 	must.Eventually(t, 20*time.Second, func() error { return g.are(gateway.StateUp, "a") })
 	if g.row("b").Connections != 1 {
@@ -110,9 +108,7 @@ func TestLameDuckModeMovesClients(t *testing.T) {
 		}
 		return nil
 	})
-	if closed := g.row("a").Closed[gateway.CauseDrained]; closed != 1 {
-		t.Errorf("a lost %v", g.row("a").Closed)
-	}
+	g.awaitOneClosed(t, "a", gateway.CauseDrained)
 }
 
 func TestClientWaitsForAvailableBackend(t *testing.T) {

@@ -230,6 +230,18 @@ func (r running) row(name string) gateway.BackendStatus {
 	return gateway.BackendStatus{}
 }
 
+// awaitOneClosed waits until exactly one connection to a backend was closed for cause. The gateway counts a connection when
+// its goroutines have returned, which may be after the client has reconnected.
+func (r running) awaitOneClosed(t *testing.T, backend string, cause gateway.Cause) {
+	t.Helper()
+	must.Eventually(t, 5*time.Second, func() error {
+		if closed := r.row(backend).Closed; closed[cause] != 1 {
+			return fmt.Errorf("the closed connections of %s are %v, want one with the cause %s", backend, closed, cause)
+		}
+		return nil
+	})
+}
+
 func (r running) are(state gateway.State, names ...string) error {
 	for _, name := range names {
 		if b := r.row(name); b.State != state {
