@@ -355,6 +355,9 @@ func (e *Server) launch(ctx context.Context) error {
 	// Do not disconnect a client that is still reading. A large entry can take more than ten seconds on a slow link.
 	opts.WriteTimeout = server.WriteTimeoutPolicyRetry
 	opts.AuthTimeout = handshakeTimeout
+	// By default, the server pings a client 2 s after its CONNECT, even if the password check is still running. nats.go
+	// expects a PONG at that point, and fails to connect.
+	opts.DisableShortFirstPing = true
 	e.cfg.secure(opts)
 	if e.cfg.SharingKey != nil {
 		opts.CustomRouterAuthentication = &routeAuthenticator{e.cfg}
