@@ -88,8 +88,6 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		parts []string
 	}{
 		{[]string{"status", "--admin", "http://127.0.0.1:1"}, []string{"connection refused at http://127.0.0.1:1", "geomq dev"}},
-		{[]string{"status", "--admin", "https://127.0.0.1:1"}, []string{"connection refused at https://127.0.0.1:1: start its node"}},
-		{[]string{"status", "--admin", "https://127.0.0.1:1,https://127.0.0.1:2"}, []string{"https://127.0.0.1:2; start the nodes"}},
 		{[]string{"status", "--dev", t.TempDir()}, []string{"no running geomq dev found in", "start it with"}},
 		{[]string{"pub", "orders.a", "x", "--region", "mars", "--admin", d.url("us-east")}, []string{`"mars"`, "ap-south, eu-west, us-east"}},
 		{[]string{"pub", "orders.a", "x", "--nats", "nats://127.0.0.1:1"}, []string{"no broker is reachable at nats://127.0.0.1:1", "geomq region ls"}},
@@ -106,6 +104,19 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 				t.Errorf("%v: the output contains %q:\n%s", c.args, bad, r.err)
 			}
 		}
+	}
+}
+
+func TestUnreachableNodeWithTLSDoesNotSuggestDev(t *testing.T) {
+	for addresses, want := range map[string]string{
+		"https://127.0.0.1:1":                     "connection refused at https://127.0.0.1:1",
+		"https://127.0.0.1:1,https://127.0.0.1:2": "https://127.0.0.1:2; start the nodes",
+	} {
+		r := newCLI(nil).run(t.Context(), "status", "--admin", addresses)
+		if r.code != exitFailed || strings.Contains(r.err, "geomq dev") {
+			t.Errorf("%s: exit code %d: %s", addresses, r.code, r.err)
+		}
+		contains(t, r.err, want)
 	}
 }
 

@@ -45,7 +45,7 @@ func plain(err error) string {
 }
 
 const (
-	hintStart     = "is it running? Start a deployment with: geomq dev; or specify one of its nodes with --admin URL"
+	hintStart     = "is the node running? Check its address and the network, or specify another node with --admin URL"
 	hintGateway   = "is it running? Start one with: geomq gateway; or specify its metrics address with --admin URL"
 	hintVersion   = "check that the URL is that of a geomq node's admin API, and compare versions with: geomq version"
 	hintTimeout   = "the node is slow or unreachable; try again, or use another node with --admin URL"

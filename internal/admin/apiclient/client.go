@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/certs"
 	"geomq/internal/admin/api"
 )
 
@@ -63,7 +62,7 @@ func Using(base string, client *http.Client) (*Client, error) {
 func NewHTTPClient(secure *tls.Config, login Login) *http.Client {
 	return &http.Client{
 		Transport: authTransport{login: login, Transport: &http.Transport{
-			DialTLSContext:        certs.DialTLS(secure, 10*time.Second),
+			DialTLSContext:        dialTLS(secure),
 			DialContext:           (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 			ResponseHeaderTimeout: api.WriteTimeout, MaxResponseHeaderBytes: api.MaxHeaderBytes,
 			IdleConnTimeout: api.IdleTimeout, MaxIdleConnsPerHost: 2,

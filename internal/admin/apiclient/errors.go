@@ -57,12 +57,12 @@ type UnreachableError struct {
 func (e *UnreachableError) Error() string {
 	switch {
 	case errors.Is(e.Err, syscall.ECONNREFUSED) && strings.HasPrefix(e.URL, "https://"): // geomq dev has no TLS
-		return fmt.Sprintf("connection refused at %s: start its node, or check the address", e.URL)
+		return fmt.Sprintf("connection refused at %s", e.URL)
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("connection refused at %s: is a node running? start one with `geomq dev`, or specify another with --admin", e.URL)
 	case isTimeout(e.Err):
 		return fmt.Sprintf("%s did not respond in time: is the node overloaded, or the network down?", e.URL)
-	case strings.Contains(e.Err.Error(), "remote error: tls: "): // an alert from the peer
+	case isAlert(e.Err):
 		return fmt.Sprintf("%s rejected the client certificate, or requires one: %v", e.URL, e.Err)
 	case certs.Refused(e.Err):
 		return fmt.Sprintf("the certificate of %s is not trusted: %v", e.URL, e.Err)
