@@ -79,29 +79,6 @@ func makeLeader(t *testing.T, r *Regions, load *Workload, broker string) {
 	progress(t, load)
 }
 
-// inSync waits until a broker's copies have caught up with their leaders.
-func inSync(t *testing.T, r *Regions, name string) {
-	t.Helper()
-	testkit.Await(t, 2*time.Minute, func(context.Context) error {
-		var answer struct {
-			Brokers []struct {
-				Node, State string
-				Slave       int
-				Behind      int
-			}
-		}
-		if err := r.view(t, "us-east", &answer, "broker", "ls"); err != nil {
-			return err
-		}
-		for _, b := range answer.Brokers {
-			if b.Node == name && b.State == "up" && b.Behind == 0 && b.Slave > 0 {
-				return nil
-			}
-		}
-		return fmt.Errorf("%s is not in sync: %+v", name, answer.Brokers)
-	})
-}
-
 // damage changes a byte in the middle of the log's first block file on a killed
 // broker.
 func damage(t *testing.T, s *site) {

@@ -3,15 +3,66 @@
 package chaos
 
 import (
+	"context"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
 
 func TestSlowMastersAreKilledWithSyncFlush(t *testing.T) { mastersAreKilled(t, configs.FlushSync, 50) }
+
+// The leader is killed while one follower still fetches old messages, and the other lacks the newest. Neither has all
+// acknowledged messages, so the election of either would lose some.
+func TestSlowLeaderIsKilledWhileAFollowerCatchesUp(t *testing.T) {
+	const backlog = 300_000 // messages, which take seconds to fetch
+	r := cluster(t, configs.FlushAsync, false)
+	r.Kill(t, "eu-west") // the cluster must not recover anything from there
+	leader := r.Master(t, "us-east")
+	followers := slices.DeleteFunc(r.Nodes("us-east"), func(node string) bool { return node == leader })
+	lacksNew, lacksOld := followers[0], followers[1]
+	js := connect(t, r.site(t, leader).Region)
+	publish := func(body string) (ack *jetstream.PubAck) {
+		testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
+			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			ack, err = js.Publish(ctx, "orders.x", []byte(body))
+			return err
+		})
+		return ack
+	}
+
+	r.Kill(t, lacksOld)
+	publishBulk(t, r, backlog)
+	r.Restart(t, lacksOld)
+	r.Kill(t, lacksNew)
+	newest := publish("newest")
+	r.Kill(t, leader)
+	r.Launch(t, lacksNew)
+	after(t, 5*time.Second) // the followers attempt several elections
+	r.Restart(t, leader)
+	publish("after the restart")
+
+	testkit.Await(t, testkit.RequestTimeout, func(ctx context.Context) error {
+		log, err := js.Stream(ctx, newest.Stream)
+		if err != nil {
+			return err
+		}
+		stored, err := log.GetMsg(ctx, newest.Sequence)
+		if err != nil {
+			return err
+		}
+		if count := log.CachedInfo().State.Msgs; count <= newest.Sequence || string(stored.Data) != "newest" {
+			t.Errorf("I1: the log has %d messages, and %.20q at offset %d", count, stored.Data, newest.Sequence)
+		}
+		return nil
+	})
+}
 
 // A three-broker region resumes within three seconds after its leader is killed or paused.
 func TestSlowFailoverIsWithinItsBound(t *testing.T) {

@@ -44,6 +44,7 @@ func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
 		progress(t, load)
 		fastest = min(fastest, time.Since(killed))
 		r.Restart(t, master)
+		inSync(t, r, master) // until then, the cluster does not tolerate another failure
 	}
 	if fastest > 3*time.Second { // 2 to 9 s with the server's default timeouts
 		t.Errorf("the fastest failover took %s", fastest)
@@ -51,6 +52,29 @@ func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
 	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
+}
+
+// inSync waits until a broker's copies have caught up with their leaders.
+func inSync(t *testing.T, r *Regions, name string) {
+	t.Helper()
+	testkit.Await(t, 2*time.Minute, func(context.Context) error {
+		var answer struct {
+			Brokers []struct {
+				Node, State string
+				Slave       int
+				Behind      int
+			}
+		}
+		if err := r.view(t, "us-east", &answer, "broker", "ls"); err != nil {
+			return err
+		}
+		for _, b := range answer.Brokers {
+			if b.Node == name && b.State == "up" && b.Behind == 0 && b.Slave > 0 {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s is not in sync: %+v", name, answer.Brokers)
+	})
 }
 
 // progress waits until another message is acknowledged.
