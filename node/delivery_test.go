@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -142,6 +143,32 @@ func TestRecreatedConsumerServesItsFirstPullAtEveryBroker(t *testing.T) {
 			})
 			must.Get(c.Next(jetstream.FetchMaxWait(startTimeout)))(t)
 			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "reader"))(t)
+		}
+	}
+}
+
+// A broker that had not read a change would take the request that reverses it for a repetition, and report success.
+func TestConsumerChangeIsVisibleAtTheBrokerThatForwardedIt(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t)
+	for i, at := range brokers {
+		js := w.client(at)
+		for round := range 10 {
+			cfg := jetstream.ConsumerConfig{Durable: fmt.Sprintf("reader-%d-%d", i, round)}
+			for _, cfg.Description = range []string{"created", "updated"} {
+				testkit.Await(t, startTimeout, func(ctx context.Context) error {
+					_, err := js.CreateOrUpdateConsumer(ctx, "ORDERS", cfg)
+					return err
+				})
+			}
+			c := must.Get(js.Consumer(t.Context(), "ORDERS", cfg.Durable))(t)
+			if got := c.CachedInfo().Config.Description; got != "updated" {
+				t.Errorf("%s after an update: the description is %q", at, got)
+			}
+			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", cfg.Durable))(t)
+			if _, err := js.Consumer(t.Context(), "ORDERS", cfg.Durable); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+				t.Errorf("%s after a deletion: got %v, want consumer not found", at, err)
+			}
 		}
 	}
 }

@@ -114,6 +114,7 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 	if err == nil && t.group == nil {
 		err = r.Caller.checkName(r.Consumer)
 	}
+	old := t.group
 	switch {
 	case err != nil:
 	case t.owner != "":
@@ -130,7 +131,7 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 	}
 	if err == errNotLeader {
 		unlock()
-		return s.groups.createAtLeader(ctx, r)
+		return s.groups.createAtLeader(ctx, r, old)
 	}
 	if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
 		unlock()
@@ -239,7 +240,7 @@ func (s *consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, e
 	case t.group != nil:
 		if err = s.groups.deleteGroup(ctx, r, t.group); err == errNotLeader {
 			unlock()
-			return s.peers.toLeader(ctx, r)
+			return s.groups.deleteAtLeader(ctx, r, t.group)
 		}
 	default:
 		err = server.NewJSConsumerNotFoundError()

@@ -2,7 +2,6 @@ package virtual
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -91,40 +90,6 @@ func checkEphemeralLimits(groups []*group.Definition) error {
 		return fmt.Errorf("%d deleted ephemeral groups have not expired, which needs all regions; see geomq status", deleted)
 	}
 	return nil
-}
-
-// createAtLeader forwards a request that creates or updates a group. It then waits briefly until this broker has read
-// the definition, because the client's next requests arrive here.
-func (s *durables) createAtLeader(ctx context.Context, r *apiRequest) (any, error) {
-	response, err := s.peers.toLeader(ctx, r)
-	info := groupInfoIn(response)
-	if err != nil || info == nil {
-		return response, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-	defer cancel()
-	name := r.Caller.stored(r.Consumer)
-	sys.Poll(ctx, applyInterval, func() bool {
-		g := groupOf(s.catalog, &r.Stream, name)
-		return g != nil && (g.Client == nil || info.Created.Equal(time.Unix(0, g.Client.Created)))
-	})
-	if one := s.sessions.get(&r.Stream, name); one != nil { // if it belongs to a deleted group, it would end the client's first request
-		one.tick()
-	}
-	return response, nil
-}
-
-// groupInfoIn returns the info of a group in another broker's response, or nil.
-func groupInfoIn(response any) *server.ConsumerInfo {
-	var decoded server.JSApiConsumerCreateResponse
-	data, _ := response.(json.RawMessage)
-	if json.Unmarshal(data, &decoded) != nil || decoded.ConsumerInfo == nil || decoded.Config == nil {
-		return nil
-	}
-	if decoded.Config.Metadata[serverMetadata+metaGroup] == "" {
-		return nil
-	}
-	return decoded.ConsumerInfo
 }
 
 // accessName returns the name that decides which teams may use a group.
