@@ -94,7 +94,7 @@ func Compare(ctx context.Context, cfg CompareConfig, scenario Scenario) (*Compar
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	events, mean, err := loadEvents(&cfg.Config)
+	events, mean, err := loadEvents(&cfg.Config, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func BenchmarkConfirmedLog(b *testing.B) {
 	cfg.Events = *confirmEvents
 	cfg.Input = os.Getenv(testkit.EventsVariable)
 	cfg.Progress = func(line string) { b.Log(line) }
-	events, meanBytes, err := loadEvents(&cfg.Config)
+	events, meanBytes, err := loadEvents(&cfg.Config, 0)
 	if err != nil {
 		b.Fatal(err)
 	}

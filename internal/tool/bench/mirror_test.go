@@ -121,7 +121,8 @@ func TestPublishingCountsUntilTheLastAcknowledgement(t *testing.T) {
 		t.Fatalf("%+v", report)
 	}
 	for _, r := range report.Series[0].Rounds {
-		if r.Took <= 0 || r.Processor <= 0 || r.WirePerEntry < 10 || r.WirePerEntry > report.MeanBytes+200 {
+		const minWireBytes = 55 // only repeated events compress to less
+		if r.Took <= 0 || r.Processor <= 0 || r.WirePerEntry < minWireBytes || r.WirePerEntry > report.MeanBytes+200 {
 			t.Errorf("%+v", r)
 		}
 	}

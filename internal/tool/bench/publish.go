@@ -24,12 +24,10 @@ type event struct {
 // events' size on disk. Errors are as for Mirror.
 func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	return measure(ctx, cfg, openSides, func(r *run) (err error) {
-		all, mean, err := loadEvents(r.cfg)
-		if err != nil {
+		p := publishing{run: r, replicas: map[side]replica{}}
+		if p.events, r.report.MeanBytes, err = loadEvents(r.cfg, 0); err != nil {
 			return err
 		}
-		r.report.MeanBytes = mean
-		p := publishing{run: r, events: all, replicas: map[side]replica{}}
 		defer func() {
 			for _, rep := range p.replicas {
 				err = errors.Join(err, rep.close())
@@ -49,12 +47,16 @@ func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	})
 }
 
-// loadEvents loads the events in advance, so that reading them is not measured.
-func loadEvents(cfg *Config) (all []event, meanBytes float64, err error) {
+// loadEvents loads cfg.Events events in advance, so that reading them is not measured. It omits the first skip events.
+func loadEvents(cfg *Config, skip int) (all []event, meanBytes float64, err error) {
 	var size int
-	for e, err := range lab.LoadEvents(cfg.Input, cfg.Events) {
+	for e, err := range lab.LoadEvents(cfg.Input, skip+cfg.Events) {
 		if err != nil {
 			return nil, 0, err
+		}
+		if skip > 0 {
+			skip--
+			continue
 		}
 		size += len(e.Body)
 		all = append(all, event{topic + client.Token(e.Key), e.Body})
@@ -66,11 +68,18 @@ func loadEvents(cfg *Config) (all []event, meanBytes float64, err error) {
 type publishing struct {
 	*run
 	events   []event
+	loaded   int // the round that events belong to
 	replicas map[side]replica
 }
 
-// round publishes all events once.
+// round publishes one round's events. A link's compressor would recognise those of the previous round, so each has its own.
 func (p *publishing) round(ctx context.Context, side side, number int) (round Round, err error) {
+	if number != p.loaded {
+		if p.events, _, err = loadEvents(p.cfg, number*p.cfg.Events); err != nil {
+			return round, err
+		}
+		p.loaded = number
+	}
 	url, stream := side.producers()
 	producer, err := newProducer(url, stream, inFlight)
 	if err != nil {
