@@ -19,7 +19,7 @@ import (
 )
 
 // BenchmarkAgainstNATS compares the two protocols on one node and one log, and reports the medians of alternating
-// rounds. The goals are 60 % of the NATS rates, and 2,000 messages a second for an orderly consumer of four queues.
+// rounds.
 func BenchmarkAgainstNATS(b *testing.B) {
 	const rounds, count, senders = 3, 20_000, 64
 	events := testkit.Events(b, count)

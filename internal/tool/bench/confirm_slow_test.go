@@ -259,7 +259,7 @@ func (t *siteTrial) measureThroughput(ctx context.Context) error {
 	return lab.Within(ctx, "seal the replicas", t.checkSealed)
 }
 
-// confirmReport returns a table of all measurements, and of the comparisons that have a goal.
+// confirmReport returns a table of all measurements, and of the confirmed log relative to the others.
 func confirmReport(result *Comparison) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
@@ -280,7 +280,7 @@ func confirmReport(result *Comparison) string {
 	}
 
 	// Load on the machine changes between rounds, so only results of the same round are compared.
-	compare := func(name, operator, side, goal string) {
+	compare := func(name, operator, side string) {
 		values := slices.Clone(metrics[name].Values[confirmedLog])
 		for round, other := range metrics[name].Values[side] {
 			if operator == "-" {
@@ -289,16 +289,16 @@ func confirmReport(result *Comparison) string {
 				values[round] /= other
 			}
 		}
-		fmt.Fprintf(table, "%s: %s %s %s\t%s\tgoal: %s\n", name, confirmedLog, operator, side, medianAndRange(values, 2), goal)
+		fmt.Fprintf(table, "%s: %s %s %s\t%s\n", name, confirmedLog, operator, side, medianAndRange(values, 2))
 	}
 	fmt.Fprintln(table)
-	compare(p50Latency, "-", networkOnly, "at most 5 ms")
-	compare(p99Latency, "-", networkOnly, "at most 20 ms")
-	compare(ackedRate, "/", ordinaryLog, "at least 0.8")
-	compare(replicatedRate, "/", ordinaryLog, "at least 0.8")
-	compare(ackedRate, "/", stretchedStream, "above 1")
-	compare(pacedCPU, "/", ordinaryLog, "at most 1.3")
-	compare(saturatedCPU, "/", ordinaryLog, "at most 1.3")
+	compare(p50Latency, "-", networkOnly)
+	compare(p99Latency, "-", networkOnly)
+	compare(ackedRate, "/", ordinaryLog)
+	compare(replicatedRate, "/", ordinaryLog)
+	compare(ackedRate, "/", stretchedStream)
+	compare(pacedCPU, "/", ordinaryLog)
+	compare(saturatedCPU, "/", ordinaryLog)
 	_ = table.Flush() // a strings.Builder cannot fail
 	return text.String()
 }
