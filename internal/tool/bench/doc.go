@@ -72,10 +72,8 @@
 //   - Before each measurement of separate processes, the benchmark touches and frees some memory. A virtual machine may
 //     return free pages to its host, and the side that takes longer to start would otherwise pay more for the same
 //     writes.
-//   - Scaling with logs is the result of three runs. Scaling with regions and groups is that of one run, as are the
-//     figures for large logs, which use two regions of one broker.
-//   - Compression at rest is the result of nine pairs of runs with 400,000 events. The producer and both regions share
-//     the cores, and single pairs ranged from 69 to 109 % of the uncompressed rate.
+//   - The figures for scaling and for large logs are those of one run. Large logs use two regions of one broker.
+//   - Compression at rest is measured with 400,000 events.
 //
 // # Confirmed logs
 //
