@@ -243,7 +243,9 @@ func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	h := holeHistory()
 	fillWith(t, r, h, 1, entries, 8<<10)
 	holds(t, r, h, "eu-west", entries)
-	shutDown(t, r, "us-east") // a round begins at each start
+	// A round begins at each start, and reads only the blocks that are sealed by then.
+	awaitCommandText(t, r, "eu-west", "4,096", true, "log", "ls")
+	shutDown(t, r, "us-east")
 	disk.corruptOnDevice(t, 2500)
 	disk.corruptOnDevice(t, 4150)
 	r.Restart(t, "us-east")
