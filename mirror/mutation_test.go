@@ -93,7 +93,7 @@ func TestSlowMutationsAreDetected(t *testing.T) {
 			if m.by != "" {
 				tests = "^Test" + m.by + "$"
 			}
-			testkit.DetectMutation(t, m.file, m.old, m.new, arguments(m.pkg, tests)...)
+			t.Log(testkit.DetectMutation(t, m.file, m.old, m.new, arguments(m.pkg, tests)...))
 		})
 	}
 }
