@@ -16,7 +16,7 @@ import (
 const runTimeout = 5 * time.Minute
 
 // DetectMutation runs `go test ARGS` with old replaced by new in file, which is relative to the module root, and expects a
-// failure. It uses an overlay, so mutations can run in parallel. It returns the first test message.
+// failure. It uses an overlay, so mutations can run in parallel. It returns the first test message or panic.
 func DetectMutation(t *testing.T, file, old, new string, args ...string) (failure string) {
 	t.Helper()
 	path := filepath.Join(root(t), file)
@@ -41,7 +41,7 @@ func DetectMutation(t *testing.T, file, old, new string, args ...string) (failur
 	case strings.Contains(out, "[build failed]"), strings.Contains(out, "[setup failed]"):
 		t.Errorf("the mutation does not compile:\n%s", out)
 	}
-	return first(out)
+	return firstFailure(out)
 }
 
 // MutationBaseline expects `go test ARGS` to pass without a mutation.
@@ -70,14 +70,14 @@ func run(t *testing.T, args []string) (out string, passed bool) {
 	return string(text), err == nil
 }
 
-// first returns the first test message in out.
-func first(out string) string {
+// firstFailure returns the first test message or panic in out, or all of out if it has neither. A timeout is a panic.
+func firstFailure(out string) string {
 	for line := range strings.Lines(out) {
-		if _, message, ok := strings.Cut(line, "_test.go:"); ok {
-			return strings.TrimSpace(message)
+		if strings.HasPrefix(line, "panic: ") || strings.Contains(line, ".go:") {
+			return strings.TrimSpace(line)
 		}
 	}
-	return "it timed out"
+	return out
 }
 
 // root returns the module's directory.
