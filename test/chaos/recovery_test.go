@@ -54,6 +54,37 @@ func TestOriginRecoversTailFromReplica(t *testing.T) {
 	}
 }
 
+// A node holds the members of the groups in its files until it knows their positions. If a power cut removed a group from
+// those files, its cursor would repeat processed messages while the origin fetches them back.
+func TestGroupDefinitionsSurviveAPowerCut(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(testkit.Seed(t), 0))
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true})
+	isSaved := func(group string) error {
+		for _, file := range []string{"groups.json", "groups.journal"} {
+			text, _ := os.ReadFile(filepath.Join(r.site(t, "us-east").data, file)) // it may not exist
+			if strings.Contains(string(text), `"`+group+`"`) {
+				return nil
+			}
+		}
+		return fmt.Errorf("no file has the group %s", group)
+	}
+	// The first group is saved in a snapshot, and the second in the journal. The third shows that this save has ended.
+	groups := []string{"AUDIT", "BILLING", "MAIL"}
+	for _, group := range groups {
+		if out, code := testkit.Run(t, "group", "create", group, "--topic", Topic, "--yes", "--admin", r.admin("us-east")); code != 0 {
+			t.Fatal(out)
+		}
+		testkit.Await(t, convergeTimeout, func(context.Context) error { return isSaved(group) })
+	}
+	r.PowerCut(t, rng, "us-east")
+	for _, group := range groups[:2] {
+		if err := isSaved(group); err != nil {
+			t.Errorf("I6: %v", err)
+		}
+	}
+}
+
 // powerCutLosingTail is PowerCut, except that the origin always loses entries that the replica has.
 func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand, origin, replica string) (since time.Time) {
 	t.Helper()

@@ -29,8 +29,8 @@
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
-// when the journal has become as large. Earlier releases read only groups.json, and get the rest from the control logs,
-// their consumers and other regions.
+// when the journal has become as large. It syncs the writes that contain definitions. Earlier releases read only
+// groups.json, and get the rest from the control logs, their consumers and other regions.
 //
 // # Starts
 //

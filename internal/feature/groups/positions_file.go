@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +20,11 @@ import (
 )
 
 // Positions are saved as a snapshot, and a journal with one line for each later save. Older versions read only the
-// snapshot, and get the rest from the control logs, their consumers and other regions. Neither file is flushed, because
-// these sources also have the state after a power failure.
+// snapshot, and get the rest from the control logs, their consumers and other regions.
+//
+// After a power failure, a broker loads its cursors long before the node has read those sources. It holds back only the
+// members of the groups in these files, and any other cursor would deliver from an outdated position. Every write that
+// contains a definition is therefore synced.
 
 // minJournalBytes is the size to which the journal may grow even if the snapshot is smaller.
 const minJournalBytes = 64 << 10
@@ -154,7 +158,7 @@ func (pos *Positions) isUnused() bool {
 
 func (saved *savedFiles) replace(file string, s stored) error {
 	text := s.encode()
-	if err := sys.ReplaceFile(file, text); err != nil {
+	if err := sys.ReplaceFileDurably(file, text); err != nil {
 		return err
 	}
 	saved.checksum = crc32.ChecksumIEEE(text)
@@ -174,11 +178,14 @@ func (saved *savedFiles) append(file string, s stored) error {
 	}
 	_, err = journal.Write(line)
 	saved.room -= len(line)
+	if err == nil && len(s.Definitions) > 0 {
+		err = errors.Join(journal.Sync(), sys.Fsync(filepath.Dir(file)))
+	}
 	return errors.Join(err, journal.Close())
 }
 
-// Load merges the files written by Save. A missing file counts as empty. An unreadable one, as after a power failure,
-// yields an error that the caller may ignore.
+// Load merges the files written by Save. A missing file counts as empty. An unreadable one yields an error that the
+// caller may ignore.
 func (pos *Positions) Load(file string) error {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {

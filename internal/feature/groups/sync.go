@@ -95,19 +95,16 @@ func (s *positionSync) run(ctx context.Context) {
 	}
 	cancel()
 	s.knownOnce.Do(func() { close(s.known) })
-	retry := s.save(ctx)
+	unsaved := sys.NewSignal()
+	syncing.Go(func() { s.saveChanges(ctx, unsaved) }) // a slow fsync must not delay the updates
 	for {
 		select {
 		case <-ctx.Done():
-			s.saveOnce(s.positions.SaveSnapshot) // an older version does not read the journal
 			return
 		case <-s.positions.Dirty():
-		case <-retry:
 		}
 		s.wakeSenders(ctx, &wakers)
-		if ctx.Err() == nil {
-			retry = s.save(ctx)
-		}
+		unsaved.Notify()
 	}
 }
 
@@ -139,14 +136,22 @@ func (s *positionSync) syncWith(ctx context.Context, target geo.Region, answered
 	answered.Notify()
 }
 
-// save stores the positions. If that fails, the channel signals when to retry.
-func (s *positionSync) save(ctx context.Context) (retry <-chan time.Time) {
-	err := s.saveWith(s.positions.Save)
-	sys.Task{Name: "save consumer group positions"}.Report(ctx, err)
-	if err != nil {
-		return time.After(time.Second)
+// saveChanges stores the positions now and after each signal, until ctx is cancelled. It then stores a snapshot.
+func (s *positionSync) saveChanges(ctx context.Context, unsaved <-chan struct{}) {
+	for ctx.Err() == nil {
+		err := s.saveWith(s.positions.Save)
+		sys.Task{Name: "save consumer group positions"}.Report(ctx, err)
+		var retry <-chan time.Time
+		if err != nil {
+			retry = time.After(time.Second)
+		}
+		select {
+		case <-unsaved:
+		case <-retry:
+		case <-ctx.Done():
+		}
 	}
-	return nil
+	s.saveOnce(s.positions.SaveSnapshot) // an older version does not read the journal
 }
 
 // saveOnce stores the positions for a caller that cannot retry.
