@@ -3,6 +3,7 @@ package broker
 import (
 	"bufio"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -227,7 +228,14 @@ func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *Com
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
 		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
 	}
-	theirs, err := far.Consumer(deadline(t), origin.ID().Stream(), group)
+	// The last simulated leaf node has just disconnected, so its wildcard subscriptions are being removed. If the real one picks
+	// such a subscription to forward a request, nats-server replies "no responders" although another one matches.
+	var theirs jetstream.Consumer
+	var err error
+	await(t, func() bool {
+		theirs, err = far.Consumer(deadline(t), origin.ID().Stream(), group)
+		return !errors.Is(err, nats.ErrNoResponders)
+	})
 	if err != nil {
 		t.Fatalf("a foreign consumer: %v", err)
 	}
