@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
+	"geomq/internal/tool/lab"
 )
 
 // awaitStoredIn publishes until a message is stored in a stream.
@@ -53,7 +55,27 @@ func TestSlowGatewayMovesOnlyTheClientsThatGain(t *testing.T) {
 			c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 5, Regions: 1, Action: configs.ActionRefuse}
 		})
 		w.makeLeader(brokers[0]) // only the leader measures the backlog
+		w.awaitBackendsUp(brokers[1], brokers)
 		checkSelectiveMoves(t, w, brokers[1], "eu-west")
+	})
+}
+
+// awaitBackendsUp waits until a node's gateway considers the given brokers of us-east up. A gateway learns that a broker is ready
+// only at its next poll. Until then it moves that broker's clients away, possibly to another region.
+func (w *deployment) awaitBackendsUp(gateway geo.Region, brokers []geo.Region) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		metrics, err := lab.Get(ctx, http.DefaultClient, w.nodes[gateway].Admin()+"/metrics")
+		if err != nil {
+			return err
+		}
+		for _, broker := range brokers {
+			up := fmt.Sprintf(`geomq_gateway_backend_state{backend="us-east/%s",region="us-east",state="up"} 1`, broker)
+			if !strings.Contains(string(metrics), up) {
+				return fmt.Errorf("%s is not up in the gateway of %s", broker, gateway)
+			}
+		}
+		return nil
 	})
 }
 
