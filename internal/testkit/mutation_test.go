@@ -2,7 +2,7 @@ package testkit
 
 import "testing"
 
-func TestFirstFailureTellsTimeoutsFromMessages(t *testing.T) {
+func TestFirstFailureDistinguishesTimeoutsFromMessages(t *testing.T) {
 	for out, want := range map[string]string{
 		"--- FAIL: TestLink (0.00s)\n    link_test.go:42: a gap\nFAIL\n":           "link_test.go:42: a gap",
 		"--- FAIL: TestScripts (0.00s)\n    script.go:54: line 3 differs\nFAIL\n":  "script.go:54: line 3 differs",
