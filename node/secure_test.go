@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,8 +12,11 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/tool/lab"
 )
 
 // With mTLS in two regions, a client with a certificate publishes through a gateway and reads in the other region. A
@@ -83,4 +87,30 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 			t.Errorf("the node reports %d regions, %v; expected %v", len(st.Regions), err, c.want)
 		}
 	}
+}
+
+// The second and the third broker learn of each other only from the first. Their certificates name a host, but no IP address.
+func TestBrokersDiscoverEachOtherByCertifiedName(t *testing.T) {
+	t.Parallel()
+	ca := t.TempDir()
+	names := []geo.Region{"us-east-1", "us-east-2", "us-east-3"}
+	cfgs := testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east"}, BrokersIn: map[geo.Region]int{"us-east": 3}})
+	for i, host := range []string{"127.0.0.1", "localhost", "localhost"} {
+		c := cfgs[i]
+		files := must.Get(certs.Create(ca, c.Node, []string{host}))(t)
+		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA}
+		c.Advertise.NATS = strings.Replace(c.Listen.NATS, "127.0.0.1", host, 1)
+		c.Advertise.Gossip = strings.Replace(c.Listen.Gossip, "127.0.0.1", host, 1)
+		c.Broker.Routes = []string{cfgs[0].Listen.Cluster}
+	}
+	cfgs[0].Broker.Routes = []string{strings.Replace(cfgs[1].Listen.Cluster, "127.0.0.1", "localhost", 1)}
+	w := deploy(t, names, cfgs)
+
+	// A message crosses at most one route.
+	second, third := w.nodes["us-east-2"].Broker().Conn(), w.nodes["us-east-3"].Broker().Conn()
+	must.Get(third.Subscribe("ping", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := second.RequestWithContext(ctx, "ping", nil)
+		return err
+	})
 }
