@@ -150,6 +150,31 @@ func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 	})
 }
 
+func TestBucketIsReadOnlyWhileHomeIsDrained(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t)
+	w.mustExecute(brokers[0], admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", History: 1})
+	kv := must.Get(w.client("eu-west").KeyValue(t.Context(), "conf"))(t)
+	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := kv.Put(ctx, "color", []byte("red"))
+		if err == nil || !strings.Contains(err.Error(), "geomq bucket move conf") {
+			return fmt.Errorf("a put should be refused with the remedy: %v", err)
+		}
+		for _, broker := range brokers {
+			api := must.Get(admin.NewClient(w.nodes[broker].Admin()))(t)
+			st, err := api.Status(ctx, admin.ScopeLocal)
+			api.Close()
+			if err != nil || len(st.Buckets) != 1 || st.Buckets[0].Copies[0].State != admin.BucketReadOnly {
+				return fmt.Errorf("%s reports %+v (%v)", broker, st.Buckets, err)
+			}
+		}
+		return nil
+	})
+	must.Get(w.move("conf", "eu-west", false))(t)
+	must.Get(kv.Put(t.Context(), "color", []byte("blue")))(t)
+}
+
 // move changes a bucket's home region.
 func (w *deployment) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
 	op := admin.MoveBucketRequest{Bucket: name, Home: home, Lost: lost}

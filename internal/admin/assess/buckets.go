@@ -3,10 +3,12 @@ package assess
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/admin/api"
 )
 
@@ -52,8 +54,7 @@ func bucketHomeText(s *api.Status, region geo.Region) string {
 
 // bucketProblems reports buckets that cannot be written and copies with problems.
 func bucketProblems(s *api.Status) (all []api.Problem) {
-	var lost []string
-	home := geo.Region("")
+	byHome := map[geo.Region][]string{}
 	for i := range s.Buckets {
 		b := &s.Buckets[i]
 		for _, c := range b.Copies {
@@ -61,14 +62,32 @@ func bucketProblems(s *api.Status) (all []api.Problem) {
 				all = append(all, api.Problem{Kind: api.ProblemLog, Region: c.Region, Log: b.Log, Text: fmt.Sprintf("bucket %s in %s: %s", b.Name, c.Region, c.Problem)})
 			}
 		}
-		if s.Scope == api.ScopeAll && !slices.ContainsFunc(s.Regions, func(r api.Region) bool {
-			return r.Name == b.Home && (r.State == api.RegionUp || r.State == api.RegionSlow)
-		}) {
-			lost, home = append(lost, string(b.Name)), b.Home
+		byHome[b.Home] = append(byHome[b.Home], string(b.Name))
+	}
+	if s.Scope != api.ScopeAll {
+		return all
+	}
+	for _, home := range slices.Sorted(maps.Keys(byHome)) {
+		if text := lostHomeText(s, home, byHome[home]); text != "" {
+			all = append(all, api.Problem{Kind: api.ProblemLog, Grave: true, Region: home, Text: text})
 		}
 	}
-	if len(lost) > 0 {
-		all = append(all, api.Problem{Kind: api.ProblemLog, Grave: true, Region: home, Text: fmt.Sprintf("buckets are read-only because their home region is down (%s): restart %s, or move them to another region (geomq bucket move --help)", strings.Join(lost, ", "), home)})
-	}
 	return all
+}
+
+// lostHomeText returns the advice for buckets whose home does not respond, or "" if it does.
+func lostHomeText(s *api.Status, home geo.Region, buckets []string) string {
+	var region api.Region // a removed region is not listed
+	if at := slices.IndexFunc(s.Regions, func(r api.Region) bool { return r.Name == home }); at >= 0 {
+		region = s.Regions[at]
+	}
+	names := strings.Join(buckets, ", ")
+	switch {
+	case region.State == api.RegionUp, region.State == api.RegionSlow:
+		return ""
+	case region.Standing.State == states.Suspect:
+		return fmt.Sprintf("buckets are read-only here because their home region %s is unreachable (%s): it may still accept puts, which a move "+
+			"would discard, so check it from another site with --admin before you restart it or move them (geomq bucket move --help)", home, names)
+	}
+	return fmt.Sprintf("buckets are read-only because their home region is down (%s): restart %s, or move them to another region (geomq bucket move --help)", names, home)
 }

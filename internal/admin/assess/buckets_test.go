@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/admin/api"
 )
 
@@ -24,6 +25,29 @@ func TestStatusReportsBucketsWhoseHomeIsDown(t *testing.T) {
 	s.Regions[0].State = api.RegionUnreachable
 	if got := bucketProblems(&s); len(got) != 1 || !got[0].Grave || got[0].Region != "us-east" {
 		t.Errorf("with the home region down: %+v", got)
+	}
+}
+
+// A region on the minority side of a partition only suspects the others. Their buckets may still accept puts, which a move
+// would discard.
+func TestAdviceForBucketsDependsOnEachHome(t *testing.T) {
+	s := api.Status{
+		Scope: api.ScopeAll,
+		Regions: []api.Region{
+			{Name: "eu-west", State: api.RegionUnreachable, Standing: states.Decision{State: states.Suspect}},
+			{Name: "ap-south", State: api.RegionUnreachable, Standing: states.Decision{State: states.Down}},
+		},
+		Buckets: []api.Bucket{{Name: "conf", Home: "eu-west"}, {Name: "flags", Home: "ap-south"}},
+	}
+	got := bucketProblems(&s)
+	if len(got) != 2 {
+		t.Fatalf("got %+v, want a problem for each home", got)
+	}
+	if down := got[0]; down.Region != "ap-south" || !strings.Contains(down.Text, "is down (flags): restart ap-south") {
+		t.Errorf("for a home that is down: %+v", down)
+	}
+	if suspect := got[1]; suspect.Region != "eu-west" || strings.Contains(suspect.Text, "is down") || !strings.Contains(suspect.Text, "--admin") {
+		t.Errorf("for a suspect home: %+v", suspect)
 	}
 }
 

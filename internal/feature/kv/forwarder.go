@@ -14,6 +14,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
 
@@ -123,6 +124,9 @@ func (mgr *Manager) lost(home geo.Region) bool {
 	return !slices.Contains(mgr.Settings.Current().Regions, home) || slices.Contains(mgr.Regions.Silent(), home)
 }
 
+// drained reports whether a drain has closed this region's logs.
+func (mgr *Manager) drained() bool { return mgr.Gate.For(logs.GateDrained) != "" }
+
 // readOnly returns the reply for a put that was not stored.
 func (mgr *Manager) readOnly(d Definition, err error) []byte {
 	if err != nil && !errors.Is(err, mirror.ErrNoSource) {
@@ -146,6 +150,9 @@ func (mgr *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	answer, err := mgr.Broker.Conn().RequestMsgWithContext(ctx, m)
+	if errors.Is(err, nats.ErrNoResponders) && mgr.drained() {
+		return broker.PutRefusal(fmt.Sprintf("bucket %[1]s is read-only while its home %[2]s is drained: run geomq failback %[2]s, or geomq bucket move %[1]s --home REGION", d.Bucket, d.Home))
+	}
 	if errors.Is(err, nats.ErrNoResponders) {
 		why := "its log is recovering"
 		if log := mgr.Workers.Find(d.Log()); log != nil {

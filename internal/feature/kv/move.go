@@ -93,7 +93,8 @@ func (mgr *Manager) movable(ctx context.Context, d Definition, op api.MoveBucket
 	case log == nil:
 		return fmt.Errorf("%w: %s has no replica of the bucket yet", api.ErrNotReady, op.Home)
 	case unreachable && !op.Lost:
-		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that %s had not replicated then go to its ledger when it is back", api.ErrRefused, d.Home, d.Bucket, d.Home)
+		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that have not reached %s "+
+			"then go to a ledger. If %s is only partitioned, that includes the puts that it still accepts", api.ErrRefused, d.Home, d.Bucket, op.Home, d.Home)
 	case !unreachable && op.Lost:
 		return fmt.Errorf("%w: %s, the home of %s, is reachable: move the bucket without --lost, and nothing is lost", api.ErrRefused, d.Home, d.Bucket)
 	}

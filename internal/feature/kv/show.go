@@ -34,6 +34,8 @@ func (mgr *Manager) copy(ctx context.Context, d Definition) api.BucketCopy {
 	switch {
 	case mgr.lost(d.Home):
 		c.State = api.BucketReadOnly
+	case ownLog && mgr.drained(): // in a cluster, only the leader knows that the log is fenced
+		c.State = api.BucketReadOnly
 	case ownLog && (!log.Opened() || log.State().Fenced != ""): // the log rejects puts
 		c.State = api.BucketReadOnly
 	}
