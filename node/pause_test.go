@@ -11,6 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -177,4 +178,22 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	w.start("eu-west")
 	w.awaitState("eu-west", states.Up, "eu-west")
 	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 })
+}
+
+func TestPlanOfAPauseSummarisesGroups(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	for i := range 8 {
+		w.mustExecute("eu-west", admin.CreateGroupRequest{Name: "G" + strconv.Itoa(i), Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1})
+	}
+	var notes []string
+	pause := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}
+	must.Get(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), pause, func(s admin.Step) {
+		if s.Feature == "groups" {
+			notes = append(notes, s.Note)
+		}
+	}))(t)
+	if len(notes) != 1 || !strings.Contains(notes[0], "and 3 more in eu-west") {
+		t.Errorf("the effects on groups are %q", notes)
+	}
 }

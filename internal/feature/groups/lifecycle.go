@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -52,6 +54,7 @@ func (c *Coordinator) existing() []*group.Definition {
 
 // Assess implements lifecycle.Feature.
 func (c *Coordinator) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
+	paused := map[group.Scope][]string{}
 	for _, g := range c.existing() {
 		covered := slices.DeleteFunc(c.logsOf(g), func(log *logs.Log) bool { return !op.Covers(log.ID) })
 		switch {
@@ -79,11 +82,16 @@ func (c *Coordinator) Assess(ctx context.Context, op lifecycle.Operation) (all [
 		case len(covered) == 0:
 		case op.Kind == lifecycle.LogQueues && g.Ordered:
 			all = append(all, lifecycle.Noticef("warning: keys move between queues, so the ordered group %s may process new messages before its backlog: stop producers until geomq group show %[1]s has nothing left", g.Name))
-		case op.Kind == lifecycle.LinkPause && g.Scope == group.Once:
-			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s; the work moves if another region has members", g.Name, c.Config.Region, op.Region))
 		case op.Kind == lifecycle.LinkPause:
-			all = append(all, lifecycle.Noticef("members of %s in %s receive no new messages of %s", g.Name, c.Config.Region, op.Region))
+			paused[g.Scope] = append(paused[g.Scope], g.Name)
 		}
+	}
+	for _, scope := range slices.Sorted(maps.Keys(paused)) {
+		notice := lifecycle.Noticef("members of %s in %s receive no new messages of %s", api.JoinNames(paused[scope]), c.Config.Region, op.Region)
+		if scope == group.Once {
+			notice.Text += "; the work moves if another region has members"
+		}
+		all = append(all, notice)
 	}
 	return all, nil
 }
