@@ -23,7 +23,8 @@ func newLinkShow(a *app) *cobra.Command {
 		Long: `show describes each link that replicates LOG: its source and, if that is not the
 origin, why; the last known state of the other holders; the offsets that a
 halted link cannot get; and its traffic since the node started. LOG is a log
-name (ORDERS, for all origins) or one CommitLog (ORDERS@us-east).`,
+name (ORDERS), its queues in one origin (ORDERS@us-east), or one of them
+(ORDERS-1@us-east).`,
 		Example: `  geomq link show ORDERS@us-east
   geomq link show ORDERS@us-east --region ap-south --watch`,
 		Args: arguments("LOG"),
@@ -78,7 +79,8 @@ func firstOf(text, otherwise string) string {
 
 func linksNamed(st *admin.Status, name, region string) []admin.Link {
 	return slices.DeleteFunc(sortedLinks(st.Links), func(l admin.Link) bool {
-		otherLog := string(l.Log) != name && st.StreamOf(l) != name
+		allQueues := fmt.Sprintf("%s@%s", l.Log, l.Origin)
+		otherLog := name != string(l.Log) && name != allQueues && name != st.StreamOf(l)
 		otherRegion := region != "" && string(l.To) != region
 		return otherLog || otherRegion
 	})

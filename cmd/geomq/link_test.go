@@ -23,3 +23,16 @@ func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
 	}
 	contains(t, fmt.Sprint(lines), "c does not answer; the same applies to 79 more logs of c", "L80", "L81")
 }
+
+func TestLinksOfAllQueuesAreSelectedByOrigin(t *testing.T) {
+	st := &admin.Status{Links: []admin.Link{
+		{Log: "WIKI", Queue: "0", Origin: "us-east", To: "ap-south", Stream: "WIKI-0@us-east"},
+		{Log: "WIKI", Queue: "1", Origin: "us-east", To: "ap-south", Stream: "WIKI-1@us-east"},
+		{Log: "WIKI", Queue: "0", Origin: "eu-west", To: "ap-south", Stream: "WIKI-0@eu-west"},
+	}}
+	for name, want := range map[string]int{"WIKI": 3, "WIKI@us-east": 2, "WIKI-1@us-east": 1} {
+		if got := len(linksNamed(st, name, "ap-south")); got != want {
+			t.Errorf("%s selects %d links, want %d", name, got, want)
+		}
+	}
+}
