@@ -55,8 +55,9 @@ header.
 necessary, becomes the last token of the subject. If the log is partitioned by a
 header, that header is set too.
 
-With --dedupe, importing the same file again adds nothing. Compression and
-encoding do not matter, but different line endings or indentation make it a
+With --dedupe, importing the same file into the same region again adds nothing.
+Give --region, because the default changes when a region is down. Compression
+and encoding do not matter, but different line endings or indentation make it a
 different file. If the log has the lines under another topic or key, the exit
 code is 1.
 
