@@ -4,6 +4,7 @@
 //	                          than PAUSE, or if an acknowledged message is not delivered
 //	probe URL put VALUE       stores a value in a bucket that is not replicated, so only a backup can recover it
 //	probe URL get VALUE       fails unless that bucket has the value
+//	probe URL create PREFIX   creates a stream with a new name
 package main
 
 import (
@@ -25,9 +26,9 @@ import (
 const bucket = "probe"
 
 func main() {
-	commands := map[string]func(context.Context, jetstream.JetStream, string) error{"traffic": traffic, "put": put, "get": get}
+	commands := map[string]func(context.Context, jetstream.JetStream, string) error{"traffic": traffic, "put": put, "get": get, "create": create}
 	if len(os.Args) != 4 || commands[os.Args[2]] == nil {
-		log.Fatal("usage: probe URL traffic|put|get ARGUMENT")
+		log.Fatal("usage: probe URL traffic|put|get|create ARGUMENT")
 	}
 	conn, err := nats.Connect(os.Args[1], nats.MaxReconnects(-1),
 		nats.ClientCert(os.Getenv("GEOMQ_CERT"), os.Getenv("GEOMQ_KEY")), nats.RootCAs(os.Getenv("GEOMQ_CA")))
@@ -65,6 +66,13 @@ func get(ctx context.Context, js jetstream.JetStream, want string) error {
 		return fmt.Errorf("the value is %q, want %q", entry.Value(), want)
 	}
 	return nil
+}
+
+// create uses a new name for each attempt. Just after a broker has failed, JetStream may still assign a stream's only copy to
+// it, and that name then stays unavailable.
+func create(ctx context.Context, js jetstream.JetStream, prefix string) error {
+	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint(prefix, time.Now().UnixNano())})
+	return err
 }
 
 func traffic(ctx context.Context, js jetstream.JetStream, pause string) error {

@@ -29,4 +29,4 @@ check_traffic
 step "lose us-east-3"
 touch us-east-3.lost
 await grep 'us-east-3 exited 137' worker.log
-await probe $clients put saved # creating a stream needs a majority of the cluster's members
+await probe $clients create NEW # creating a stream needs a majority of the cluster's members
