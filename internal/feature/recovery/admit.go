@@ -181,7 +181,7 @@ func (origin *Origin) SyncFence(ctx context.Context, refusal string) error {
 // the epoch's holes. Otherwise producers would write into those offsets.
 func (origin *Origin) resumeInterrupted(ctx context.Context) (interrupted bool, err error) {
 	own, err := origin.Stored().Extent(ctx)
-	if err != nil || own.Epochs.Latest().First <= own.Last+1 {
+	if err != nil || !hasIncompleteEpoch(own) {
 		return false, err
 	}
 	origin.Logger.Warn("the log was left fenced with an incomplete new epoch: recovering it again")

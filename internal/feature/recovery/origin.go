@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/service/checkpoint"
@@ -59,8 +60,8 @@ func (origin *Origin) Close() {
 	})
 }
 
-// Open recovers the log. In a cluster only the stream's leader does; the other nodes admit their clients once the log
-// accepts writes. A log is recovered again after each restart of its broker. Open returns false if ctx is cancelled
+// Open recovers the log. In a cluster only the stream's leader does; the other nodes admit their clients once it has
+// finished. A log is recovered again after each restart of its broker. Open returns false if ctx is cancelled
 // first.
 func (origin *Origin) Open(ctx context.Context) bool {
 	origin.Close()
@@ -170,7 +171,7 @@ func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
 	return origin.openLog(leading, fresh)
 }
 
-// follow admits this node's clients if the log's leader has admitted its own.
+// follow admits this node's clients if the log's leader has recovered it. A fence still blocks producers.
 func (origin *Origin) follow(ctx context.Context) bool {
 	held := origin.Stored()
 	if origin.Pinned { // the broker that stores the queue recovers it
@@ -210,9 +211,12 @@ func (origin *Origin) follow(ctx context.Context) bool {
 // leader is assumed to be clean.
 func (origin *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
 	closed, err := origin.isClosed(ctx, held)
-	if err != nil || closed {
-		origin.seenClosed = origin.seenClosed || closed
+	if err != nil {
 		return false
+	}
+	if closed {
+		origin.seenClosed = true
+		return origin.leaderHasRecovered(ctx)
 	}
 	if origin.seenClosed || origin.DataDir.SharedSafe(origin.ID) || time.Since(origin.State().Began) > leaderFenceTimeout {
 		return true
@@ -242,8 +246,11 @@ func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, err
 		return err == nil, err
 	}
 	have, err := held.Extent(ctx)
-	return err == nil && have.Epochs.Latest().First > have.Last+1, err // the new epoch is incomplete
+	return err == nil && hasIncompleteEpoch(have), err
 }
+
+// hasIncompleteEpoch reports whether the holes before the latest epoch have yet to be written.
+func hasIncompleteEpoch(extent geo.Extent) bool { return extent.Epochs.Latest().First > extent.Last+1 }
 
 // create retries until the stream exists, creating it on broker home if necessary. A conflict is retried too, since an
 // operator may fix it.

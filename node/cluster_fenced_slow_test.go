@@ -1,0 +1,49 @@
+//go:build slow
+
+package node_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"geomq/admin"
+)
+
+// All brokers of a region are restored from old disks while the other region is down. The leader fences the log and waits
+// for that region, so the followers must not open the log either.
+func TestSlowFollowersWaitForTheRecoveryOfAFencedLog(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t, longOpenWait(t))
+	w.stopAll()
+	for _, name := range brokers {
+		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.start(append(brokers, "eu-west")...)
+	w.await(brokers[0])
+	last := w.publish(w.client(brokers[0]), 20)
+	w.holds("eu-west", orders.Stream(), last)
+	w.stopAll()
+	for _, name := range brokers {
+		w.cfgs[name].Data += "-old"
+	}
+
+	w.start(brokers...)
+	w.awaitRecovering(brokers...)
+	time.Sleep(3 * time.Second) // each follower asks the leader several times
+	for _, name := range brokers {
+		if state := w.log(name).State; state != admin.LogOpening {
+			t.Errorf("the log is %s at %s during its recovery, want %s", state, name, admin.LogOpening)
+		}
+	}
+
+	w.start("eu-west")
+	for _, name := range brokers {
+		w.await(name)
+	}
+	if next := w.awaitAccepted(w.client(brokers[0])); next <= last {
+		t.Errorf("got offset %d after %d", next, last)
+	}
+}
