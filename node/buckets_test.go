@@ -13,6 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -155,6 +156,8 @@ func TestBucketIsReadOnlyWhileHomeIsDrained(t *testing.T) {
 	w, brokers := newCluster(t)
 	w.mustExecute(brokers[0], admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", History: 1})
 	kv := must.Get(w.client("eu-west").KeyValue(t.Context(), "conf"))(t)
+	w.awaitState("us-east", states.Up, "us-east")
+	w.awaitState("eu-west", states.Up, "eu-west")
 	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := kv.Put(ctx, "color", []byte("red"))

@@ -135,14 +135,15 @@ func TestRecreatedConsumerServesItsFirstPullAtEveryBroker(t *testing.T) {
 	w.publishRange(brokers[0], "orders.created.1", 1, 1)
 	for _, at := range brokers {
 		js := w.client(at)
+		name := "reader-" + string(at) // this broker may not have read the deletion at the previous one yet
 		for range 3 {
 			var c jetstream.Consumer
 			testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
-				c, err = js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "reader"})
+				c, err = js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: name})
 				return err
 			})
 			must.Get(c.Next(jetstream.FetchMaxWait(startTimeout)))(t)
-			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "reader"))(t)
+			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", name))(t)
 		}
 	}
 }
