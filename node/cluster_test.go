@@ -34,6 +34,17 @@ func eastAndWest(t testing.TB, brokers int) []*configs.Config {
 	return slices.Concat(cfgs[brokers:], cfgs[:brokers])
 }
 
+// moveLead makes a broker the leader of a log.
+func (w *deployment) moveLead(id geo.CommitLog, to geo.Region) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		b := w.nodes[to].Broker()
+		if leader, _ := b.KnownLeader(id); leader != string(to) {
+			return errors.Join(fmt.Errorf("%s leads %s", leader, id), b.TakeLead(ctx, id))
+		}
+		return nil
+	})
+}
+
 // leader returns the node that leads us-east's log.
 func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	w.t.Helper()

@@ -123,7 +123,7 @@ func (n *Node) newQueues() *queues.Manager {
 func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Shared: &n.shared, Settings: n.settings, Workers: n.workers, Decisions: &n.metadata.decisions, Registry: n.metadata.membership,
-		Readiness: n.components.status, Restart: &n.restart, Clients: &n.clients, Availability: &n.components.status.Availability,
+		Readiness: n.components.status, Restart: &n.restart, Clients: &n.clients, Availability: &n.components.status.Availability, Nodes: n.shared.Gossip,
 	})
 }
 

@@ -5,7 +5,6 @@ package node_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -46,17 +45,6 @@ func (w *deployment) stopping(node geo.Region) func() {
 		w.stop(node)
 		delete(w.nodes, node)
 	}
-}
-
-// moveLead makes a broker the leader of a log.
-func (w *deployment) moveLead(id geo.CommitLog, to geo.Region) {
-	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		b := w.nodes[to].Broker()
-		if leader, _ := b.KnownLeader(id); leader != string(to) {
-			return errors.Join(fmt.Errorf("%s leads %s", leader, id), b.TakeLead(ctx, id))
-		}
-		return nil
-	})
 }
 
 func TestSlowDrainChoosesAnotherTarget(t *testing.T) {

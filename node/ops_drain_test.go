@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // If both drains succeeded, each region would fail over to the other and neither would accept publishes.
@@ -70,4 +72,38 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 		}
 		return w.tryPublish("eu-west")
 	})
+}
+
+// Each node of a drained region restarts in turn, and then leads the log. The region accepts no publishes until the last one
+// has restarted.
+func TestDrainLastsUntilAllNodesHaveRestarted(t *testing.T) {
+	parallel.Long(t)
+	w, brokers := newCluster(t, quickFailover)
+	w.awaitState("us-east", states.Up, "us-east")
+	w.awaitState("eu-west", states.Up, "eu-west")
+	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
+	restart := func(broker geo.Region) {
+		w.stop(broker)
+		w.start(broker)
+		w.await(broker)
+	}
+
+	for _, broker := range brokers[:2] {
+		restart(broker)
+		w.moveLead(orders, broker)
+		testkit.Await(t, startTimeout, func(context.Context) error {
+			if w.tryPublish(broker) == nil {
+				t.Fatalf("the drained region accepts publishes after the restart of %s", broker)
+			}
+			if log := w.log(broker); !strings.Contains(log.Fenced, "us-east is drained") {
+				return fmt.Errorf("the new leader %s shows %+v", broker, log)
+			}
+			return nil
+		})
+		w.awaitState("us-east", states.Drained, "eu-west")
+	}
+
+	restart(brokers[2])
+	w.awaitState("us-east", states.Up, "us-east")
+	w.awaitAccepted(w.client(brokers[0]))
 }

@@ -26,8 +26,8 @@
 //
 // Only a region itself knows whether its logs are open and its replicas complete. It therefore claims its work back,
 // after failover.home_after of contact with a majority. If it soon fails again, that delay doubles, up to 16 times the
-// setting. A drained region fails back after its next restart. Until then, or after a failover with --force, a region
-// fails back automatically only if no other region is serving.
+// setting. A drained region fails back once all of its running nodes have restarted. Until then, or after a failover with
+// --force, a region fails back automatically only if no other region is serving.
 //
 // # Concurrent drains
 //

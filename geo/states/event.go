@@ -47,8 +47,8 @@ type Own struct {
 	// Behind are the regions whose logs it has not fully replicated. Paused are those among them that lag only because
 	// an operator paused replication.
 	Behind, Paused []geo.Region
-	// Ordered is set if this process is draining or has drained the region. It then fails back only on an operator's
-	// command.
+	// Ordered is set if the region is draining, or is drained and has not restarted. It then fails back only on an
+	// operator's command.
 	Ordered bool
 	// Placement is the placement of the logs in the current configuration.
 	Placement Placement

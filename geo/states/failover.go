@@ -73,8 +73,8 @@ func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 	return 0, false
 }
 
-// returning reports whether this region wants to fail back, after it was declared down or was drained before this
-// process started.
+// returning reports whether this region wants to fail back, after it was declared down or has restarted since it
+// was drained.
 func (m *Machine) returning() bool {
 	s, known := m.decided[m.cfg.Self]
 	return known && s.State != Up && !s.Forced && !m.own.Ordered

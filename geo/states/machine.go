@@ -255,8 +255,8 @@ func (m *Machine) Win(region geo.Region, term uint64) (Decision, error) {
 	s := Decision{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is healthy again"}
 	switch before := m.decided.Of(region); {
 	case region != m.cfg.Self && before.State == Drained:
-		// The region stays drained rather than down. It uses Since to tell whether it was drained after its process
-		// started.
+		// The region stays drained rather than down. It uses Since to tell whether it has restarted since the
+		// drain.
 		s.State = Drained
 		s.Reason = m.why(region)
 		s.Since = before.Since

@@ -37,6 +37,7 @@ type Deps struct {
 	*service.Shared
 	Settings     Settings
 	Workers      Workers
+	Nodes        logs.Gossip
 	Readiness    logs.Readiness
 	Restart      Restarter
 	Decisions    *Decisions
@@ -91,6 +92,9 @@ type Controller struct {
 	health    healthCheck
 	closed    closedLogs // owned by observe
 
+	contacted     chan struct{} // closed when the membership changes and decisions of another region have been applied
+	markContacted func()        // closes contacted
+
 	mu       sync.Mutex // guards the fields below
 	deciders map[geo.Region]*decider
 	read     map[geo.Region]geo.Offset // how far each region's control log has been read
@@ -99,6 +103,8 @@ type Controller struct {
 // New returns a Controller. It is called before the node's logs are opened.
 func New(deps Deps) *Controller {
 	ctrl := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
+	ctrl.contacted = make(chan struct{})
+	ctrl.markContacted = sync.OnceFunc(func() { close(ctrl.contacted) })
 	ctrl.stalls.ctrl = ctrl
 	ctrl.health.Shared = deps.Shared
 	boot := lease.BootClock()
@@ -296,16 +302,28 @@ func (c *Controller) Successor(region geo.Region) (next geo.Region) {
 	return next
 }
 
-// Drained reports whether the region was drained since this node started. A restart ends a drain.
+// Drained reports whether the local region is draining or drained. A restart of the region ends a drain, but a restart of
+// only some of its nodes does not.
 func (c *Controller) Drained() bool {
-	s, since := c.evaluator.decided(), c.Started
+	s := c.evaluator.decided()
+	if s.State != states.Draining && s.State != states.Drained {
+		return false
+	}
 	if c.evaluator.isCancelled(s) {
 		return false
 	}
-	if abandoned := c.evaluator.abandonedAt(); abandoned.After(since) {
-		since = abandoned
+	return s.Since.After(c.evaluator.abandonedAt()) && s.Since.After(c.regionStarted())
+}
+
+// regionStarted returns when the oldest running node of the local region started.
+func (c *Controller) regionStarted() time.Time {
+	started := c.Started
+	for _, node := range c.Nodes.Region(c.Config.Region) {
+		if node.Started.Before(started) {
+			started = node.Started
+		}
 	}
-	return (s.State == states.Draining || s.State == states.Drained) && s.Since.After(since)
+	return started
 }
 
 // removed returns an explanation if the local region was removed from the deployment, or "".

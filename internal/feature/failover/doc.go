@@ -50,6 +50,10 @@
 // Only the node that votes can complete a drain. If that node finds its region draining but runs no drain, it records
 // the cancellation, upon which all nodes of the region reopen their logs, and claims the failback.
 //
+// Each node closes the logs that it leads. If a node considered only its own start, it would reopen them after a crash
+// while the others still report the region as drained. A drain therefore lasts while gossip lists a node of the region
+// that started before it.
+//
 // # Membership
 //
 // Adding or removing a region writes a numbered record, so it needs no vote. These records override the configuration

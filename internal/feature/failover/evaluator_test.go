@@ -7,6 +7,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/base/lease"
 	"geomq/internal/service"
@@ -29,18 +30,20 @@ func twoRegionRegistry(t *testing.T) *Registry {
 }
 
 // Nodes that did not run the drain learn of it from the control log, and must close their logs even if they missed the
-// draining state.
+// draining state, or have restarted since.
 func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	registry := twoRegionRegistry(t)
+	drainedAt := time.Now().Add(-time.Minute)
+	nodes := fakeNodes{{Started: drainedAt.Add(time.Second)}, {Started: drainedAt.Add(-time.Second)}}
 	ctrl := &Controller{
 		Deps: Deps{
 			Shared:   &service.Shared{Config: registry.File(), Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
-			Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry,
+			Settings: fixedSettings{registry.File()}, Decisions: &Decisions{}, Registry: registry, Nodes: nodes,
 		},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
 	ctrl.evaluator = newEvaluator(ctrl, lease.BootClock())
-	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: time.Now()}})
+	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: drainedAt}})
 	if !ctrl.Drained() || ctrl.Gate.Why() == "" {
 		t.Errorf("producers are admitted: %s", ctrl.Decisions.Of("us-east"))
 	}
@@ -48,6 +51,11 @@ func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	if now := ctrl.Decisions.Of("us-east"); now.State != states.Drained || ctrl.Gate.Why() == "" {
 		t.Errorf("the region reclaims its work: %s", now)
 	}
+	ctrl.Nodes = nodes[:1]
+	if ctrl.Drained() {
+		t.Error("the region stays drained after all of its running nodes have restarted")
+	}
+	ctrl.Nodes = nodes
 	ctrl.evaluator.abandon()
 	if ctrl.Drained() || ctrl.Gate.Why() != "" {
 		t.Errorf("a cancelled drain keeps the logs closed: %s", ctrl.Gate.Why())
@@ -87,6 +95,10 @@ func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
 		}
 	}
 }
+
+type fakeNodes []gossip.Node
+
+func (nodes fakeNodes) Region(geo.Region) []gossip.Node { return nodes }
 
 type alwaysReady struct{}
 

@@ -23,7 +23,7 @@ const (
 	startupPollInterval = 50 * time.Millisecond
 )
 
-// AwaitAnswer lets other regions report that this one was removed while it was down, before producers are admitted. It
+// AwaitAnswer lets other regions report that this one is drained or was removed, before producers are admitted. It
 // waits longer if gossip sees other regions.
 func (c *Controller) AwaitAnswer(ctx context.Context) {
 	defer c.updateGate()
@@ -33,7 +33,7 @@ func (c *Controller) AwaitAnswer(ctx context.Context) {
 			limit = startupCheckTimeout
 		}
 		select {
-		case <-c.Registry.Contacted():
+		case <-c.contacted:
 			return
 		case <-ctx.Done():
 			return

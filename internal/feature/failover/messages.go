@@ -121,6 +121,7 @@ func (c *Controller) receive(m Message) (from geo.Region) {
 	}
 	c.Registry.Merge(m.Gone, m.Places)
 	c.Adopt(m)
+	c.markContacted()
 	c.voter.Heartbeat(vote.PeerID(m.Region))
 	if m.Observation != nil {
 		c.evaluator.step(states.Reported{From: m.Region, Sight: *m.Observation})

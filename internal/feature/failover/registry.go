@@ -26,8 +26,6 @@ type Registry struct {
 	file *configs.Config // the configuration at the node's start, without membership changes
 	path string
 
-	contacted chan struct{} // closed when another party has replied
-
 	mu sync.Mutex // guards the fields below
 	stored
 	// applied holds the change numbers that regions have applied.
@@ -43,7 +41,7 @@ type stored struct {
 
 // OpenRegistry loads the saved membership changes.
 func OpenRegistry(file *configs.Config) (*Registry, error) {
-	reg := &Registry{file: file, path: filepath.Join(file.Data, fileName), contacted: make(chan struct{}), applied: map[geo.Region]map[geo.Region]uint64{}}
+	reg := &Registry{file: file, path: filepath.Join(file.Data, fileName), applied: map[geo.Region]map[geo.Region]uint64{}}
 	body, err := checkpoint.Load(reg.path)
 	if sys.IsMissingOrCorrupt(err) {
 		return reg, nil
@@ -150,13 +148,6 @@ func (reg *Registry) Merge(own *states.Membership, all states.Memberships) {
 			_ = reg.Add(membership)
 		}
 	}
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	select {
-	case <-reg.contacted:
-	default:
-		close(reg.contacted)
-	}
 }
 
 // Changes returns all known changes.
@@ -168,9 +159,6 @@ func (reg *Registry) Changes() states.Memberships {
 
 // File returns the configuration without membership changes.
 func (reg *Registry) File() *configs.Config { return reg.file }
-
-// Contacted returns a channel that is closed when another party has replied.
-func (reg *Registry) Contacted() <-chan struct{} { return reg.contacted }
 
 // Of returns the last change of a region.
 func (reg *Registry) Of(region geo.Region) states.Membership {

@@ -216,7 +216,11 @@ func (origin *Origin) openedElsewhere(ctx context.Context, held logs.Stored) boo
 	}
 	if closed {
 		origin.seenClosed = true
-		return origin.leaderHasRecovered(ctx)
+		if !origin.leaderHasRecovered(ctx) {
+			return false
+		}
+		origin.manager.Regions.AwaitAnswer(ctx) // if this node becomes the leader, it must know of a drain
+		return true
 	}
 	if origin.seenClosed || origin.DataDir.SharedSafe(origin.ID) || time.Since(origin.State().Began) > leaderFenceTimeout {
 		return true
