@@ -335,3 +335,30 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 		}
 	}
 }
+
+// After a restart of the whole cluster, nats-server knows only the Raft ID of a broker that has not come back.
+func TestStatusNamesABrokerThatIsMissingAfterARestartOfTheCluster(t *testing.T) {
+	parallel.Long(t)
+	w, brokers := newCluster(t)
+	for _, name := range brokers {
+		w.stop(name)
+	}
+	w.start(brokers[:2]...)
+	for _, at := range brokers[:2] {
+		w.await(at)
+		var names []geo.Region
+		testkit.Await(t, startTimeout, func(context.Context) error {
+			names = nil
+			for _, c := range w.log(at).Copies {
+				names = append(names, geo.Region(c.Node))
+			}
+			if len(names) != len(brokers) {
+				return fmt.Errorf("%s lists the copies %q", at, names)
+			}
+			return nil
+		})
+		if slices.Sort(names); !slices.Equal(names, brokers) {
+			t.Errorf("%s lists the copies %q, want %q", at, names, brokers)
+		}
+	}
+}

@@ -1,13 +1,23 @@
 // Package roster has the types with which a broker describes the members of its cluster, and the streams assigned to them.
 package roster
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Member is a broker that counts for the quorum of the meta group.
 type Member struct {
 	ID string // in Raft groups
 	// Name equals ID if this server has not been connected to the broker since it started.
 	Name string
+}
+
+// ParsePlaceholder returns the ID in the text that a stream's info has instead of the name of a member, if the server has
+// not been connected to it since it started.
+func ParsePlaceholder(name string) (id string, ok bool) {
+	rest, ok := strings.CutPrefix(name, "Server name unknown at this time (peerID: ")
+	return strings.TrimSuffix(rest, ")"), ok
 }
 
 // Assignment describes the placement of a stream.

@@ -11,6 +11,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/base/roster"
 	"geomq/internal/service/logs"
 )
 
@@ -33,6 +34,7 @@ func (r *Reconciler) StallReason(held broker.Held) string {
 	if !stale(held) && held.Agrees() {
 		return ""
 	}
+	held = r.withNames(held)
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	switch {
 	case r.Broker.Failing() != nil: // a stopped broker reaches no other, although they may be healthy
@@ -45,6 +47,28 @@ func (r *Reconciler) StallReason(held broker.Held) string {
 		return "the brokers that store it have not elected a leader yet"
 	}
 	return fmt.Sprintf("no broker has reported its state for %s", time.Since(held.Silent).Round(time.Second))
+}
+
+// withNames replaces the placeholders among the brokers of a log's copies.
+func (r *Reconciler) withNames(held broker.Held) broker.Held {
+	held.Copies = slices.Clone(held.Copies)
+	for i, c := range held.Copies {
+		if id, ok := roster.ParsePlaceholder(c.Broker); ok {
+			held.Copies[i].Broker = r.nameOf(id)
+		}
+	}
+	return held
+}
+
+// nameOf returns the name that gossip remembers for a member of the cluster, or else its ID.
+func (r *Reconciler) nameOf(id string) string {
+	region := r.Config.Region
+	for _, node := range slices.Concat(r.Gossip.Gone(region), r.Gossip.Region(region)) {
+		if member, _ := r.Broker.Membership().Find(node.Name); member.ID == id {
+			return node.Name
+		}
+	}
+	return id
 }
 
 // unreachableBrokers returns the unreachable brokers that have a copy of a log. If the log's state is stale, it may
@@ -129,6 +153,7 @@ func silence(held broker.Held, c broker.Copy) time.Duration {
 // Describe returns the state of each broker's copy of a log.
 func (r *Reconciler) Describe(held broker.Held) []api.Copy {
 	var copies []api.Copy
+	held = r.withNames(held)
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	for _, c := range held.Copies {
 		behind := min(c.Behind, uint64(held.Extent.Last))
