@@ -55,9 +55,8 @@
 //     body unchanged, and the server then reports no lag for them. volume has no consumer, and checks the number of
 //     stored messages.
 //   - Memory is the peak of the servers' resident anonymous memory, sampled every 100 ms. It excludes the page cache,
-//     including the files that RocketMQ maps. A JVM's memory mostly reflects its heap; with 128 MiB, RocketMQ loses up
-//     to 11 % of its rates. Disk space is the allocated size of all data directories at the end, with hard
-//     links counted once.
+//     including the files that RocketMQ maps. A JVM's memory mostly reflects its heap. Disk space is the allocated
+//     size of all data directories at the end, with hard links counted once.
 //   - Kafka's producer compresses for its broker, and that time is not in the servers' total. Kafka's replica is not
 //     verified against its origin and has offsets of its own, whereas geomq's figures include its digests and seals.
 //
