@@ -89,6 +89,66 @@ func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
 	}
 }
 
+// A follower has matched a publish with the leader's subscription, and is preempted before it routes the message. The
+// leader withdraws that subscription meanwhile.
+func TestHandOverStoresAPublishThatIsRoutedLate(t *testing.T) {
+	t.Parallel()
+	brokers := openCluster(t)
+	for _, b := range brokers {
+		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// A busy machine can prolong the preemption beyond what a transfer allows for.
+	var err error
+	for range 5 {
+		var leader int
+		await(t, func() bool {
+			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.server().JetStreamIsStreamLeader(datadir.AppAccount, orders.Stream()) })
+			return leader >= 0
+		})
+		err = publishAcrossHandOver(t, brokers[leader], brokers[(leader+1)%len(brokers)])
+		if err == nil {
+			return
+		}
+	}
+	t.Fatal(err)
+}
+
+// publishAcrossHandOver publishes at follower, which routes the message 10 ms after leader has withdrawn its subscription.
+func publishAcrossHandOver(t *testing.T, leader, follower *Broker) error {
+	app, err := follower.server().LookupAccount(datadir.AppAccount)
+	if err != nil {
+		t.Fatal(err)
+	}
+	js, err := testkit.JetStream(connect(t, follower))
+	if err != nil {
+		t.Fatal(err)
+	}
+	subscribed := func() bool { return app.SubscriptionInterest("orders.other") }
+	await(t, subscribed)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	defer cancel()
+	handedOver := make(chan struct{})
+	// The server calls local subscribers before it routes a message.
+	unsubscribe, err := private.Subscribe(app, "orders.late", func(_, _, _, _ []byte) {
+		go func() {
+			defer close(handedOver)
+			_ = leader.HandOver(ctx, func(string) bool { return true }, func(int, int) {}) // the others may have to catch up
+		}()
+		sys.Poll(ctx, time.Millisecond, func() bool { return !subscribed() })
+		sys.Sleep(ctx, 10*time.Millisecond)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unsubscribe()
+	_, err = js.Publish(ctx, "orders.late", nil, jetstream.WithRetryAttempts(0))
+	<-handedOver
+	return err
+}
+
 // A client reconnects as soon as a restarted server listens, which is before geomq has subscribed to pull requests.
 func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	t.Parallel()

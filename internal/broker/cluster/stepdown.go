@@ -24,6 +24,9 @@ const (
 	transferTimeout = 3 * time.Second
 	// commitTimeout limits a leader's wait for its publishes or deliveries in flight, which usually takes milliseconds.
 	commitTimeout = time.Second
+	// preemptionDelay is the time allowed for a publish that has matched a subscription to reach it. The server holds no lock in
+	// between, so there is no event to wait for. It takes microseconds, unless the connection's goroutine is preempted.
+	preemptionDelay = 50 * time.Millisecond
 	// ackDelay is the time allowed for an acknowledgement to reach its consumer and be committed.
 	ackDelay         = 50 * time.Millisecond
 	stepDownInterval = 2 * time.Millisecond
@@ -55,7 +58,8 @@ func (l *Leaderships) transfer(ctx context.Context, m move) error {
 	return nil
 }
 
-// transferStream answers every publish during the transfer: with its acknowledgement, or with "no responders".
+// transferStream answers the publishes during the transfer with their acknowledgement, or with "no responders". A publish
+// that is preempted for longer than preemptionDelay is dropped, and its producer times out.
 func (l *Leaderships) transferStream(ctx context.Context, stream private.Stream, m move) error {
 	raft, err := stream.Raft()
 	if err != nil || raft == nil || !raft.Leader() {
@@ -69,8 +73,9 @@ func (l *Leaderships) transferStream(ctx context.Context, stream private.Stream,
 	if err != nil {
 		return err
 	}
-	l.flushRoutes(ctx, raft)
+	l.flushRoutes(ctx, raft, preemptionDelay)
 	unsubscribe()
+	sys.Sleep(ctx, preemptionDelay) // for the publishes of this broker's clients
 	poll(ctx, commitTimeout, func() bool {
 		committed, err := stream.Committed()
 		return committed || err != nil
@@ -97,8 +102,7 @@ func (l *Leaderships) transferConsumer(ctx context.Context, stream private.Strea
 	if err != nil { // it has been removed, or has another leader
 		return nil
 	}
-	l.flushRoutes(ctx, leader.Raft)
-	sys.Sleep(ctx, ackDelay) // for the acknowledgements from before the subscription
+	l.flushRoutes(ctx, leader.Raft, ackDelay) // for the acknowledgements from before the subscription
 	poll(ctx, commitTimeout, leader.Committed)
 	_ = leader.Raft.StepDown(private.RaftID(m.to)) // fails only if it is no longer the leader
 	acks.leaderless.Store(true)
@@ -119,13 +123,21 @@ func (l *Leaderships) ServeEchoes() error {
 	return rpc.Serve(context.Background(), l.api.Conn, echoSubject+private.RaftID(l.name), rpc.InOrder, echo)
 }
 
-// flushRoutes waits for one round trip to each member of a Raft group. The members then know this broker's subscriptions,
-// and the messages that they have routed here before have arrived.
-func (l *Leaderships) flushRoutes(ctx context.Context, raft server.RaftNode) {
+// flushRoutes blocks until the members of a Raft group have known this broker's subscriptions for delay, and the messages
+// that they have routed here until then have arrived.
+func (l *Leaderships) flushRoutes(ctx context.Context, raft server.RaftNode, delay time.Duration) {
 	var requests sync.WaitGroup
 	for _, peer := range raft.Peers() {
+		echo := func() error {
+			_, err := rpc.Call[[]byte](ctx, l.api.Conn, echoSubject+peer.ID, nil, echoTimeout)
+			return err
+		}
 		requests.Go(func() {
-			_, _ = rpc.Call[[]byte](ctx, l.api.Conn, echoSubject+peer.ID, nil, echoTimeout) // it may be down, or run an earlier release
+			err := echo() // the member may be down, or run an earlier release
+			sys.Sleep(ctx, delay)
+			if err == nil {
+				_ = echo()
+			}
 		})
 	}
 	requests.Wait()
