@@ -122,3 +122,31 @@ func TestOtherTrafficHoldsBackOnlyItsOwnReceiver(t *testing.T) {
 		t.Error("another receiver gets nothing")
 	}
 }
+
+// A read-ahead buffer passes its first message on at once, so its own backlog does not show that its client is slow.
+func TestReceiverIsAsSlowAsItsFastestDestination(t *testing.T) {
+	sockets := newPool(16 * mib)
+	slowSocket := sockets.NewReceiver(nil)
+	slowSocket.observe(mib, mib, time.Unix(0, 0))
+	slowSocket.observe(mib, mib, time.Unix(1, 0))
+	newSocket := sockets.NewReceiver(nil)
+
+	p := newPool(16 * mib)
+	p.NewReceiver(nil).Sending(8 * mib) // the share of slow receivers
+	for name, test := range map[string]struct {
+		destinations []*Receiver
+		served       bool
+	}{
+		"slow":         {[]*Receiver{slowSocket}, false},
+		"slow and new": {[]*Receiver{slowSocket, newSocket}, true},
+		"new and slow": {[]*Receiver{newSocket, slowSocket}, true},
+	} {
+		r := p.NewReceiver(nil)
+		for _, to := range test.destinations {
+			r.AddDestination(to)
+		}
+		if served := r.Reserve(1, signalWaiter{}); served != test.served {
+			t.Errorf("%s: Reserve returned %t", name, served)
+		}
+	}
+}

@@ -1,6 +1,9 @@
 package membudget
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 const (
 	// A receiver's window is the backlog from which it gets no more messages. It is MinWindow while memory is short, unless
@@ -47,6 +50,9 @@ type Receiver struct {
 	// The receiver has read drained bytes, and had a backlog for the time busy.
 	drained int64
 	busy    time.Duration
+	// measured is the resulting time per MiB. It is atomic because the receivers of another pool read it.
+	measured    atomic.Int64
+	destination *Receiver // see AddDestination
 
 	waiters      map[Waiter]bool
 	wanted       int64 // the last reservation that was refused
@@ -115,6 +121,19 @@ func (r *Receiver) Sending(bytes int) {
 	}
 }
 
+// AddDestination records that the receiver's messages move on to a receiver of another pool. The receiver then counts as no
+// faster than its fastest destination, because its next messages will have to wait for that.
+func (r *Receiver) AddDestination(to *Receiver) {
+	if r == nil {
+		return
+	}
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	if r.destination == nil || to.measured.Load() <= r.destination.measured.Load() {
+		r.destination = to
+	}
+}
+
 // Window returns the backlog from which the receiver gets no more messages.
 func (r *Receiver) Window() int {
 	if r == nil {
@@ -149,7 +168,11 @@ func (r *Receiver) window() int64 {
 func (r *Receiver) isFull() bool { return r.charged-r.buffered+r.pending >= r.window() }
 
 func (r *Receiver) timePerMiB() time.Duration {
-	return r.busy * 1024 / time.Duration(max(r.drained>>10, 256))
+	measured := r.measured.Load()
+	if r.destination != nil {
+		measured = max(measured, r.destination.measured.Load())
+	}
+	return time.Duration(measured)
 }
 
 func (r *Receiver) speed() speed {
@@ -189,6 +212,7 @@ func (r *Receiver) observe(pending, total int64, now time.Time) {
 		r.drained /= 2
 		r.busy /= 2
 	}
+	r.measured.Store(int64(r.busy) * 1024 / max(r.drained>>10, 256))
 	if r.sent {
 		r.sentAt = now
 	}

@@ -209,6 +209,7 @@ func (m *member) take(t taker, memory *membudget.Receiver, queue, queues, limit 
 	defer m.mu.Unlock()
 	m.askedAt = time.Now()
 	m.fetchNow.Notify()
+	m.memory.AddDestination(memory)
 	maxBytes := min(maxPullBytes, memory.Window())
 	reserved := min(m.readyBytes, maxPullBytes)
 	if m.ready > 0 && !memory.Reserve(reserved, m) {
