@@ -3,7 +3,6 @@
 package node_test
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -15,20 +14,11 @@ import (
 func TestSlowFollowersWaitForTheRecoveryOfAFencedLog(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, longOpenWait(t))
-	w.stopAll()
-	for _, name := range brokers {
-		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.start(append(brokers, "eu-west")...)
+	restore := w.snapshotDisks(brokers)
 	w.await(brokers[0])
 	last := w.publish(w.client(brokers[0]), 20)
 	w.holds("eu-west", orders.Stream(), last)
-	w.stopAll()
-	for _, name := range brokers {
-		w.cfgs[name].Data += "-old"
-	}
+	restore()
 
 	w.start(brokers...)
 	w.awaitRecovering(brokers...)

@@ -23,23 +23,12 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// makeLeader moves the leadership of us-east's log to a broker.
-func (w *deployment) makeLeader(broker geo.Region) {
-	w.t.Helper()
-	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		if leader := w.leader(broker); leader != broker {
-			return errors.Join(fmt.Errorf("%s leads the log", leader), w.nodes[broker].Broker().TakeLead(ctx, orders))
-		}
-		return nil
-	})
-}
-
 // Any broker can serve the link, and any can lead the log.
 func TestSlowConfirmedLogInACluster(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, withConfirm)
 	for _, broker := range brokers {
-		w.makeLeader(broker)
+		w.moveLead(orders, broker)
 		for _, at := range brokers {
 			w.publishConfirmed(w.client(at), fmt.Sprintf("at %s, led by %s", at, broker), "eu-west")
 		}
@@ -48,12 +37,12 @@ func TestSlowConfirmedLogInACluster(t *testing.T) {
 
 	w.stop("eu-west")
 	for _, broker := range brokers {
-		w.makeLeader(broker)
+		w.moveLead(orders, broker)
 		w.awaitRefusal(w.client(brokers[0]), "led by "+string(broker))
 	}
 	w.mustExecute(brokers[0], admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
 	for _, broker := range brokers {
-		w.makeLeader(broker)
+		w.moveLead(orders, broker)
 		w.publishID(w.client(brokers[0]), "admitted at "+string(broker))
 		w.awaitConfirmState(broker, admin.ConfirmAsynchronous, false)
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"geomq/geo"
 )
 
 // All brokers of a region are restored from old disks, while another region has more of their control log. New records
@@ -13,21 +15,12 @@ import (
 func TestSlowControlLogIsNotWrittenDuringRecovery(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, longOpenWait(t))
-	w.stopAll()
-	for _, name := range brokers {
-		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.start(append(brokers, "eu-west")...)
+	restore := w.snapshotDisks(brokers)
 	for i := range 20 {
 		w.nodes[brokers[0]].Event(testRecord(fmt.Sprint("before ", i), fmt.Sprint("before ", i)))
 	}
 	w.awaitEvent("eu-west", "us-east", "before 19")
-	w.stopAll()
-	for _, name := range brokers {
-		w.cfgs[name].Data += "-old"
-	}
+	restore()
 	w.start(brokers...)
 	for _, name := range brokers {
 		w.nodes[name].Event(testRecord("after "+string(name), "after "+string(name)))
@@ -39,4 +32,22 @@ func TestSlowControlLogIsNotWrittenDuringRecovery(t *testing.T) {
 		w.awaitEvent("eu-west", "us-east", "after "+string(name))
 	}
 	w.awaitEvent(brokers[0], "us-east", "before 19")
+}
+
+// snapshotDisks restarts a cluster and eu-west, and copies the cluster's data directories meanwhile. restore stops all nodes,
+// and gives the cluster those copies.
+func (w *deployment) snapshotDisks(brokers []geo.Region) (restore func()) {
+	w.stopAll()
+	for _, name := range brokers {
+		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	w.start(append(brokers, "eu-west")...)
+	return func() {
+		w.stopAll()
+		for _, name := range brokers {
+			w.cfgs[name].Data += "-old"
+		}
+	}
 }

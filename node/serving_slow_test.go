@@ -54,7 +54,7 @@ func TestSlowGatewayMovesOnlyTheClientsThatGain(t *testing.T) {
 		w, brokers := newCluster(t, configure, func(c *configs.Config) {
 			c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 5, Regions: 1, Action: configs.ActionRefuse}
 		})
-		w.makeLeader(brokers[0]) // only the leader measures the backlog
+		w.moveLead(orders, brokers[0]) // only the leader measures the backlog
 		w.awaitBackendsUp(brokers[1], brokers)
 		checkSelectiveMoves(t, w, brokers[1], "eu-west")
 	})

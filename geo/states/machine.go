@@ -255,7 +255,7 @@ func (m *Machine) Win(region geo.Region, term uint64) (Decision, error) {
 	s := Decision{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is healthy again"}
 	switch before := m.decided.Of(region); {
 	case region != m.cfg.Self && before.State == Drained:
-		// The region stays drained rather than down. It uses Since to tell whether it has restarted since the
+		// The region stays drained rather than down. It uses Since to determine whether it has restarted since the
 		// drain.
 		s.State = Drained
 		s.Reason = m.why(region)

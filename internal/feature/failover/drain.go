@@ -46,7 +46,7 @@ func (d *drain) execute(ctx context.Context) (api.Outcome, error) {
 	if err := d.run(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s has handed its work over to %s and may be stopped; it fails back when all its nodes have restarted, or with `geomq failback %s`", req.Region, d.to, req.Region)
+	text := fmt.Sprintf("%s has handed its work over to %s and may be stopped; it fails back once all its running nodes have restarted, or with `geomq failback %s`", req.Region, d.to, req.Region)
 	if d.late != nil {
 		text = fmt.Sprintf("%s has handed its work over to %s, but %v: before you stop it, wait until geomq group show names another region", req.Region, d.to, d.late)
 	}

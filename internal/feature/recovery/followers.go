@@ -21,8 +21,8 @@ const (
 	maxRecoveredRequests = 1024
 )
 
-// ServeFollowers tells the other brokers of a cluster which fenced logs this one has recovered, until ctx is cancelled.
-// It returns at once.
+// ServeFollowers reports to the other brokers of a cluster which fenced logs this one has recovered, until ctx is
+// cancelled. It returns at once.
 func (m *Manager) ServeFollowers(ctx context.Context) error {
 	if !m.Role.SharesStreams() {
 		return nil
