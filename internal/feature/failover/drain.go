@@ -123,7 +123,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 	if !d.req.DryRun {
 		ctrl.evaluator.setDrained(true)
 	}
-	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients go to other regions", func(ctx context.Context, _ func(uint64)) error {
+	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients of gateways go to other regions", func(ctx context.Context, _ func(uint64)) error {
 		closing, err = d.ctrl.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
