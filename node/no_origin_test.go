@@ -176,6 +176,7 @@ func TestPurgeAndRetentionWhileOriginIsDown(t *testing.T) {
 	}
 	w.publishAlternately("us-east", 2)
 	w.stop("us-east")
+	time.Sleep(geo.ClockTolerance) // a purge may spare more recent entries that only the origin has
 
 	w.purgeErased("eu-west", stream, 2, "us-east")
 	w.awaitCount(stream, "orders.>", 2, replicas...)
