@@ -19,9 +19,9 @@ func newDrain(a *app) *cobra.Command {
 		Short: "Fail a region over without data loss, so that it can be stopped",
 		Long: `drain closes the logs of REGION to producers, waits until all other regions have
 its messages, and fails over to another region. REGION can then be stopped. It
-fails back automatically once all of its running nodes have restarted, so
-stopping the last node that has not also ends the drain. "geomq failback" ends
-it without a restart. NATS clients without a gateway stay in REGION, and wait.
+fails back automatically once all of its running nodes have restarted. If the
+others have, stopping the last node therefore ends the drain. "geomq failback"
+ends it without a restart. NATS clients without a gateway stay in REGION.
 
 If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
 --without to skip waiting for a region that is lagging or unreachable.` + operationHelp,
