@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -199,6 +200,53 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 	}
 }
 
+// Requests for a consumer with the ack policy none are forwarded to its part. The group's consumer there has the same name, but
+// needs acknowledgements. A request that was forwarded to it would receive every message again after the ack wait.
+func TestSlowAdoptHoldsPullRequestsForTheGroup(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east")
+	w.publishOrders("us-east", 3)
+	old := w.durable("us-east", "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckNonePolicy})
+	c := must.Get(w.client("us-east").Consumer(t.Context(), "ORDERS", "billing"))(t)
+	fetchN(t, c, 1)
+
+	var adoption sync.WaitGroup
+	defer adoption.Wait()
+	adoption.Go(func() {
+		if _, err := w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupRequest{Name: "billing"}, func(admin.Step) {}); err != nil {
+			t.Error(err)
+		}
+	})
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		info, err := old.Info(ctx)
+		if err == nil && !info.Paused && info.Config.AckPolicy == jetstream.AckNonePolicy {
+			return errors.New("the adoption has not begun")
+		}
+		return err
+	})
+	batch := must.Get(c.Fetch(2, jetstream.FetchMaxWait(startTimeout)))(t)
+	var got []uint64
+	for m := range batch.Messages() {
+		got = append(got, must.Get(m.Metadata())(t).Sequence.Stream)
+	}
+	if !slices.Equal(got, []uint64{2, 3}) {
+		t.Fatalf("the request received %v, %v; want offsets 2 and 3", got, batch.Error())
+	}
+	w.awaitFloor("us-east", 3)
+}
+
+// awaitFloor waits until the only group has acknowledged one of its parts through an offset.
+func (w *deployment) awaitFloor(at geo.Region, floor geo.Offset) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		all, err := w.nodes[at].Backend().Groups(ctx)
+		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == floor }) {
+			return fmt.Errorf("no part is acknowledged through offset %d: %+v, %v", floor, all, err)
+		}
+		return nil
+	})
+}
+
 // The state after a power cut that follows the deletion of the client's consumer: no consumer, and no positions file.
 func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	t.Parallel()
@@ -281,13 +329,7 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	}
 	w.publishOrders("us-east", 2)
 	w.receives("us-east", east, "billing", 5, 6)
-	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		all, err := w.nodes["us-east"].Backend().Groups(ctx)
-		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == 6 }) {
-			return fmt.Errorf("the position is not synced: %+v, %v", all, err)
-		}
-		return nil
-	})
+	w.awaitFloor("us-east", 6)
 	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
 	w.receives("us-east", east, "billing", 3, 4)
 }

@@ -119,6 +119,9 @@ func (s *session) mayHaveChanged() bool {
 	return s.group == nil && s.relay.catalog.Group(s.name) != nil
 }
 
+// hasGroup reports whether a group has the consumer's name. A native consumer of that name takes precedence while it exists.
+func (s *session) hasGroup() bool { return groupOf(s.relay.catalog, &s.stream, s.name) != nil }
+
 func (s *session) tickEphemeral(now time.Time) {
 	cfg := &s.ephemeral.cfg
 	if !s.resolved {
@@ -218,6 +221,11 @@ func (s *session) refreshDurable(ctx context.Context) {
 	case t.native != nil && canRelay(t.native.Config):
 		part, _ := geo.ParseCommitLog(t.native.Stream)
 		s.setParts([]geo.CommitLog{part}, s.name)
+	case t.native != nil && t.native.Paused && t.native.Config.DeliverSubject == "" && s.hasGroup():
+		// An adoption pauses the consumer, and then replaces it with the group's. A forwarded request could be lost between
+		// the two, or receive messages that nobody acknowledges. So the requests wait here, and tick repeats the lookup.
+		s.resolved = false
+		return
 	case t.native != nil:
 		s.forward = s.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + s.name)
 	case wasResolved && len(s.sources) > 0:
