@@ -20,15 +20,22 @@ import (
 	"geomq/internal/testkit"
 )
 
-// Each broker has a producer and a member. The brokers hand over their leaderships in turn.
-func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
-	t.Parallel()
+// openClusterWithOrders starts a cluster whose brokers have all opened the log orders.
+func openClusterWithOrders(t *testing.T) []*Broker {
+	t.Helper()
 	brokers := openCluster(t)
 	for _, b := range brokers {
 		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return brokers
+}
+
+// Each broker has a producer and a member. The brokers hand over their leaderships in turn.
+func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
+	t.Parallel()
+	brokers := openClusterWithOrders(t)
 	var acknowledged atomic.Uint64
 	var consumer jetstream.Consumer
 	var producers sync.WaitGroup
@@ -93,12 +100,7 @@ func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
 // leader withdraws that subscription meanwhile.
 func TestHandOverStoresAPublishThatIsRoutedLate(t *testing.T) {
 	t.Parallel()
-	brokers := openCluster(t)
-	for _, b := range brokers {
-		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	brokers := openClusterWithOrders(t)
 	// A busy machine can prolong the preemption beyond what a transfer allows for.
 	var err error
 	for range 5 {
@@ -145,7 +147,11 @@ func publishAcrossHandOver(t *testing.T, leader, follower *Broker) error {
 	}
 	defer unsubscribe()
 	_, err = js.Publish(ctx, "orders.late", nil, jetstream.WithRetryAttempts(0))
-	<-handedOver
+	select {
+	case <-handedOver:
+	case <-deadline(t).Done():
+		t.Fatalf("the handover did not end; the publish returned %v", err)
+	}
 	return err
 }
 
@@ -193,10 +199,7 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 // The other brokers know only when a pending message was stored, which for a backlog is longer ago than the ack wait.
 func TestHandOverKeepsAckTimers(t *testing.T) {
 	t.Parallel()
-	brokers := openCluster(t)
-	if _, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
-		t.Fatal(err)
-	}
+	brokers := openClusterWithOrders(t)
 	js, err := testkit.JetStream(connect(t, brokers[0]))
 	if err != nil {
 		t.Fatal(err)
