@@ -269,14 +269,25 @@ func TestSlowHungDiskOfOneBroker(t *testing.T) {
 	}
 }
 
+// publishWithRetries publishes one message. If a stall has left one of the client's requests unanswered, the gateway cannot
+// move the client, and disconnects it instead. That can lose a publish after the region has recovered.
+func (c gatewayClient) publishWithRetries(t *testing.T, body string) (ack *jetstream.PubAck) {
+	t.Helper()
+	id := uuid.NewString()
+	testkit.Await(t, maxStallOutage, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		ack, err = c.js.Publish(ctx, "orders.x", []byte(body), jetstream.WithMsgID(id))
+		return err
+	})
+	return ack
+}
+
 // awaitProcessed publishes some messages, and waits until the group has processed them.
 func (l *groupWorkload) awaitProcessed(t *testing.T, c gatewayClient) {
 	t.Helper()
 	for range 10 {
-		ack, err := c.js.Publish(t.Context(), "orders.x", []byte("to be processed"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		ack := c.publishWithRetries(t, "to be processed")
 		testkit.Await(t, 45*time.Second, func(context.Context) error {
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -293,10 +304,7 @@ func awaitReplicated(t *testing.T, c gatewayClient, at Region) {
 	t.Helper()
 	js := connect(t, at)
 	for range 10 {
-		ack, err := c.js.Publish(t.Context(), "orders.x", []byte("to be replicated"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		ack := c.publishWithRetries(t, "to be replicated")
 		testkit.Await(t, 45*time.Second, func(ctx context.Context) error {
 			replica, err := js.Stream(ctx, ack.Stream)
 			if err == nil && replica.CachedInfo().State.LastSeq < ack.Sequence {
