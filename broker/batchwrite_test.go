@@ -2,12 +2,12 @@ package broker
 
 import (
 	"context"
-	"os"
 	"reflect"
 	"sync"
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 )
 
 // While a replica catches up, every entry that a reader could have seen must survive a kill, and no index may turn
@@ -49,7 +49,7 @@ func TestVisibleEntriesSurviveKill(t *testing.T) {
 		lock := (*sync.RWMutex)(store.FieldByName("mu").Addr().UnsafePointer())
 		lock.RLock() // as every reader does
 		seen := geo.Offset(store.FieldByName("state").FieldByName("LastSeq").Uint())
-		err := os.CopyFS(killed.Data, os.DirFS(cfg.Data))
+		err := testkit.CopyLiveDir(killed.Data, cfg.Data)
 		lock.RUnlock()
 		if err != nil {
 			t.Fatal(err)

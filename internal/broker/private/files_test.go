@@ -21,6 +21,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 )
@@ -186,16 +187,10 @@ func FuzzDecodeFiles(f *testing.F) {
 	})
 }
 
-// copyTree copies a directory as a killed process leaves it, including modification times.
+// copyTree copies a directory as a killed process leaves it.
 func copyTree(t rapid.TB, from, to string) Files {
 	t.Helper()
-	must.NoError(t, os.CopyFS(to, os.DirFS(from)))
-	must.NoError(t, filepath.Walk(from, func(path string, info os.FileInfo, err error) error {
-		if err != nil {
-			return err
-		}
-		return os.Chtimes(filepath.Join(to, path[len(from):]), info.ModTime(), info.ModTime())
-	}))
+	must.NoError(t, testkit.CopyLiveDir(to, from))
 	return Files(filepath.Join(to, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream))
 }
 
