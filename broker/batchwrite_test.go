@@ -20,6 +20,9 @@ func TestVisibleEntriesSurviveKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
+	// The lookup waits for the batch in progress. If it preceded each kill, no kill would happen within a batch.
+	store := reflect.ValueOf(l.broker.api.Store(l.id.Stream())).Elem()
+	lock := (*sync.RWMutex)(store.FieldByName("mu").Addr().UnsafePointer())
 	var work sync.WaitGroup
 	defer work.Wait()
 	ctx, stop := context.WithCancel(t.Context())
@@ -45,8 +48,6 @@ func TestVisibleEntriesSurviveKill(t *testing.T) {
 		await(t, func() bool { return a.Applied() >= 2000*(kill+1) || a.Err() != nil })
 		killed := cfg
 		killed.Data, killed.Listen = t.TempDir(), "127.0.0.1:0"
-		store := reflect.ValueOf(l.broker.api.Store(l.id.Stream())).Elem()
-		lock := (*sync.RWMutex)(store.FieldByName("mu").Addr().UnsafePointer())
 		lock.RLock() // as every reader does
 		seen := geo.Offset(store.FieldByName("state").FieldByName("LastSeq").Uint())
 		err := testkit.CopyLiveDir(killed.Data, cfg.Data)
