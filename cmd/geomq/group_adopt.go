@@ -26,6 +26,10 @@ every region, to the group NAME. The group continues at their positions,
 receives the messages of all regions, and fails over. It takes their settings;
 if the group exists already, it keeps its own.
 
+Afterwards, restart the application with the log's name as its stream. A client
+that names the stream of one region, such as ORDERS@us-east, receives only that
+region's messages and does not fail over.
+
 Every region that has the log must be up. Streams without such a consumer are
 read from the beginning, unless you give --from now.
 
