@@ -4,15 +4,19 @@ package chaos
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -42,6 +46,32 @@ func TestSlowDrillDetectsBypassedAndStoppedGateways(t *testing.T) {
 	if code != 1 || report.Passed || !strings.Contains(out, "it has learned the broker address") {
 		t.Errorf("with a gateway that clients can bypass, the drill exited with code %d:\n%s", code, out)
 	}
+}
+
+// Only the leader of a region's control log can fail it back. Here that leader changes while the region is drained.
+func TestSlowDrillFailsBackAfterLeaderChange(t *testing.T) {
+	g := startGenerated(t, generatedOptions{})
+	var drill sync.WaitGroup
+	defer drill.Wait()
+	drill.Go(func() {
+		if err := g.try("drill", "east", "--subject", drillSubject, "--hold", "15s", "--skip", "rocketmq", "--yes"); err != nil {
+			t.Error(err)
+		}
+	})
+
+	// A dry run of the failback succeeds once the region is drained, and names the leader.
+	var plan admin.Outcome
+	g.await(func() error {
+		out, code := g.run("failback", "east", "--dry-run", "--json")
+		if code != 0 {
+			return errors.New(out)
+		}
+		return json.Unmarshal([]byte(out), &plan)
+	})
+	g.mustRun("broker", "drain", plan.Node, "--yes")
+	drill.Wait()
+	g.mustRun("broker", "drain", plan.Node, "--undo", "--yes")
+	g.awaitHealthy()
 }
 
 var backendUp = regexp.MustCompile(`geomq_gateway_backend_state{.*state="up"} 1`)

@@ -51,14 +51,31 @@ func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillR
 	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillFailbackTimeout)
 	defer cancel()
 	for {
-		_, err = operator.Failback(back, api.FailbackRequest{Region: op.Region, Reason: reason}, report)
+		err = s.failBack(back, operator, api.FailbackRequest{Region: op.Region, Reason: reason}, report)
 		failedBackEarly := errors.Is(err, api.ErrRefused) && isUp()
 		if err == nil || failedBackEarly {
 			return api.Outcome{Text: fmt.Sprintf("%s was drained, and has failed back", op.Region)}, ctx.Err()
 		}
-		if errors.Is(err, api.ErrElsewhere) || !sys.Sleep(back, time.Second) {
+		if !sys.Sleep(back, time.Second) {
 			// The error is not wrapped, because a refusal would mean that nothing was changed.
 			return api.Outcome{}, fmt.Errorf("%s is still drained: %v; run geomq failback %[1]s", op.Region, err)
 		}
 	}
+}
+
+// failBack runs a drill's failback. If the leadership of the control log has moved during the hold, this node declines.
+// The request then goes to another node of the region, which forwards it to the leader.
+func (s *Server) failBack(ctx context.Context, operator api.Operator, op api.FailbackRequest, report api.Report) error {
+	_, err := operator.Failback(ctx, op, report)
+	for _, n := range s.nodesOf(op.Region) {
+		if !notAccepted(err) {
+			break
+		}
+		peer, addressErr := s.peers.client(n)
+		if addressErr != nil {
+			continue
+		}
+		_, err = peer.Do(ctx, op, report)
+	}
+	return err
 }
