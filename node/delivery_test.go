@@ -166,6 +166,21 @@ func TestConsumerChangeIsVisibleAtTheBrokerThatForwardedIt(t *testing.T) {
 			if got := c.CachedInfo().Config.Description; got != "updated" {
 				t.Errorf("%s after an update: the description is %q", at, got)
 			}
+			must.Get(js.PauseConsumer(t.Context(), "ORDERS", cfg.Durable, time.Now().Add(time.Hour)))(t)
+			if !must.Get(c.Info(t.Context()))(t).Paused {
+				t.Errorf("%s after a pause: the consumer is not paused", at)
+			}
+			if !must.Get(js.Consumer(t.Context(), "ORDERS@us-east", cfg.Durable))(t).CachedInfo().Paused {
+				t.Errorf("%s after a pause: the group still delivers from ORDERS@us-east", at)
+			}
+			must.Get(js.ResumeConsumer(t.Context(), "ORDERS", cfg.Durable))(t)
+			if must.Get(c.Info(t.Context()))(t).Paused {
+				t.Errorf("%s after a resumption: the consumer is paused", at)
+			}
+			must.Get(js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Description: cfg.Durable}))(t)
+			if got := must.Get(js.Stream(t.Context(), "ORDERS"))(t).CachedInfo().Config.Description; got != cfg.Durable {
+				t.Errorf("%s after an update of the stream: the description is %q, want %q", at, got, cfg.Durable)
+			}
 			must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", cfg.Durable))(t)
 			if _, err := js.Consumer(t.Context(), "ORDERS", cfg.Durable); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 				t.Errorf("%s after a deletion: got %v, want consumer not found", at, err)

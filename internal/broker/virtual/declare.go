@@ -63,7 +63,7 @@ func (s *streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, erro
 	declared, _ := json.Marshal(declarationOf(&want.StreamConfig)) // it was decoded from JSON
 	if s.mustRecord(r, declared) {
 		if !s.peers.mayChangeGroups(r) {
-			return s.peers.toLeader(ctx, r)
+			return s.declareAtLeader(ctx, r, declared)
 		}
 		if err := s.catalog.Declare(ctx, r.Stream.Name, declared); err != nil {
 			return nil, err

@@ -209,13 +209,13 @@ func (s *durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *grou
 		one.tick()
 	}
 	wasReset := old != nil && !maps.Equal(old.Starts, g.Starts)
+	now := time.Now()
 	timeout := applyTimeout
-	if old == nil || g.Ephemeral() || wasReset {
+	if old == nil || g.Ephemeral() || wasReset || g.Paused(now) {
 		timeout = startTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	now := time.Now()
 	wasStopped := old == nil || old.Paused(now) || wasReset
 	starts := wasStopped && !g.Paused(now)
 	parts := s.catalog.Parts(r.Stream.Log)
@@ -226,8 +226,8 @@ func (s *durables) awaitApplied(ctx context.Context, r *apiRequest, old, g *grou
 	})
 }
 
-// startTimeout replaces applyTimeout for a new or ephemeral group, whose client may fetch only once, and for a reset, which
-// takes about a second.
+// startTimeout replaces applyTimeout for a new or ephemeral group, whose client may fetch only once, for a reset, which
+// takes about a second, and for a pause, after which no message may arrive.
 const startTimeout = 3 * time.Second
 
 // canDeliver reports whether a group's consumer on a part can start without waiting for another region.
@@ -247,14 +247,14 @@ func (s *durables) canDeliver(ctx context.Context, g *group.Definition, part geo
 	return err == nil && geo.Offset(info.State.LastSeq) >= progress[at].Done.Floor()
 }
 
-// isApplied reports whether a group's consumer on a part has the group's settings, and delivers if it is to start. A
-// consumer that cannot be queried is not waited for.
+// isApplied reports whether a group's consumer on a part has the group's settings, is paused if the group is, and delivers
+// if it is to start. A consumer that cannot be queried is not waited for.
 func (s *durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.Definition, starts bool) bool {
 	info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
 	if err != nil {
 		return !starts || !jsapi.HasCode(err, jsapi.CodeConsumerNotFound)
 	}
-	if !info.Paused && s.reader.isOutdated(info, g, part) {
+	if !info.Paused && (g.Paused(time.Now()) || s.reader.isOutdated(info, g, part)) {
 		return false
 	}
 	if starts && (info.Paused || s.broker.Holds(part.Stream(), g.Name)) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -35,10 +36,44 @@ func (s *durables) createAtLeader(ctx context.Context, r *apiRequest, old *group
 	return response, nil
 }
 
+// pauseAtLeader forwards a request that pauses or resumes a group, and waits briefly for the new definition.
+func (s *durables) pauseAtLeader(ctx context.Context, r *apiRequest, until time.Time) (any, error) {
+	return s.changeAtLeader(ctx, r, func(g *group.Definition) bool { return g.PausedUntil.Equal(until) })
+}
+
+// resetAtLeader forwards a request that resets a group, and waits briefly for the new definition.
+func (s *durables) resetAtLeader(ctx context.Context, r *apiRequest, old *group.Definition) (any, error) {
+	return s.changeAtLeader(ctx, r, func(g *group.Definition) bool { return !maps.Equal(g.Starts, old.Starts) })
+}
+
+// changeAtLeader forwards a request that changes an existing group, and waits briefly until the group satisfies isChanged.
+func (s *durables) changeAtLeader(ctx context.Context, r *apiRequest, isChanged func(*group.Definition) bool) (any, error) {
+	response, err := s.peers.toLeader(ctx, r)
+	if err != nil || !reportsSuccess(response) {
+		return response, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	s.awaitDefinition(ctx, r, func(g *group.Definition) bool { return g == nil || isChanged(g) })
+	return response, nil
+}
+
+// declareAtLeader forwards a request that declares a stream, and waits briefly for the new declaration.
+func (s *streamAPI) declareAtLeader(ctx context.Context, r *apiRequest, declared []byte) (any, error) {
+	response, err := s.peers.toLeader(ctx, r)
+	if err != nil || !reportsSuccess(response) {
+		return response, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	sys.Poll(ctx, applyInterval, func() bool { return !s.mustRecord(r, declared) })
+	return response, nil
+}
+
 // deleteAtLeader forwards a request that deletes a group, and waits until this broker has read the deletion.
 func (s *durables) deleteAtLeader(ctx context.Context, r *apiRequest, old *group.Definition) (any, error) {
 	response, err := s.peers.toLeader(ctx, r)
-	if err != nil || !reportsDeletion(response) {
+	if err != nil || !reportsSuccess(response) {
 		return response, err
 	}
 	isGone := func(g *group.Definition) bool { return g == nil || g.Name != old.Name || g.Life != old.Life }
@@ -59,11 +94,11 @@ func (s *durables) awaitDefinition(ctx context.Context, r *apiRequest, isCurrent
 	return current
 }
 
-// reportsDeletion reports whether another broker's response says that it has deleted a consumer.
-func reportsDeletion(response any) bool {
-	var decoded server.JSApiConsumerDeleteResponse
+// reportsSuccess reports whether another broker's response has no error.
+func reportsSuccess(response any) bool {
+	var decoded server.ApiResponse
 	data, _ := response.(json.RawMessage)
-	return json.Unmarshal(data, &decoded) == nil && decoded.Success
+	return json.Unmarshal(data, &decoded) == nil && decoded.Error == nil
 }
 
 // groupInfoIn returns the info of a group in another broker's response, or nil.

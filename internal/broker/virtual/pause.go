@@ -32,7 +32,7 @@ func (s *consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, er
 		err = server.NewJSConsumerNotFoundError()
 	}
 	if err == errNotLeader {
-		return s.peers.toLeader(ctx, r)
+		return s.groups.pauseAtLeader(ctx, r, until)
 	}
 	if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
 		return s.pauseConsumer(ctx, r)

@@ -18,6 +18,7 @@ func (s *consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, er
 		return nil, err
 	}
 	t, err := s.resolveFor(ctx, r)
+	old := t.group
 	switch {
 	case err != nil:
 	case t.native != nil:
@@ -30,7 +31,7 @@ func (s *consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, er
 		err = server.NewJSConsumerNotFoundError()
 	}
 	if err == errNotLeader {
-		return s.peers.toLeader(ctx, r)
+		return s.groups.resetAtLeader(ctx, r, old)
 	}
 	if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
 		return s.resetConsumer(ctx, r)
