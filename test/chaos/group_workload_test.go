@@ -329,21 +329,39 @@ func (l *groupWorkload) checkRedeliveries(twice []position, away []outage) error
 	return found.err()
 }
 
-// awaitTakeover waits until another region processes the log of region, which must have a backlog. It returns the time
-// since lost.
+// awaitTakeover waits until the log of region is assigned to another region, and a member there has started on it or
+// nothing is left to process. It returns the time since lost.
 func (l *groupWorkload) awaitTakeover(t *testing.T, region string, lost time.Time) time.Duration {
 	t.Helper()
+	clients := map[geo.Region]jetstream.JetStream{}
+	for _, other := range l.regions {
+		if other.Name != region {
+			clients[geo.Region(other.Name)] = connect(t, other)
+		}
+	}
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		p, err := l.part(ctx, stream(region))
 		if err == nil && p.Region == geo.Region(region) {
 			err = fmt.Errorf("%s still processes %s", p.Region, p.Log)
 		}
 		if err == nil && l.of(p.Log, string(p.Region), lost) == 0 {
-			err = fmt.Errorf("no member in %s has started on %s", p.Region, p.Log)
+			err = checkFinished(ctx, clients[p.Region], p)
 		}
 		return err
 	})
 	return time.Since(lost)
+}
+
+// checkFinished returns an error if a region's copy of a log has messages after the committed offset.
+func checkFinished(ctx context.Context, js jetstream.JetStream, p admin.GroupPart) error {
+	replica, err := js.Stream(ctx, p.Log)
+	if err != nil {
+		return err
+	}
+	if last := replica.CachedInfo().State.LastSeq; uint64(p.Floor) < last {
+		return fmt.Errorf("no member in %s has started on %s: the committed offset is %d of %d", p.Region, p.Log, p.Floor, last)
+	}
+	return nil
 }
 
 // compare returns the messages that were skipped and those that were redelivered. For a message in two regions' logs,

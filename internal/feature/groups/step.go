@@ -239,7 +239,7 @@ func (w *logWorker) serve(ctx context.Context, g *group.Definition, state *consu
 		return err
 	}
 	w.status.addRedelivered(g.Name, again)
-	w.Logger.Info("a consumer group is active in this region", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
+	w.Logger.Info("a consumer group is active in this region", "group", g.Name, "committed_offset", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
 	return nil
 }
 
