@@ -202,6 +202,25 @@ func TestReplicaBeyondNewEpochHalts(t *testing.T) {
 	})
 }
 
+// A restored origin has another entry at its last offset, and starts an epoch. The replica extends beyond that offset, so
+// the digest in its Hello cannot be compared.
+func TestDivergedReplicaDoesNotAdoptEpoch(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.origin.publish(w.rand, 100)
+		w.caughtUp()
+		w.stopLink()
+		<-w.linkDone
+		forge(w.origin, 51)
+		w.origin.reopen(51, 20_000)
+		w.origin.publish(w.rand, 20)
+		w.startLink()
+		w.halted(CauseConflict)
+		if w.replica().end() != 100 || len(w.replica().table()) != 1 || len(w.replica().ledger()) != 0 {
+			t.Error("the replica was changed")
+		}
+	})
+}
+
 func TestBlocksVerifyAfterDeletions(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 500)
@@ -382,6 +401,11 @@ func TestHandshakeAcceptsUndecodedControlRecord(t *testing.T) {
 		"in the replica":     {change: func(w *world) { undecode(w.replica(), (*entry.Entry).Stored) }},
 		"in the legacy form": {change: func(w *world) { undecode(w.replica(), (*entry.Entry).Expecting) }},
 		"at the source":      {change: func(w *world) { undecode(w.origin, (*entry.Entry).Stored) }},
+		"before a new epoch": {change: func(w *world) {
+			undecode(w.replica(), (*entry.Entry).Stored)
+			w.replica().publish(w.rand, 5)
+			w.origin.reopen(10, 20_000)
+		}},
 		"with another body": {halts: true, change: func(w *world) {
 			undecode(w.replica(), (*entry.Entry).Stored)
 			forge(w.replica(), 10)

@@ -108,6 +108,9 @@ type Welcome struct {
 	Codec string     `json:"codec"`
 	// Epochs is the holder's epoch table.
 	Epochs geo.Epochs `json:"epochs"`
+	// EpochEnd is the digest of the holder's last entry in the replica's newest epoch, if the replica extends beyond that entry. It
+	// lets the sink detect divergence where Hello.Last cannot. It is nil from older holders.
+	EpochEnd *entry.Digest `json:"epoch_end,omitempty"`
 	// FirstDeletion is the number of the first deletion that will be sent. Those between Hello.Deletions and it have
 	// expired. It is 0 from older holders, whose records never expire.
 	FirstDeletion uint64 `json:"first_deletion,omitempty"`

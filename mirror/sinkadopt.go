@@ -56,8 +56,33 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 // again.
 func (s *sinkSession) renew(ctx context.Context, a Renew) *Failed {
 	s.welcome = max(time.Since(s.start), 1)
+	if failed := s.checkEpochEnd(ctx, a); failed != nil {
+		return failed
+	}
 	if err := s.renewed(ctx, a); err != nil {
 		return &Failed{localCause(err), fmt.Sprintf("could not update the replica of %s to the epochs %s: %v", s.link.cfg.Log, a.Epochs, err)}
+	}
+	return nil
+}
+
+// checkEpochEnd compares the last entry that the replica would keep with the holder's. If they differ, the new epoch
+// continues another history.
+func (s *sinkSession) checkEpochEnd(ctx context.Context, a Renew) *Failed {
+	if a.digest == nil {
+		return nil
+	}
+	id, state := s.link.cfg.Log, &s.machine.initial
+	known := holes{compacted: id.Compacted(), deleted: state.Deleted, gaps: state.Gaps}
+	stored, err := known.digestAt(ctx, s.replica, a.Last)
+	same := stored == nil || *stored == *a.digest
+	if !same && id.Control() {
+		same, err = isSameRecord(ctx, s.replica, a.Last, *a.digest)
+	}
+	switch {
+	case err != nil:
+		return &Failed{localCause(err), fmt.Sprintf("could not compare the replica of %s: %v", id, err)}
+	case !same:
+		return &Failed{CauseConflict, entryDiffers(id, a.Last, s.machine.holder, s.link.cfg.To)}
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (s *Sink) validateEpochs(m *Welcome) (Cause, string) {
 func (s *Sink) renew(m *Welcome) []Action {
 	first := m.Epochs[len(s.initial.Epochs)]
 	last := min(s.initial.Last, first.PrevEnd)
-	renew := Renew{Epochs: m.Epochs, Retire: geo.Range{First: last + 1, Last: s.initial.Last}, Last: last}
+	renew := Renew{Epochs: m.Epochs, Retire: geo.Range{First: last + 1, Last: s.initial.Last}, Last: last, digest: m.EpochEnd}
 	s.state, s.initial.Epochs = sinkRenewing, m.Epochs
 	return []Action{renew}
 }

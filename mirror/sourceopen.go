@@ -36,7 +36,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	codec := s.codec()
 	welcome := &Welcome{
 		Session: hello.Session, Version: s.version, Holder: held.Region, From: from,
-		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs, Feedback: true,
+		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs, EpochEnd: held.epochEnd, Feedback: true,
 	}
 	if hello.SkipsExpired {
 		welcome.FirstDeletion = hello.Deletions + 1
@@ -135,7 +135,11 @@ func (s *Source) validateExtent(id geo.CommitLog) (Cause, string) {
 		}
 	}
 	if h.Last != nil && s.held.Digest != nil && *h.Last != *s.held.Digest {
-		return CauseConflict, fmt.Sprintf("the entry at offset %d of %s differs between %s and %s", h.From-1, h.Log, s.held.Region, h.To)
+		return CauseConflict, entryDiffers(id, h.From-1, s.held.Region, h.To)
 	}
 	return "", ""
+}
+
+func entryDiffers(id geo.CommitLog, offset geo.Offset, holder, to geo.Region) string {
+	return fmt.Sprintf("the entry at offset %d of %s differs between %s and %s", offset, id, holder, to)
 }

@@ -178,6 +178,12 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 			held.Digest = h.Last
 		}
 	}
+	if epochs := held.Extent.Epochs; err == nil && h.From > 0 && len(epochs) > len(h.Epochs) {
+		end := epochs[len(h.Epochs)].PrevEnd
+		if end < h.From-1 && held.Extent.Range().Contains(end) {
+			held.epochEnd, err = known.digestAt(ctx, log, end)
+		}
+	}
 	return held, err
 }
 

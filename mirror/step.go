@@ -109,6 +109,8 @@ type (
 		Retire geo.Range
 		// Last is the last offset that the replica may have seals for.
 		Last geo.Offset
+		// digest is that of the holder's entry at Last, or nil. If the replica has another entry, the driver fails instead.
+		digest *entry.Digest
 	}
 	// Apply unpacks Frame and appends its entries to the replica. The first Skip entries were applied before and are
 	// only compared. The entries in Without have been deleted and become holes.
@@ -186,6 +188,8 @@ type Held struct {
 	Problem string
 	// Digest is the digest of the holder's entry at Hello.From-1, or nil if there is none.
 	Digest *entry.Digest
+	// epochEnd is the value of Welcome.EpochEnd.
+	epochEnd *entry.Digest
 	// Deleted are the offsets that the holder's deletions name, LastDeletion is
 	// the number of the last.
 	Deleted      Offsets

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // events queries the region at for the events that the region of has recorded after a cursor.
@@ -338,5 +340,46 @@ func TestControlLogRebuildLeavesLedgerEmpty(t *testing.T) {
 	w.awaitEvent("eu-west", "us-east", "is open")
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("the ledger has %v", found)
+	}
+}
+
+// A restored origin ends with another record than its replica has at that offset, so it cannot fetch the later ones. The
+// replica keeps them until it is repaired.
+func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.awaitEvent("eu-west", "us-east", "is open")
+	w.stop("us-east")
+	id := geo.ControlLog("us-east")
+	forged := make([]entry.Entry, 50)
+	for i := range forged {
+		forged[i] = record(t, testRecord(fmt.Sprint(i), "another history"))
+		forged[i].Offset = geo.Offset(i + 1)
+	}
+	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), id, func() error {
+		w.replace("eu-west", id, forged)
+		return nil
+	})
+	must.Get(0, err)(t)
+	cfg := w.cfgs["us-east"]
+	must.Get(0, os.CopyFS(cfg.Data+"-copy", os.DirFS(cfg.Data)))(t)
+	cfg.Data += "-copy"
+	w.start("us-east")
+	w.await("us-east")
+
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		if l := w.linkOf("eu-west", id); l.State != admin.LinkHalted || l.Cause != "conflict" {
+			return fmt.Errorf("the link is %s: %s", l.State, l.Reason)
+		}
+		return nil
+	})
+	if found := w.ledger("eu-west"); len(found) > 0 {
+		t.Errorf("%d records were removed from the replica before its repair", len(found))
+	}
+	must.Get(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))(t)
+	w.awaitEvent("eu-west", "us-east", "continues in epoch")
+	epochEnd := must.Get(must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), id))(t).Extent(t.Context()))(t).Epochs.Latest().PrevEnd
+	if got, want := len(w.ledger("eu-west")), len(forged)-int(epochEnd); got != want {
+		t.Errorf("the ledger has %d records, want the %d after offset %d", got, want, epochEnd)
 	}
 }

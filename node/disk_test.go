@@ -104,6 +104,18 @@ func (w *deployment) awaitLink(region geo.Region, wanted func(admin.Link) bool) 
 	})
 }
 
+// linkOf returns the link into a region's replica of a log. The links of control logs come first in the list.
+func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
+	w.t.Helper()
+	for _, l := range w.nodes[region].Links() {
+		if l.Log == log.Log && l.Origin == log.Origin {
+			return l
+		}
+	}
+	w.t.Fatalf("region %s has no link of %s", region, log)
+	return admin.Link{}
+}
+
 // log returns a region's status of us-east's log.
 func (w *deployment) log(region geo.Region) admin.Log {
 	for _, l := range w.nodes[region].Backend().Local().Logs {

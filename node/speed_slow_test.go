@@ -133,18 +133,6 @@ func catchUp(t testing.TB, adjust func(*configs.Config)) (bytesPerEvent, eventsP
 	return perEntry, n / took.Seconds()
 }
 
-// linkOf returns the link into a region's replica of a log. The links of control logs come first in the list.
-func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
-	w.t.Helper()
-	for _, l := range w.nodes[region].Links() {
-		if l.Log == log.Log && l.Origin == log.Origin {
-			return l
-		}
-	}
-	w.t.Fatalf("region %s has no link of %s", region, log)
-	return admin.Link{}
-}
-
 // awaitAllStreaming waits until all links are streaming.
 func (w *deployment) awaitAllStreaming() {
 	testkit.Await(w.t, 2*time.Minute, func(context.Context) error {

@@ -163,20 +163,33 @@ func (r *repair) compare(ctx context.Context) error {
 	if r.extent, err = r.held.Extent(ctx); err != nil {
 		return err
 	}
-	r.same = r.extent.Entries
-	if r.copy.ID.Compacted() {
-		// Differences are entries that compaction has replaced or that have not arrived yet.
-		return nil
-	}
 	client, err := r.copy.manager.Peers.Holder(ctx, r.from)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	holder := client.Holder(r.from)
+	if err := r.compareWith(ctx, client.Holder(r.from)); err != nil {
+		return err
+	}
+	present, err := r.held.Present(ctx, r.extent.Range())
+	if err != nil {
+		return err
+	}
+	r.only = geo.Common(r.only, present)
+	r.same = r.extent.Entries - min(r.extent.Entries, r.only.Len())
+	return r.survey(ctx)
+}
+
+// compareWith sets r.only to the offsets at which a holder has no entry, or a different one.
+func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 	theirs, err := holder.Extent(ctx, r.copy.ID)
 	if err != nil {
 		return err
+	}
+	if r.copy.ID.Compacted() {
+		// Within an epoch, differences are entries that compaction has replaced or that have not arrived yet.
+		r.only = theirs.Epochs.Skipped().Intersect(r.extent.Range())
+		return nil
 	}
 	shared := r.extent.Range().Intersect(theirs.Range())
 	comparable := theirs.Epochs.Comparable(shared)
@@ -188,13 +201,7 @@ func (r *repair) compare(ctx context.Context) error {
 	}
 	// Entries beyond the other holder's end exist only here. Those that it has trimmed do not count.
 	r.only = r.only.Add(geo.Range{First: max(theirs.Last+1, r.extent.First), Last: r.extent.Last})
-	present, err := r.held.Present(ctx, r.extent.Range())
-	if err != nil {
-		return err
-	}
-	r.only = geo.Common(r.only, present)
-	r.same -= min(r.same, r.only.Len())
-	return r.survey(ctx)
+	return nil
 }
 
 // survey determines which of the entries that only this region has are readable.
