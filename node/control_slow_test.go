@@ -36,14 +36,23 @@ func TestSlowControlLogIsNotWrittenDuringRecovery(t *testing.T) {
 
 // snapshotDisks restarts a cluster and eu-west, and copies the cluster's data directories meanwhile. restore stops all nodes,
 // and gives the cluster those copies.
+//
+// The broker that stops last can have an uncommitted record in its Raft log. If the cluster discarded that record and its
+// copies committed it, they would diverge. That broker therefore restarts with only one other, and wins the election.
 func (w *deployment) snapshotDisks(brokers []geo.Region) (restore func()) {
-	w.stopAll()
+	w.stop("eu-west")
+	for _, name := range brokers {
+		w.stop(name)
+	}
 	for _, name := range brokers {
 		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
 			w.t.Fatal(err)
 		}
 	}
-	w.start(append(brokers, "eu-west")...)
+	w.start(brokers[1], brokers[2], "eu-west")
+	w.nodes[brokers[2]].Event(testRecord("elected", "elected"))
+	w.awaitEvent("eu-west", "us-east", "elected")
+	w.start(brokers[0])
 	return func() {
 		w.stopAll()
 		for _, name := range brokers {
