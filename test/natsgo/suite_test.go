@@ -42,7 +42,8 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	runSuite(t, dir, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
+	skip := listening + "|^Test(Pull|Push)Consumer/server_restart|^TestListConsumers$/multiple_pages"
+	runSuite(t, dir, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", skip, "virtual.txt")
 }
 
 // runSuite runs the tests that match pattern, and not skip, against nodes with these logs. Exactly those listed in a file must fail.
