@@ -13,6 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -293,4 +294,32 @@ func TestSlaveReportsNoProblemForRemoteBucket(t *testing.T) {
 	})
 	w.failOverTo(slave, master)
 	put(slave)
+}
+
+// A repair of a bucket's replica saves the puts that its home does not have, but not those that later puts have replaced.
+func TestRepairOfBucketSavesDivergedPuts(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
+	var last uint64
+	for i := range 20 {
+		last = must.Get(kv["us-east"].PutString(t.Context(), "color", fmt.Sprint(i)))(t)
+	}
+	w.awaitValue(kv["eu-west"], "color", "19", last)
+	id := must.Get(geo.ParseCommitLog("KV1=conf@us-east"))(t)
+	repair := admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}
+	replica := w.nodes["eu-west"].Backend()
+	wantOutcome(t, 0)(replica.Repair(t.Context(), repair, ignoreSteps))
+	w.holds("eu-west", id.Stream(), last)
+
+	diverged := entry.Entry{Offset: geo.Offset(last), Time: time.Now().UnixNano(), Subject: []byte("$KV.conf.size"), Body: []byte("large")}
+	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), id, func() error {
+		w.replace("eu-west", id, []entry.Entry{diverged})
+		return nil
+	})
+	must.Get(0, err)(t)
+	wantOutcome(t, 1)(replica.Repair(t.Context(), repair, ignoreSteps))
+	if found := w.ledger("eu-west"); len(found) != 1 || found[0].Subject != "$KV.conf.size" {
+		t.Errorf("the ledger has %+v, want the put of size", found)
+	}
 }

@@ -186,8 +186,8 @@ func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 	if err != nil {
 		return err
 	}
-	if r.copy.ID.Compacted() {
-		// Within an epoch, differences are entries that compaction has replaced or that have not arrived yet.
+	if r.copy.ID.Control() {
+		// Within an epoch, differences are records that compaction has replaced or that have not arrived yet.
 		r.only = theirs.Epochs.Skipped().Intersect(r.extent.Range())
 		return nil
 	}
