@@ -29,6 +29,7 @@ clients=us-east-clients.geomq.svc
 step "install the previous release"
 helm install geomq deploy/helm/geomq -f values.yaml --set-file users.file=users.yaml --wait
 await regions_up 3
+await geomq pub orders.created first --nats tls://$clients:4222 # a Service gets its endpoints after the pods are ready
 start_traffic tls://$clients:4222 10s
 
 step "upgrade"
