@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/backup"
 	"geomq/backup/store"
 	"geomq/broker"
@@ -25,6 +24,8 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/saved"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/feature/export"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -137,7 +138,7 @@ func (r *region) work(t *testing.T, n int) (last uint64) {
 }
 
 func (r *region) source(t testing.TB) *backup.Nodes {
-	return &backup.Nodes{Client: must.Get(admin.NewClient(r.Admin()))(t)}
+	return &backup.Nodes{Client: must.Get(apiclient.NewClient(r.Admin()))(t)}
 }
 
 func openStore(t testing.TB, path string) store.Store {
@@ -193,14 +194,14 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	}
 	bucket := must.Get(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
 	must.Get(bucket.PutString(t.Context(), "color", "red"))(t)
-	client := must.Get(admin.NewClient(live.Admin()))(t)
-	must.Get(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	client := must.Get(apiclient.NewClient(live.Admin()))(t)
+	must.Get(client.Do(t.Context(), api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	awaitSeals(t, live, "ORDERS@us-east", 2048)
 	if got := live.work(t, 20); got != 20 {
 		t.Fatalf("the group has processed up to %d", got)
 	}
-	guest := must.Get(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
-	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
+	guest := must.Get(apiclient.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
+	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("a user without the admin role can take a backup: %v", err)
 	}
 
@@ -209,7 +210,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if r := check(t, at, first); len(r.Damage) > 0 || r.Sealed != 2 {
 		t.Errorf("%+v", r)
 	}
-	must.Get(client.Do(t.Context(), admin.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
+	must.Get(client.Do(t.Context(), api.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
 	live.publish(t, 3001, 3010)
 	must.Get(bucket.PutString(t.Context(), "color", "blue"))(t)
 	second := live.backUp(t, at, 0)
@@ -278,13 +279,13 @@ func expectIsolated(t *testing.T, live, again *region) {
 			nc.Close()
 			t.Error("one deployment accepts a link from the other")
 		}
-		client := must.Get(admin.NewClient(one.Admin()))(t)
+		client := must.Get(apiclient.NewClient(one.Admin()))(t)
 		await(t, "the status reports the rejected gossip", func() bool {
-			st := must.Get(client.Status(t.Context(), admin.ScopeAll))(t)
+			st := must.Get(client.Status(t.Context(), api.ScopeAll))(t)
 			if n := len(st.Regions[0].Nodes); n != 1 {
 				t.Fatalf("%d nodes are one region", n)
 			}
-			return slices.ContainsFunc(st.Verdict.Troubles, func(problem admin.Problem) bool { return strings.Contains(fmt.Sprint(problem), "rejects gossip") })
+			return slices.ContainsFunc(st.Verdict.Troubles, func(problem api.Problem) bool { return strings.Contains(fmt.Sprint(problem), "rejects gossip") })
 		})
 	}
 }
@@ -492,13 +493,13 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	awaitSeals(t, other, "ORDERS@us-east", geo.Offset(ack.Sequence))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	origin, replica := must.Get(admin.NewClient(back.Admin()))(t), must.Get(admin.NewClient(other.Admin()))(t)
+	origin, replica := must.Get(apiclient.NewClient(back.Admin()))(t), must.Get(apiclient.NewClient(other.Admin()))(t)
 	orders := must.Get(geo.ParseCommitLog("ORDERS@us-east"))(t)
 	if report := must.Get(verify.Verify(ctx, orders, []verify.Holder{origin.Holder("us-east"), replica.Holder("eu-west")}, nil))(t); report.Outcome != verify.Clean {
 		t.Error(report)
 	}
 	must.Get(other.js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}}))(t)
-	repaired := must.Get(replica.Do(ctx, admin.RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
+	repaired := must.Get(replica.Do(ctx, api.RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
 	if !strings.Contains(fmt.Sprint(repaired), "a second time in COPY") {
 		t.Errorf("the repair does not report its effect on a client's stream: %+v", repaired)
 	}
@@ -518,9 +519,9 @@ func await(t *testing.T, what string, condition func() bool) {
 // awaitSeals waits until a region's copy of a log is sealed up to an offset.
 func awaitSeals(t *testing.T, r *region, stream string, to geo.Offset) {
 	t.Helper()
-	client := must.Get(admin.NewClient(r.Admin()))(t)
+	client := must.Get(apiclient.NewClient(r.Admin()))(t)
 	await(t, "the log is sealed", func() bool {
-		logs := must.Get(client.Status(t.Context(), admin.ScopeLocal))(t).Logs
-		return slices.ContainsFunc(logs, func(l admin.Log) bool { return l.Stream == stream && l.SealedTo >= to })
+		logs := must.Get(client.Status(t.Context(), api.ScopeLocal))(t).Logs
+		return slices.ContainsFunc(logs, func(l api.Log) bool { return l.Stream == stream && l.SealedTo >= to })
 	})
 }

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/backup/store"
 	"geomq/geo"
 	"geomq/geo/saved"
+	"geomq/internal/admin/api"
 )
 
 // Config configures a backup.
@@ -188,7 +188,7 @@ func (bld *builder) save(ctx context.Context, brief saved.Stream) error {
 	bld.progress.Stream = brief.String()
 	bld.reportProgress()
 	s, err := bld.Source.Stream(ctx, brief)
-	if errors.Is(err, admin.ErrNotFound) {
+	if errors.Is(err, api.ErrNotFound) {
 		return nil // deleted meanwhile
 	}
 	if err != nil {
@@ -213,7 +213,7 @@ func (bld *builder) save(ctx context.Context, brief saved.Stream) error {
 	last := s.Last
 	if len(todo) > 0 { // entries may have been removed meanwhile; the journals already record why
 		now, err := bld.Source.Stream(ctx, brief)
-		if errors.Is(err, admin.ErrNotFound) {
+		if errors.Is(err, api.ErrNotFound) {
 			return nil
 		}
 		if err != nil {

@@ -9,8 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
@@ -75,7 +76,7 @@ func masterOf(t *testing.T, all []*region) (master *region) {
 	t.Helper()
 	await(t, "a master is elected", func() bool {
 		for _, r := range all {
-			if saved := must.Get(must.Get(admin.NewClient(r.Admin()))(t).Saved(t.Context(), admin.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
+			if saved := must.Get(must.Get(apiclient.NewClient(r.Admin()))(t).Saved(t.Context(), api.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
 				master = r
 			}
 		}

@@ -10,10 +10,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -60,8 +61,8 @@ func TestCopyTakesOverAbsentRegions(t *testing.T) {
 		cfg.FillDefaults()
 	}
 	live := startAll(t, cfgs)
-	client := must.Get(admin.NewClient(live[0].Admin()))(t)
-	must.Get(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	client := must.Get(apiclient.NewClient(live[0].Admin()))(t)
+	must.Get(client.Do(t.Context(), api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	live[1].publish(t, 1, 3)
 	await(t, "us-east has the messages of eu-west", func() bool {
 		replica, err := live[0].js.Stream(t.Context(), "ORDERS@eu-west")
@@ -83,10 +84,10 @@ func TestCopyTakesOverAbsentRegions(t *testing.T) {
 
 	cfg, _, err := restoring.Standalone(t.Context(), dir, restoring.Config{Store: openStore(t, at), Index: west})
 	start(t, must.Get(cfg, err)(t))
-	client = must.Get(admin.NewClient(first.Admin()))(t)
+	client = must.Get(apiclient.NewClient(first.Admin()))(t)
 	await(t, "eu-west has failed back", func() bool {
-		status, err := client.Status(t.Context(), admin.ScopeLocal)
-		return err == nil && slices.ContainsFunc(status.Regions, func(r admin.Region) bool {
+		status, err := client.Status(t.Context(), api.ScopeLocal)
+		return err == nil && slices.ContainsFunc(status.Regions, func(r api.Region) bool {
 			return r.Name == "eu-west" && r.Standing.State == states.Up
 		})
 	})

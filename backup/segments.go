@@ -10,10 +10,10 @@ import (
 	"io"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/export"
 )
 
@@ -158,7 +158,7 @@ func (bld *builder) download(ctx context.Context, s saved.Stream, segment *Segme
 			break
 		}
 		// A connection that ends within a frame is reported as export.ErrDamaged.
-		interrupted := errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, export.ErrDamaged)
+		interrupted := errors.Is(err, api.ErrNoAnswer) || errors.Is(err, export.ErrDamaged)
 		if !interrupted || segment.Tail < rest.First {
 			return err
 		}

@@ -7,16 +7,17 @@ import (
 	"io"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/saved"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 // Source reads from a running region.
 type Source interface {
 	// Region describes the region, including the streams on all of its nodes.
 	Region(context.Context) (saved.Region, error)
-	// Stream returns the current state of a stream. The error wraps admin.ErrNotFound if it was deleted.
+	// Stream returns the current state of a stream. The error wraps api.ErrNotFound if it was deleted.
 	Stream(ctx context.Context, s saved.Stream) (saved.Stream, error)
 	// Messages returns the messages in r, in internal/feature/export format.
 	Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error)
@@ -24,7 +25,7 @@ type Source interface {
 
 // Nodes is a Source that reads a region through the admin API of any node in the deployment.
 type Nodes struct {
-	Client *admin.Client
+	Client *apiclient.Client
 	Name   geo.Region // defaults to the region of the Client's node
 
 	at map[string]string // node name, by stream
@@ -32,7 +33,7 @@ type Nodes struct {
 
 // Region implements Source. If several nodes have a stream, it uses the most advanced copy.
 func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
-	st, err := n.Client.Status(ctx, admin.ScopeLocal)
+	st, err := n.Client.Status(ctx, api.ScopeLocal)
 	if err != nil {
 		return region, err
 	}
@@ -54,7 +55,7 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 	var failed []error
 	away := ""
 	for _, node := range nodes {
-		one, err := n.Client.Saved(ctx, admin.SavedQuery{Region: n.Name, Node: node})
+		one, err := n.Client.Saved(ctx, api.SavedQuery{Region: n.Name, Node: node})
 		switch {
 		case err != nil:
 			failed = append(failed, err)
@@ -93,8 +94,8 @@ func (n *Nodes) add(all, one saved.Region) saved.Region {
 	return all
 }
 
-func (n *Nodes) query(s saved.Stream, r geo.Range) admin.SavedQuery {
-	return admin.SavedQuery{Region: n.Name, Node: n.at[s.String()], Team: s.Team, Stream: s.Name, Range: r}
+func (n *Nodes) query(s saved.Stream, r geo.Range) api.SavedQuery {
+	return api.SavedQuery{Region: n.Name, Node: n.at[s.String()], Team: s.Team, Stream: s.Name, Range: r}
 }
 
 // Stream implements Source.

@@ -15,12 +15,13 @@ import (
 	"testing/iotest"
 	"time"
 
-	"geomq/admin"
 	"geomq/backup"
 	"geomq/backup/store"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/feature/export"
 	"geomq/internal/testkit/must"
 )
@@ -64,7 +65,7 @@ func (g generated) Messages(_ context.Context, _ saved.Stream, r geo.Range) (io.
 		return io.NopCloser(&response), err
 	}
 	response.Truncate(g.cutAfter)
-	return io.NopCloser(io.MultiReader(&response, iotest.ErrReader(&admin.UnreachableError{URL: "node", Err: g.cause}))), nil
+	return io.NopCloser(io.MultiReader(&response, iotest.ErrReader(&apiclient.UnreachableError{URL: "node", Err: g.cause}))), nil
 }
 
 func expectGenerated(t *testing.T, from store.Store, x *backup.Index) {
@@ -91,7 +92,7 @@ func TestBackupResumesInterruptedResponses(t *testing.T) {
 		expectGenerated(t, in, x)
 	}
 	_, err := backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 1000, cause: syscall.ECONNRESET}, Store: openStore(t, t.TempDir())})
-	if !errors.Is(err, admin.ErrNoAnswer) {
+	if !errors.Is(err, api.ErrNoAnswer) {
 		t.Errorf("with responses that deliver no message: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -215,9 +216,15 @@ func ExampleRetryAfter() {
 		cancel()
 		return nil
 	})
-	letters, err := d.Admin("us-east").DeadLetters(context.Background(), "BILLING", 10)
+
+	response, err := http.Get(d.AdminURL("us-east") + "/api/v1/groups/BILLING/dead-letters")
 	must(err)
-	fmt.Println("dead:", letters[0].From, letters[0].Reason)
+	defer response.Body.Close()
+	var dead struct {
+		Letters []struct{ From, Reason string } `json:"dead_letters"`
+	}
+	must(json.NewDecoder(response.Body).Decode(&dead))
+	fmt.Println("dead:", dead.Letters[0].From, dead.Letters[0].Reason)
 	// Output:
 	// garbled, delivery 1
 	// 12 apples, delivery 1

@@ -22,7 +22,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/client/importer"
 	"geomq/configs"
@@ -31,6 +30,8 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/group"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )
@@ -444,16 +445,16 @@ func (f *accessFixture) checkRole(t *testing.T, id accessIdentity, unlisted stri
 			id.role = users.Admin
 		}
 	}
-	api, err := admin.Login{User: id.user, Password: id.password}.Client(f.nodes["us-east"].Admin(), id.tls)
+	adminClient, err := apiclient.Login{User: id.user, Password: id.password}.Client(f.nodes["us-east"].Admin(), id.tls)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer api.Close()
-	_, view := api.Entry(t.Context(), "HR@us-east", 1)
-	_, operate := api.Do(t.Context(), admin.CreateGroupRequest{Name: "G", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1, DryRun: true}, nil)
-	_, purge := api.Do(t.Context(), admin.PurgeRequest{Log: "HR@us-east", Before: 2, DryRun: true}, nil)
+	defer adminClient.Close()
+	_, view := adminClient.Entry(t.Context(), "HR@us-east", 1)
+	_, operate := adminClient.Do(t.Context(), api.CreateGroupRequest{Name: "G", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1, DryRun: true}, nil)
+	_, purge := adminClient.Do(t.Context(), api.PurgeRequest{Log: "HR@us-east", Before: 2, DryRun: true}, nil)
 	for role, err := range map[users.Role]error{users.View: view, users.Operate: operate, users.Admin: purge} {
-		if allowed := id.role.Covers(role); allowed && err != nil || !allowed && !errors.Is(err, admin.ErrForbidden) {
+		if allowed := id.role.Covers(role); allowed && err != nil || !allowed && !errors.Is(err, api.ErrForbidden) {
 			t.Errorf("a request for the role %s with the role %q: %v", role, id.role, err)
 		}
 	}
@@ -568,15 +569,15 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 			c.UsersFile = file
 		}
 	}, "us-east", "eu-west")
-	api, err := admin.NewClient(w.nodes["eu-west"].Admin())
+	adminClient, err := apiclient.NewClient(w.nodes["eu-west"].Admin())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer api.Close()
-	awaitProblems := func(want ...string) (st admin.Status) {
+	defer adminClient.Close()
+	awaitProblems := func(want ...string) (st api.Status) {
 		t.Helper()
 		testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
-			st, err = api.Status(ctx, admin.ScopeAll)
+			st, err = adminClient.Status(ctx, api.ScopeAll)
 			for _, text := range want {
 				if got := fmt.Sprint(st.Verdict.Troubles); err == nil && !strings.Contains(got, text) {
 					err = fmt.Errorf("no problem contains %q: %s", text, got)

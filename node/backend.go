@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed"
@@ -29,20 +29,20 @@ type backend struct {
 	*status.Collector
 	controllog.Archive
 	groupOperations
-	admin.BucketService
-	admin.DelayedService
-	admin.QueueOperator
-	admin.ReplicaOperator
-	admin.Retirer
-	admin.Promoter
-	admin.Drainer
-	admin.BrokerRemover
+	api.BucketService
+	api.DelayedService
+	api.QueueOperator
+	api.ReplicaOperator
+	api.Retirer
+	api.Promoter
+	api.Drainer
+	api.BrokerRemover
 	regionOperations
-	admin.BacklogCounter
+	api.BacklogCounter
 	*logadmin.Service
 	replication.LagLimits
-	admin.Migrator
-	admin.BackupSource
+	api.Migrator
+	api.BackupSource
 
 	shared      *service.Shared
 	groups      *groups.Coordinator
@@ -51,14 +51,14 @@ type backend struct {
 	users       *settings.Users // may be nil
 }
 
-// regionOperations is the part of admin.Operator that changes regions.
+// regionOperations is the part of api.Operator that changes regions.
 type regionOperations interface {
-	AddRegion(context.Context, admin.AddRegionRequest, admin.Report) (admin.Outcome, error)
-	DrainRegion(context.Context, admin.DrainRegionRequest, admin.Report) (admin.Outcome, error)
-	RemoveRegion(context.Context, admin.RemoveRegionRequest, admin.Report) (admin.Outcome, error)
-	RebuildRegion(context.Context, admin.RebuildRegionRequest, admin.Report) (admin.Outcome, error)
-	Failover(context.Context, admin.FailoverRequest, admin.Report) (admin.Outcome, error)
-	Failback(context.Context, admin.FailbackRequest, admin.Report) (admin.Outcome, error)
+	AddRegion(context.Context, api.AddRegionRequest, api.Report) (api.Outcome, error)
+	DrainRegion(context.Context, api.DrainRegionRequest, api.Report) (api.Outcome, error)
+	RemoveRegion(context.Context, api.RemoveRegionRequest, api.Report) (api.Outcome, error)
+	RebuildRegion(context.Context, api.RebuildRegionRequest, api.Report) (api.Outcome, error)
+	Failover(context.Context, api.FailoverRequest, api.Report) (api.Outcome, error)
+	Failback(context.Context, api.FailbackRequest, api.Report) (api.Outcome, error)
 }
 
 func newBackend(n *Node) backend {
@@ -86,12 +86,12 @@ func newBackend(n *Node) backend {
 	}
 }
 
-// Reach implements admin.ConnectivityChecker. It requires the node's own ports to be bound.
-func (b backend) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
+// Reach implements api.ConnectivityChecker. It requires the node's own ports to be bound.
+func (b backend) Reach(ctx context.Context, to api.Ports) api.Connectivity {
 	cfg := b.shared.Config
 	now := b.shared.Settings.Current()
 	key, _ := now.Gossip.Key.Bytes() // validated
-	own := admin.Ports{
+	own := api.Ports{
 		Region: cfg.Region, Node: cfg.Node, Boot: b.shared.Boot,
 		NATS: natsURL(cfg, b.shared.Broker), Admin: adminURL(cfg, b.endpoints.admin.Addr()), Gossip: cfg.Advertise.Gossip,
 	}
@@ -102,8 +102,8 @@ func (b backend) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
 	return prober.Reach(ctx, to)
 }
 
-// Trace implements admin.Tracer. It finds messages, and adds their state in each consumer group.
-func (b backend) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+// Trace implements api.Tracer. It finds messages, and adds their state in each consumer group.
+func (b backend) Trace(ctx context.Context, q api.TraceQuery) (api.TracePage, error) {
 	page, err := b.Service.Trace(ctx, q)
 	if err != nil {
 		return page, err
@@ -117,8 +117,8 @@ func (b backend) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage
 	return page, nil
 }
 
-// Connections implements admin.ConnectionLister.
-func (b backend) Connections() (all []admin.Connection, err error) {
+// Connections implements api.ConnectionLister.
+func (b backend) Connections() (all []api.Connection, err error) {
 	connections, err := b.shared.Broker.Connections()
 	for _, c := range connections {
 		all = append(all, describeConnection(c))
@@ -126,8 +126,8 @@ func (b backend) Connections() (all []admin.Connection, err error) {
 	return all, err
 }
 
-func describeConnection(c broker.Connection) admin.Connection {
-	shown := admin.Connection{
+func describeConnection(c broker.Connection) api.Connection {
+	shown := api.Connection{
 		Name: c.Name, Address: net.JoinHostPort(c.IP, strconv.Itoa(c.Port)), Library: strings.TrimSpace(c.Lang + " " + c.Version),
 		Since: c.Start, Sent: c.InMsgs, Received: c.OutMsgs,
 	}
@@ -137,16 +137,16 @@ func describeConnection(c broker.Connection) admin.Connection {
 	return shown
 }
 
-// Members implements admin.MemberLister. The RocketMQ listener's clients replace its own connection.
-func (b backend) Members(group string) (all []admin.Member, err error) {
+// Members implements api.MemberLister. The RocketMQ listener's clients replace its own connection.
+func (b backend) Members(group string) (all []api.Member, err error) {
 	connections, err := b.shared.Broker.GroupMembers(group)
 	if err != nil {
 		return nil, err
 	}
 	for _, connection := range connections {
 		if c := describeConnection(connection); c.Name != rocketmq.ConnectionName {
-			all = append(all, admin.Member{
-				Protocol: admin.ProtocolNATS, Name: c.Name, User: c.User, Team: c.Team, Address: c.Address, Library: c.Library, Since: c.Since,
+			all = append(all, api.Member{
+				Protocol: api.ProtocolNATS, Name: c.Name, User: c.User, Team: c.Team, Address: c.Address, Library: c.Library, Since: c.Since,
 			})
 		}
 	}

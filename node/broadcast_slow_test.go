@@ -17,9 +17,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/broadcast"
 	"geomq/internal/testkit"
 )
@@ -80,7 +80,7 @@ func TestSlowBroadcastFollowsReloadsAndQueueChanges(t *testing.T) {
 	near.expect(publishDistinct(t, east, "off", 10)...)
 	w.holds("eu-west", orders.Stream(), 10)
 	w.reload(withBroadcast, "us-east", "eu-west")
-	for i, op := range []admin.QueuesRequest{{Queues: 4}, {Queues: 1}, {Queues: 2, KeyHeader: "Key"}} {
+	for i, op := range []api.QueuesRequest{{Queues: 4}, {Queues: 1}, {Queues: 2, KeyHeader: "Key"}} {
 		op.Log, op.Region = "ORDERS", "us-east"
 		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), op, ignoreSteps); err != nil {
 			t.Fatal(err)

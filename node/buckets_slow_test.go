@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -57,7 +57,7 @@ func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 	w.await("us-east")
 	w.start("eu-west")
 	w.awaitValue(kv["eu-west"], "color", "old", 1)
-	if page, err := w.nodes["eu-west"].Backend().LedgerEntries(t.Context(), admin.LedgerQuery{Limit: 10}); err != nil || len(page.Records) != 2 {
+	if page, err := w.nodes["eu-west"].Backend().LedgerEntries(t.Context(), api.LedgerQuery{Limit: 10}); err != nil || len(page.Records) != 2 {
 		t.Errorf("the ledger has %+v, want the two lost puts: %v", page.Records, err)
 	}
 	w.awaitEvent("eu-west", "eu-west", "bucket conf is being rebuilt")
@@ -69,16 +69,16 @@ func TestSlowBucketMoveOverPausedLinkAndRecreation(t *testing.T) {
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	pause := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
+	pause := api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
-	if _, err := w.nodes["eu-west"].Backend().MoveBucket(ctx, admin.MoveBucketRequest{Bucket: "conf", Home: "eu-west"}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.nodes["eu-west"].Backend().MoveBucket(ctx, api.MoveBucketRequest{Bucket: "conf", Home: "eu-west"}, ignoreSteps); !errors.Is(err, api.ErrRefused) {
 		t.Fatalf("move over a paused link: %v", err)
 	}
 	old := putEventually(t, kv["us-east"], "color", "old")
 	pause.Seconds = 0
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
 
-	wantOutcome(t, 0)(w.nodes["us-east"].Backend().DeleteBucket(ctx, admin.DeleteBucketRequest{Bucket: "conf"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["us-east"].Backend().DeleteBucket(ctx, api.DeleteBucketRequest{Bucket: "conf"}, ignoreSteps))
 	kv = w.bucket("conf", "us-east", "us-east", "eu-west")
 	revision := putEventually(t, kv["eu-west"], "color", "new")
 	if revision <= old {

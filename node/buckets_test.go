@@ -10,11 +10,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -23,8 +24,8 @@ import (
 // bucket creates a bucket and opens it as a client in each of the regions.
 func (w *deployment) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
 	w.t.Helper()
-	op := admin.CreateBucketRequest{Bucket: name, Home: home, History: 2}
-	if _, err := w.nodes[home].Backend().CreateBucket(w.t.Context(), op, func(admin.Step) {}); err != nil {
+	op := api.CreateBucketRequest{Bucket: name, Home: home, History: 2}
+	if _, err := w.nodes[home].Backend().CreateBucket(w.t.Context(), op, func(api.Step) {}); err != nil {
 		w.t.Fatal(err)
 	}
 	all := map[geo.Region]jetstream.KeyValue{}
@@ -116,7 +117,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 	})
 	w.awaitValue(near, "count", "5", 9)
 
-	if _, err := w.nodes["eu-west"].Backend().DeleteBucket(ctx, admin.DeleteBucketRequest{Bucket: "conf"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["eu-west"].Backend().DeleteBucket(ctx, api.DeleteBucketRequest{Bucket: "conf"}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	for region := range kv { // the name is now free for a plain bucket
@@ -155,21 +156,21 @@ func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 func TestBucketIsReadOnlyWhileHomeIsDrained(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
-	w.mustExecute(brokers[0], admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", History: 1})
+	w.mustExecute(brokers[0], api.CreateBucketRequest{Bucket: "conf", Home: "us-east", History: 1})
 	kv := must.Get(w.client("eu-west").KeyValue(t.Context(), "conf"))(t)
 	w.awaitState("us-east", states.Up, "us-east")
 	w.awaitState("eu-west", states.Up, "eu-west")
-	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
+	w.mustExecute(brokers[0], api.DrainRegionRequest{Region: "us-east"})
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := kv.Put(ctx, "color", []byte("red"))
 		if err == nil || !strings.Contains(err.Error(), "geomq bucket move conf") {
 			return fmt.Errorf("a put should be refused with the remedy: %v", err)
 		}
 		for _, broker := range brokers {
-			api := must.Get(admin.NewClient(w.nodes[broker].Admin()))(t)
-			st, err := api.Status(ctx, admin.ScopeLocal)
-			api.Close()
-			if err != nil || len(st.Buckets) != 1 || st.Buckets[0].Copies[0].State != admin.BucketReadOnly {
+			adminClient := must.Get(apiclient.NewClient(w.nodes[broker].Admin()))(t)
+			st, err := adminClient.Status(ctx, api.ScopeLocal)
+			adminClient.Close()
+			if err != nil || len(st.Buckets) != 1 || st.Buckets[0].Copies[0].State != api.BucketReadOnly {
 				return fmt.Errorf("%s reports %+v (%v)", broker, st.Buckets, err)
 			}
 		}
@@ -180,9 +181,9 @@ func TestBucketIsReadOnlyWhileHomeIsDrained(t *testing.T) {
 }
 
 // move changes a bucket's home region.
-func (w *deployment) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
-	op := admin.MoveBucketRequest{Bucket: name, Home: home, Lost: lost}
-	return w.nodes[home].Backend().MoveBucket(w.t.Context(), op, func(admin.Step) {})
+func (w *deployment) move(name geo.Bucket, home geo.Region, lost bool) (api.Outcome, error) {
+	op := api.MoveBucketRequest{Bucket: name, Home: home, Lost: lost}
+	return w.nodes[home].Backend().MoveBucket(w.t.Context(), op, func(api.Step) {})
 }
 
 // Moving a bucket, and moving it back, preserves values and revisions.
@@ -259,7 +260,7 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 	w.start("us-east")
 	w.awaitValue(kv["us-east"], "color", "green", revision)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		page, err := w.nodes["us-east"].Backend().LedgerEntries(ctx, admin.LedgerQuery{Limit: 10})
+		page, err := w.nodes["us-east"].Backend().LedgerEntries(ctx, api.LedgerQuery{Limit: 10})
 		if err == nil && (len(page.Records) != 1 || page.Records[0].Subject != "$KV.conf.color" || page.Records[0].Offset != 2) {
 			err = fmt.Errorf("the ledger has %+v", page.Records)
 		}
@@ -272,7 +273,7 @@ func TestSlaveReportsNoProblemForRemoteBucket(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
 	master, slave := w.master()
-	op := admin.CreateBucketRequest{Bucket: "conf", Home: "eu-west", History: 1}
+	op := api.CreateBucketRequest{Bucket: "conf", Home: "eu-west", History: 1}
 	must.Get(w.nodes["eu-west-1"].Backend().CreateBucket(t.Context(), op, ignoreSteps))(t)
 	put := func(at geo.Region) {
 		js := w.client(at)
@@ -307,7 +308,7 @@ func TestRepairOfBucketSavesDivergedPuts(t *testing.T) {
 	}
 	w.awaitValue(kv["eu-west"], "color", "19", last)
 	id := must.Get(geo.ParseCommitLog("KV1=conf@us-east"))(t)
-	repair := admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}
+	repair := api.RepairRequest{Log: id.Stream(), Region: "eu-west"}
 	replica := w.nodes["eu-west"].Backend()
 	wantOutcome(t, 0)(replica.Repair(t.Context(), repair, ignoreSteps))
 	w.holds("eu-west", id.Stream(), last)

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/copyrule"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service"
@@ -103,7 +103,7 @@ func (c *catalog) Downgrading() bool {
 
 func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error) {
 	if !c.components.ready.Load() {
-		return nil, admin.ErrNotReady
+		return nil, api.ErrNotReady
 	}
 	held, err := c.shared.Store.Lookup(ctx, id)
 	if err != nil {
@@ -142,7 +142,7 @@ func (c *catalog) Spread(name geo.LogName) geo.Spread {
 
 func (c *catalog) Declare(ctx context.Context, stream string, declaration []byte) error {
 	err := c.metadata.declarations.Declare(ctx, c.shared.Events, c.shared.Config.Region, stream, declaration)
-	if errors.Is(err, admin.ErrRefused) {
+	if errors.Is(err, api.ErrRefused) {
 		return broker.Refusal(err)
 	}
 	return err
@@ -201,7 +201,7 @@ func (c *catalog) DeleteGroup(ctx context.Context, name string) error {
 
 // permanent marks the errors about a group after which a client should not retry.
 func permanent(err error) error {
-	if errors.Is(err, admin.ErrRefused) || errors.Is(err, group.ErrDefinition) {
+	if errors.Is(err, api.ErrRefused) || errors.Is(err, group.ErrDefinition) {
 		reason := strings.TrimPrefix(err.Error(), group.ErrDefinition.Error()+": ")
 		return broker.Refusal(errors.New("the consumer group for this consumer is refused: " + reason))
 	}

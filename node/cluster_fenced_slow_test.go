@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // All brokers of a region are restored from old disks while the other region is down. The leader fences the log and waits
@@ -24,8 +24,8 @@ func TestSlowFollowersWaitForTheRecoveryOfAFencedLog(t *testing.T) {
 	w.awaitRecovering(brokers...)
 	time.Sleep(3 * time.Second) // each follower asks the leader several times
 	for _, name := range brokers {
-		if state := w.log(name).State; state != admin.LogOpening {
-			t.Errorf("the log is %s at %s during its recovery, want %s", state, name, admin.LogOpening)
+		if state := w.log(name).State; state != api.LogOpening {
+			t.Errorf("the log is %s at %s during its recovery, want %s", state, name, api.LogOpening)
 		}
 	}
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -12,7 +12,7 @@ import (
 // all the same, and the log stays closed until the reason has gone.
 func TestFollowerOfAFencedLogBecomesReady(t *testing.T) {
 	retire := func(w *deployment, undo bool) {
-		w.mustExecute("us-east-1", admin.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo})
+		w.mustExecute("us-east-1", api.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo})
 	}
 	setFree := func(w *deployment, percent uint64) {
 		for name := range w.nodes {

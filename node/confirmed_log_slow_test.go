@@ -13,11 +13,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/jserr"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -32,7 +33,7 @@ func TestSlowConfirmedLogInACluster(t *testing.T) {
 		for _, at := range brokers {
 			w.publishConfirmed(w.client(at), fmt.Sprintf("at %s, led by %s", at, broker), "eu-west")
 		}
-		w.awaitConfirmState(broker, admin.ConfirmSynchronous, true)
+		w.awaitConfirmState(broker, api.ConfirmSynchronous, true)
 	}
 
 	w.stop("eu-west")
@@ -40,11 +41,11 @@ func TestSlowConfirmedLogInACluster(t *testing.T) {
 		w.moveLead(orders, broker)
 		w.awaitRefusal(w.client(brokers[0]), "led by "+string(broker))
 	}
-	w.mustExecute(brokers[0], admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
+	w.mustExecute(brokers[0], api.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
 	for _, broker := range brokers {
 		w.moveLead(orders, broker)
 		w.publishID(w.client(brokers[0]), "admitted at "+string(broker))
-		w.awaitConfirmState(broker, admin.ConfirmAsynchronous, false)
+		w.awaitConfirmState(broker, api.ConfirmAsynchronous, false)
 	}
 }
 
@@ -107,13 +108,13 @@ func TestSlowLostRegionOfAConfirmedLogCanBeRemoved(t *testing.T) {
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
 	w.awaitState("eu-west", states.Down, "us-east")
-	w.mustExecute("us-east", admin.RemoveRegionRequest{Region: "eu-west", By: "us-east", Lost: true})
+	w.mustExecute("us-east", api.RemoveRegionRequest{Region: "eu-west", By: "us-east", Lost: true})
 	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitRefusal(w.client("us-east"), "second")
 	w.awaitEvent("us-east", "us-east", "removals have left it with 1")
-	w.mustExecute("us-east", admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
+	w.mustExecute("us-east", api.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
 	w.publishID(w.client("us-east"), "second")
 }
 
@@ -171,9 +172,9 @@ func TestSlowWipedOriginWaitsForTheRegionThatHasConfirmed(t *testing.T) {
 	}
 
 	wipeWithoutEUWest()
-	api := must.Get(admin.NewClient("http://" + w.cfgs["us-east"].Listen.Admin))(t)
-	defer api.Close()
-	must.Get(api.Do(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps))(t)
+	adminClient := must.Get(apiclient.NewClient("http://" + w.cfgs["us-east"].Listen.Admin))(t)
+	defer adminClient.Close()
+	must.Get(adminClient.Do(t.Context(), api.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps))(t)
 	w.await("us-east")
 }
 
@@ -186,7 +187,7 @@ func TestSlowAdmitCoversAllQueues(t *testing.T) {
 	w.stop("eu-west")
 	js := w.client("us-east")
 	w.awaitRefusal(js, "refused")
-	w.mustExecute("us-east", admin.AdmitRequest{Log: "ORDERS@us-east", Seconds: 3600})
+	w.mustExecute("us-east", api.AdmitRequest{Log: "ORDERS@us-east", Seconds: 3600})
 	streams := map[string]bool{}
 	for key := 0; len(streams) < 2; key++ {
 		streams[must.Get(js.Publish(t.Context(), fmt.Sprint("orders.", key), nil))(t).Stream] = true

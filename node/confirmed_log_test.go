@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/jserr"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/rocketmq/remoting"
@@ -64,7 +64,7 @@ func (w *deployment) awaitRefusal(js jetstream.JetStream, id string) {
 }
 
 // awaitConfirmState waits until a node shows a state for the log ORDERS@us-east.
-func (w *deployment) awaitConfirmState(at geo.Region, state admin.ConfirmState, rpoZero bool) (shown *admin.Confirmation) {
+func (w *deployment) awaitConfirmState(at geo.Region, state api.ConfirmState, rpoZero bool) (shown *api.Confirmation) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		shown = w.log(at).Confirm
@@ -85,8 +85,8 @@ func TestConfirmedLog(t *testing.T) {
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
 	first := w.publishConfirmed(js, "first", "eu-west")
-	w.awaitConfirmState("us-east", admin.ConfirmSynchronous, true)
-	if shown := w.awaitConfirmState("eu-west", admin.ConfirmSynchronous, true); !shown.Reported {
+	w.awaitConfirmState("us-east", api.ConfirmSynchronous, true)
+	if shown := w.awaitConfirmState("eu-west", api.ConfirmSynchronous, true); !shown.Reported {
 		t.Errorf("a replica shows the origin's last event as %+v", shown)
 	}
 	if again := w.publishConfirmed(js, "first", "eu-west"); !again.Duplicate || again.Sequence != first.Sequence {
@@ -94,9 +94,9 @@ func TestConfirmedLog(t *testing.T) {
 	}
 
 	t.Run("operations need consent", func(t *testing.T) {
-		_, err := w.execute("eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 60})
+		_, err := w.execute("eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 60})
 		wantError(t, err, "needs the confirmations of eu-west")
-		w.in(t).needsAcceptance("eu-west", admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west", DryRun: true}, "confirm")
+		w.in(t).needsAcceptance("eu-west", api.RemoveRegionRequest{Region: "eu-west", By: "eu-west", DryRun: true}, "confirm")
 	})
 	t.Run("no confirmation", func(t *testing.T) { checkUnconfirmed(t, w.in(t)) })
 	t.Run("operator admits", func(t *testing.T) { checkAdmitted(t, w.in(t)) })
@@ -109,7 +109,7 @@ func checkUnconfirmed(t *testing.T, w *deployment) {
 	w.pause("eu-west")
 	w.awaitRefusal(js, "second")
 	w.awaitRefusal(js, "second") // it may be stored, but its duplicate is not confirmed either
-	w.awaitConfirmState("eu-west", admin.ConfirmRefusing, true)
+	w.awaitConfirmState("eu-west", api.ConfirmRefusing, true)
 
 	producer := w.remoting("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error {
@@ -137,9 +137,9 @@ func checkUnconfirmed(t *testing.T, w *deployment) {
 func checkAdmitted(t *testing.T, w *deployment) {
 	js := w.client("us-east")
 	w.pause("eu-west")
-	w.mustExecute("us-east", admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
+	w.mustExecute("us-east", api.AdmitRequest{Log: orders.Stream(), Seconds: 3600})
 	offset := w.publishID(js, "admitted")
-	w.awaitConfirmState("us-east", admin.ConfirmAsynchronous, false)
+	w.awaitConfirmState("us-east", api.ConfirmAsynchronous, false)
 	w.awaitEvent("eu-west", "us-east", fmt.Sprintf("without a confirmation, from offset %d on", offset))
 
 	w.stop("us-east")
@@ -155,11 +155,11 @@ func checkAdmitted(t *testing.T, w *deployment) {
 		return nil
 	})
 
-	w.mustExecute("us-east", admin.AdmitRequest{Log: orders.Stream(), Seconds: 1})
-	w.awaitConfirmState("us-east", admin.ConfirmRefusing, false)
+	w.mustExecute("us-east", api.AdmitRequest{Log: orders.Stream(), Seconds: 1})
+	w.awaitConfirmState("us-east", api.ConfirmRefusing, false)
 	w.awaitRefusal(js, "not admitted")
 	w.resume("eu-west")
-	w.awaitConfirmState("eu-west", admin.ConfirmSynchronous, true)
+	w.awaitConfirmState("eu-west", api.ConfirmSynchronous, true)
 }
 
 func checkConfirmReload(t *testing.T, w *deployment) {
@@ -167,15 +167,15 @@ func checkConfirmReload(t *testing.T, w *deployment) {
 	w.pause("eu-west")
 	w.reload(func(c *configs.Config) { c.Logs[0].Confirm = configs.Confirm{} }, "us-east")
 	w.publishID(js, "disabled")
-	w.awaitConfirmState("eu-west", admin.ConfirmUnknown, false)
+	w.awaitConfirmState("eu-west", api.ConfirmUnknown, false)
 
 	w.reload(func(c *configs.Config) {
 		c.Logs[0].Confirm = configs.Confirm{Regions: 1, Fallback: configs.FallbackAsync}
 	}, "us-east")
-	w.awaitConfirmState("us-east", admin.ConfirmAsynchronous, false)
+	w.awaitConfirmState("us-east", api.ConfirmAsynchronous, false)
 	w.publishID(js, "asynchronous")
 	w.resume("eu-west")
-	w.awaitConfirmState("us-east", admin.ConfirmSynchronous, true)
+	w.awaitConfirmState("us-east", api.ConfirmSynchronous, true)
 	w.awaitEvent("us-east", "us-east", "the asynchronous period covered offsets")
 	w.publishConfirmed(js, "synchronous", "eu-west")
 }

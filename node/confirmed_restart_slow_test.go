@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 )
@@ -65,7 +65,7 @@ func TestSlowRollingRestartKeepsConfirming(t *testing.T) {
 			w.moveLead(replica, broker)
 			testkit.Await(t, startTimeout, func(context.Context) error {
 				links := w.nodes[broker].Backend().Local().Links
-				if !slices.ContainsFunc(links, func(l admin.Link) bool { return l.Log == replica.Log && streaming(l) }) {
+				if !slices.ContainsFunc(links, func(l api.Link) bool { return l.Log == replica.Log && streaming(l) }) {
 					return fmt.Errorf("%s has the links %+v", broker, links)
 				}
 				return nil

@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -102,7 +103,7 @@ func TestSlowNewMasterOpensAfterAdmit(t *testing.T) {
 	t.Parallel()
 	w, master := takeOverWithoutConfirmer(t)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		_, err := w.nodes[master].Backend().Admit(ctx, admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps)
+		_, err := w.nodes[master].Backend().Admit(ctx, api.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps)
 		return err
 	})
 	w.await(master)
@@ -123,10 +124,10 @@ func TestSlowNewMasterWithAllEntriesDoesNotWait(t *testing.T) {
 
 // awaitServing waits until a starting node serves its admin API, even if some of its logs stay closed.
 func (w *deployment) awaitServing(node geo.Region) {
-	client := must.Get(admin.NewClient("http://" + w.cfgs[node].Listen.Admin))(w.t)
+	client := must.Get(apiclient.NewClient("http://" + w.cfgs[node].Listen.Admin))(w.t)
 	defer client.Close()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		_, err := client.Status(ctx, admin.ScopeLocal)
+		_, err := client.Status(ctx, api.ScopeLocal)
 		return err
 	})
 }

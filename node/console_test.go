@@ -16,10 +16,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -47,7 +48,7 @@ func TestBrowseMessages(t *testing.T) {
 	for i := 1; i <= 300; i++ {
 		subject, body := "orders.created", "{}"
 		if i%100 == 7 {
-			subject, body = "orders.rare", strings.Repeat("x", admin.MaxPreview+1)
+			subject, body = "orders.rare", strings.Repeat("x", api.MaxPreview+1)
 		}
 		if i == 151 {
 			middle = time.Now()
@@ -56,7 +57,7 @@ func TestBrowseMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page := func(query string) (p admin.MessagePage, summary string) {
+	page := func(query string) (p api.MessagePage, summary string) {
 		t.Helper()
 		if status, body := w.get("", "messages?stream=ORDERS@us-east&"+query); status != http.StatusOK || json.Unmarshal([]byte(body), &p) != nil {
 			t.Fatalf("%s: %d %s", query, status, body)
@@ -83,7 +84,7 @@ func TestBrowseMessages(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", query, got, want)
 		}
 	}
-	if p, _ := page("from=7&limit=1"); len(p.Messages[0].Body) != admin.MaxPreview || p.Messages[0].Size != admin.MaxPreview+1 || !slices.Equal(p.Messages[0].Headers, [][2]string{{"N", "7"}}) {
+	if p, _ := page("from=7&limit=1"); len(p.Messages[0].Body) != api.MaxPreview || p.Messages[0].Size != api.MaxPreview+1 || !slices.Equal(p.Messages[0].Headers, [][2]string{{"N", "7"}}) {
 		t.Errorf("a long message has %d of %d bytes, and the headers %q", len(p.Messages[0].Body), p.Messages[0].Size, p.Messages[0].Headers)
 	}
 	for _, query := range []string{"from=x", "from=1&before=2", "subject=a..b", "limit=0", "since=yesterday"} {
@@ -91,7 +92,7 @@ func TestBrowseMessages(t *testing.T) {
 			t.Errorf("%s: %d %s", query, status, body)
 		}
 	}
-	go w.execute("us-east", admin.PublishRequest{Region: "us-east", Subject: "orders.test", Body: "hello"})
+	go w.execute("us-east", api.PublishRequest{Region: "us-east", Subject: "orders.test", Body: "hello"})
 	if p, got := page("from=301&wait=20s"); got != "301 [301] 302" || string(p.Messages[0].Body) != "hello" {
 		t.Errorf("following the log returned %s", got)
 	}
@@ -117,22 +118,22 @@ users:
 		c.Logs = append(c.Logs, configs.Log{Name: "HR", Topics: []geo.Topic{"hr.>"}, Later: time.Hour})
 	}, "us-east", "eu-west")
 	for name, topic := range map[string]geo.Topic{"BILLING": "orders.>", "AUDIT": "orders.>", "PAYROLL": "hr.>"} {
-		w.mustExecute("us-east", admin.CreateGroupRequest{Name: name, Topic: topic, Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10, MaxDeliver: 5})
+		w.mustExecute("us-east", api.CreateGroupRequest{Name: name, Topic: topic, Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10, MaxDeliver: 5})
 	}
-	do := func(user string, op admin.Operation) error {
-		c, err := admin.Login{User: user, Password: "secret"}.Client(w.nodes["us-east"].Admin(), nil)
+	do := func(user string, op api.Operation) error {
+		c, err := apiclient.Login{User: user, Password: "secret"}.Client(w.nodes["us-east"].Admin(), nil)
 		if err == nil {
 			defer c.Close()
-			_, err = c.Do(t.Context(), op, func(admin.Step) {})
+			_, err = c.Do(t.Context(), op, func(api.Step) {})
 		}
 		return err
 	}
-	mustDo := func(user string, op admin.Operation) {
+	mustDo := func(user string, op api.Operation) {
 		t.Helper()
 		testkit.Await(t, startTimeout, func(context.Context) error { return do(user, op) })
 	}
-	mustDo("alice", admin.PublishRequest{Region: "us-east", Subject: "orders.shop.a", Headers: map[string]string{"Nats-Msg-Id": "first"}})
-	mustDo("bob", admin.PublishRequest{Region: "us-east", Subject: "hr.hired"})
+	mustDo("alice", api.PublishRequest{Region: "us-east", Subject: "orders.shop.a", Headers: map[string]string{"Nats-Msg-Id": "first"}})
+	mustDo("bob", api.PublishRequest{Region: "us-east", Subject: "hr.hired"})
 	js := w.client("us-east")
 	if _, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "later.hr.raise", Header: nats.Header{"Deliver-After": {"30m"}}}); err != nil {
 		t.Fatal(err)
@@ -179,22 +180,22 @@ users:
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}
-	drop, recall := admin.DropDeadRequest{Name: "PAYROLL", Log: "HR-DLQ@us-east", Offset: 1}, admin.DropDelayedRequest{Log: "HR-LATER@us-east", Offset: 1}
-	for _, op := range []admin.Operation{
-		drop, recall, admin.PublishRequest{Region: "eu-west", Subject: "orders.other"}, admin.RetryDeadRequest{Name: "PAYROLL", Region: "us-east"},
-		admin.ResetGroupRequest{Name: "BILLING", Now: true}, admin.DeleteGroupRequest{Name: "BILLING"}, admin.PurgeRequest{Log: "ORDERS@us-east", Before: 2},
+	drop, recall := api.DropDeadRequest{Name: "PAYROLL", Log: "HR-DLQ@us-east", Offset: 1}, api.DropDelayedRequest{Log: "HR-LATER@us-east", Offset: 1}
+	for _, op := range []api.Operation{
+		drop, recall, api.PublishRequest{Region: "eu-west", Subject: "orders.other"}, api.RetryDeadRequest{Name: "PAYROLL", Region: "us-east"},
+		api.ResetGroupRequest{Name: "BILLING", Now: true}, api.DeleteGroupRequest{Name: "BILLING"}, api.PurgeRequest{Log: "ORDERS@us-east", Before: 2},
 	} {
-		if err := do("alice", op); !errors.Is(err, admin.ErrForbidden) {
+		if err := do("alice", op); !errors.Is(err, api.ErrForbidden) {
 			t.Errorf("%s: %v", op.Verb(), err)
 		}
 	}
-	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "ORDERS@us-east", Offset: 1}); !errors.Is(err, admin.ErrForbidden) {
+	if err := do("bob", api.DropDeadRequest{Name: "PAYROLL", Log: "ORDERS@us-east", Offset: 1}); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("dropping a message of another team's log: %v", err)
 	}
-	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "HR@us-east", Offset: 1}); !errors.Is(err, admin.ErrNotFound) {
+	if err := do("bob", api.DropDeadRequest{Name: "PAYROLL", Log: "HR@us-east", Offset: 1}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("dropping a message that is not a dead letter: %v", err)
 	}
-	w.mustExecute("eu-west", admin.BackupDoneRequest{Region: "us-east", ID: "1"})
+	w.mustExecute("eu-west", api.BackupDoneRequest{Region: "us-east", ID: "1"})
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, metrics := w.get("", "../../metrics")
 		for _, want := range []string{
@@ -209,7 +210,7 @@ users:
 	})
 	mustDo("bob", drop)
 	mustDo("bob", recall)
-	mustDo("bob", admin.ResetGroupRequest{Name: "PAYROLL", Beginning: true})
+	mustDo("bob", api.ResetGroupRequest{Name: "PAYROLL", Beginning: true})
 	if _, body := w.get("bob", "groups/PAYROLL/dead-letters"); !strings.Contains(body, "[]") {
 		t.Errorf("after the drop: %s", body)
 	}

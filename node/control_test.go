@@ -11,18 +11,18 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
 // events queries the region at for the events that the region of has recorded after a cursor.
-func (w *deployment) events(at, of geo.Region, after admin.EventCursor) (found []admin.Event, next admin.EventCursor) {
+func (w *deployment) events(at, of geo.Region, after api.EventCursor) (found []api.Event, next api.EventCursor) {
 	w.t.Helper()
 	for more := true; more; after = next {
 		page, err := w.nodes[at].Backend().Events(w.t.Context(), after, 3)
@@ -32,7 +32,7 @@ func (w *deployment) events(at, of geo.Region, after admin.EventCursor) (found [
 		found = append(found, page.Events...)
 		next, more = page.Next, page.More
 	}
-	return slices.DeleteFunc(found, func(e admin.Event) bool { return e.Region != of }), next
+	return slices.DeleteFunc(found, func(e api.Event) bool { return e.Region != of }), next
 }
 
 // awaitEvent waits until region at shows an event of region of that contains text.
@@ -40,7 +40,7 @@ func (w *deployment) awaitEvent(at, of geo.Region, text string) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		found, _ := w.events(at, of, nil)
-		if !slices.ContainsFunc(found, func(e admin.Event) bool { return strings.Contains(e.Text, text) }) {
+		if !slices.ContainsFunc(found, func(e api.Event) bool { return strings.Contains(e.Text, text) }) {
 			return fmt.Errorf("%s does not show %q, but %v", at, text, found)
 		}
 		return nil
@@ -62,7 +62,7 @@ func TestEventWaitsForReferencedEntries(t *testing.T) {
 	w.awaitEvent("us-east", "us-east", "is open")
 	_, cursor := w.events("us-east", "us-east", nil) // cursors are valid on every node
 	w.setFree("eu-west", 8)
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkWaiting })
 	w.publish(js, 10)
 	w.nodes["us-east"].Event(control.Record{Kind: control.LogEpoch, Key: "named", Log: "ORDERS@us-east", Epoch: 1, Offset: 20, Text: "it names offset 20"})
 	w.nodes["us-east"].Event(testRecord("later", "it comes later"))
@@ -85,16 +85,16 @@ func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	for i, text := range []string{"whoever asked has gone", "it may be stopped"} {
-		w.nodes["us-east"].Backend().KeepOrder(admin.OperationRecord{
+		w.nodes["us-east"].Backend().KeepOrder(api.OperationRecord{
 			Verb: "region drain", Region: "us-east", Began: time.Unix(int64(i), 0).UTC(), Done: i == 1, Text: text,
-			Steps: []admin.Step{{Name: "close the logs", State: admin.StepDone, Seconds: 0.25}},
+			Steps: []api.Step{{Name: "close the logs", State: api.StepDone, Seconds: 0.25}},
 		})
 	}
 	w.awaitEvent("us-east", "us-east", "it may be stopped")
 	kept := 0
 	found, _ := w.events("us-east", "us-east", nil)
 	for _, e := range found {
-		var record admin.OperationRecord
+		var record api.OperationRecord
 		if e.Kind != string(control.RegionOperation) {
 			continue
 		}
@@ -140,7 +140,7 @@ func TestControlLogKeepsLastRecordPerKey(t *testing.T) {
 		if n, err := w.records(ctx, "us-east"); err != nil || n != keys {
 			return fmt.Errorf("%d keys have %d records: %v", keys, n, err)
 		}
-		if _, err := w.nodes["eu-west"].Backend().Repair(ctx, admin.RepairRequest{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes["eu-west"].Backend().Repair(ctx, api.RepairRequest{Log: "GEOMQ@us-east", Region: "eu-west"}, func(api.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 		w.holds("eu-west", "GEOMQ@us-east", end)
@@ -277,7 +277,7 @@ func TestNodeRecordsStartAndStop(t *testing.T) {
 	w.awaitEvent("us-east", "us-east", "unclean shutdown: its process crashed")
 	found, _ := w.events("us-east", "us-east", nil)
 	for _, kind := range []control.Kind{control.NodeStarted, control.NodeStopped} {
-		if !slices.ContainsFunc(found, func(e admin.Event) bool { return e.Kind == string(kind) }) {
+		if !slices.ContainsFunc(found, func(e api.Event) bool { return e.Kind == string(kind) }) {
 			t.Errorf("there is no %s among %v", kind, found)
 		}
 	}
@@ -336,7 +336,7 @@ func TestControlLogRebuildLeavesLedgerEmpty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().Repair(t.Context(), api.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))
 	w.awaitEvent("eu-west", "us-east", "is open")
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("the ledger has %v", found)
@@ -368,7 +368,7 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	w.await("us-east")
 
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		if l := w.linkOf("eu-west", id); l.State != admin.LinkHalted || l.Cause != "conflict" {
+		if l := w.linkOf("eu-west", id); l.State != api.LinkHalted || l.Cause != "conflict" {
 			return fmt.Errorf("the link is %s: %s", l.State, l.Reason)
 		}
 		return nil
@@ -376,7 +376,7 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("%d records were removed from the replica before its repair", len(found))
 	}
-	must.Get(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))(t)
+	must.Get(w.nodes["eu-west"].Backend().Repair(t.Context(), api.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))(t)
 	w.awaitEvent("eu-west", "us-east", "continues in epoch")
 	epochEnd := must.Get(must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), id))(t).Extent(t.Context()))(t).Epochs.Latest().PrevEnd
 	if got, want := len(w.ledger("eu-west")), len(forged)-int(epochEnd); got != want {

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -40,7 +40,7 @@ func BenchmarkDashboardCost(b *testing.B) {
 		}
 	}, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", 0)
-	steady := admin.SetLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", LinkSettings: admin.LinkSettings{MaxRate: wire}}
+	steady := api.SetLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", LinkSettings: api.LinkSettings{MaxRate: wire}}
 	wantOutcome(b, 0)(w.nodes["eu-west"].Backend().SetLinks(b.Context(), steady, ignoreSteps))
 	w.stop("eu-west")
 	js := w.client("us-east")

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
 )
@@ -107,7 +107,7 @@ func TestCopyIsPublishedIfTheOtherIsNotReplicated(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	w.awaitDelayedLinks("us-east", "eu-west")
-	pause := admin.PauseLinksRequest{From: "eu-west", To: "us-east", Seconds: 3600, Anyway: true}
+	pause := api.PauseLinksRequest{From: "eu-west", To: "us-east", Seconds: 3600, Anyway: true}
 	wantOutcome(t, 0)(w.nodes["us-east"].Backend().PauseLinks(t.Context(), pause, ignoreSteps))
 	w.schedule(w.client("eu-west"), "a", "Deliver-After", "2s", "Nats-Msg-Id", "a")
 	w.schedule(w.client("us-east"), "a", "Deliver-After", "2s", "Nats-Msg-Id", "a")

@@ -13,10 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/testkit"
@@ -57,17 +58,17 @@ func TestSlowDropNeedsEveryRegionThatCouldDeliver(t *testing.T) {
 	w.awaitUnconfirmedDrop("ap-south", lost, "us-east")
 	w.awaitUnconfirmedDrop("eu-west", retried, "us-east")
 
-	api, err := admin.NewClient(w.nodes["eu-west"].Admin())
+	adminClient, err := apiclient.NewClient(w.nodes["eu-west"].Admin())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer api.Close()
+	defer adminClient.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{"later.stalled"}, Limit: 10})
+		page, err := adminClient.Events(ctx, api.EventQuery{Kinds: []string{"later.stalled"}, Limit: 10})
 		if err != nil || len(page.Events) == 0 {
 			return fmt.Errorf("no event: %v", err)
 		}
-		status, err := api.Status(ctx, admin.ScopeAll)
+		status, err := adminClient.Status(ctx, api.ScopeAll)
 		if logs := fmt.Sprint(status.Logs); !strings.Contains(logs, "us-east did not confirm") {
 			return fmt.Errorf("no log has the problem: %s, %v", logs, err)
 		}
@@ -104,7 +105,7 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 	w := newDelayingDeployment(t)
 	us := w.client("us-east")
 	for from, to := range map[geo.Region]geo.Region{"us-east": "eu-west", "eu-west": "us-east"} {
-		wantOutcome(t, 0)(w.nodes[to].Backend().PauseLinks(t.Context(), admin.PauseLinksRequest{From: from, To: to, Seconds: 3600, Anyway: true}, ignoreSteps))
+		wantOutcome(t, 0)(w.nodes[to].Backend().PauseLinks(t.Context(), api.PauseLinksRequest{From: from, To: to, Seconds: 3600, Anyway: true}, ignoreSteps))
 	}
 	w.awaitOutcome("eu-west", "Drop", w.schedule(us, "recalled", "Deliver-After", "1h"), schedule.Dropped)
 	if _, err := us.Publish(t.Context(), "orders.paid.42", nil); err != nil {
@@ -123,7 +124,7 @@ func TestSlowDelayedMessagesKeepTheirOrderWhileTheLogIsClosed(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	js, orders := w.client("us-east"), w.nodes["us-east"].Backend()
 	retire := func(undo bool) {
-		if _, err := orders.RetireLog(t.Context(), admin.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}, ignoreSteps); err != nil {
+		if _, err := orders.RetireLog(t.Context(), api.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 	}

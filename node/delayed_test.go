@@ -16,12 +16,13 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 	waiting "geomq/internal/feature/delayed"
 	"geomq/internal/feature/delayed/machine"
@@ -130,16 +131,16 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 	if deliveries := w.deliveries("us-east"); len(deliveries) != 2 {
 		t.Errorf("%v arrived", deliveries)
 	}
-	sent := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: 1}
-	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was already delivered") {
+	sent := api.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: 1}
+	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was already delivered") {
 		t.Errorf("dropping a delivered message: %v", err)
 	}
 	sent.Log = "ORDERS@us-east"
-	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, admin.ErrBadRequest) {
+	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, api.ErrBadRequest) {
 		t.Errorf("drop in the target log: %v", err)
 	}
 	for name, known := range map[string]bool{"": true, "ORDERS": true, "ORDERS-LATER@eu-west": true, "ORDERS-LATER@mars": false, "NOPE": false} {
-		if _, err := w.nodes["us-east"].Backend().Later(t.Context(), name, 9); (err == nil) != known || err != nil && !errors.Is(err, admin.ErrNotFound) {
+		if _, err := w.nodes["us-east"].Backend().Later(t.Context(), name, 9); (err == nil) != known || err != nil && !errors.Is(err, api.ErrNotFound) {
 			t.Errorf("list pending messages of %q: %v", name, err)
 		}
 	}
@@ -250,8 +251,8 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
 	expired, _ := machine.ParsePosition(orphan, "ORDERS-LATER")
-	drop := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
-	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
+	drop := api.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
+	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
 	}
 	if deliveries := w.deliveries("us-east"); len(deliveries) != 1 {
@@ -316,8 +317,8 @@ func TestPurgeRemovesDelayedMessages(t *testing.T) {
 	w.schedule(us, "came", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "came")
 	w.schedule(us, "waits", "Deliver-After", "1h")
-	wantOutcome(t, 0)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.43"}, ignoreSteps))
-	wantOutcome(t, 3)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.43"}, ignoreSteps))
+	wantOutcome(t, 3)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			log, err := w.client(region).Stream(ctx, "ORDERS-LATER@us-east")
@@ -339,7 +340,7 @@ func TestPurgedDelayedMessagesAreNotListed(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	us, orders := w.client("us-east"), w.nodes["us-east"].Backend()
 	w.schedule(us, "purged", "Deliver-After", "30m")
-	wantOutcome(t, 1)(orders.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
+	wantOutcome(t, 1)(orders.Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	w.schedule(us, "stays", "Deliver-After", "1h", "Nats-Msg-Id", "stays")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		list, err := orders.Later(ctx, "", 1)
@@ -373,7 +374,7 @@ func TestDelayedMessagesStayInLogRegions(t *testing.T) {
 		if _, err := w.nodes["us-east"].Backend().Later(t.Context(), name, 9); err != nil {
 			t.Errorf("list pending messages of %s: %v", name, err)
 		}
-		if _, err := w.nodes["eu-west"].Backend().Later(t.Context(), name, 9); !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "ask a node of us-east") {
+		if _, err := w.nodes["eu-west"].Backend().Later(t.Context(), name, 9); !errors.Is(err, api.ErrNotFound) || !strings.Contains(err.Error(), "ask a node of us-east") {
 			t.Errorf("list pending messages of %s in eu-west: %v", name, err)
 		}
 	}
@@ -410,12 +411,12 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 	}
 	awaitDelivered(n / 10)
 	orders := w.nodes["us-east"].Backend()
-	if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
+	if _, err := orders.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	awaitDelivered(min(len(w.deliveries("us-east"))+n/10, n)) // a slow drain leaves none pending
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
+		_, err := orders.Failback(t.Context(), api.FailbackRequest{Region: "us-east"}, ignoreSteps)
 		return err
 	})
 	if count := awaitDelivered(n); count != n {
@@ -455,7 +456,7 @@ func (w *deployment) checkEveryNodeListsPending(leader geo.Region, nodes ...geo.
 	w.t.Helper()
 	w.schedule(w.client(leader), "pending", "Deliver-After", "30m", "Nats-Msg-Id", "pending")
 	for _, name := range nodes {
-		client, err := admin.NewClient(w.nodes[name].Admin())
+		client, err := apiclient.NewClient(w.nodes[name].Admin())
 		if err != nil {
 			w.t.Fatal(err)
 		}

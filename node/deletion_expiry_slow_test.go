@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -26,7 +26,7 @@ func TestSlowDeletionsExpireWithRetention(t *testing.T) {
 	wantOutcome(t, 1)(w.delete(one(2500)))
 	w.holds("eu-west", orders.Stream(), entries)
 	w.awaitDeletions("eu-west", records+1)
-	wantOutcome(t, 2000-records)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: orders.Stream(), Before: 2001}, ignoreSteps))
+	wantOutcome(t, 2000-records)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: orders.Stream(), Before: 2001}, ignoreSteps))
 	awaitExpired := func(region geo.Region) {
 		t.Helper()
 		testkit.Await(t, time.Minute, func(ctx context.Context) error {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -29,8 +29,8 @@ func (w *deployment) image(region geo.Region) (image string) {
 	return image
 }
 
-func (w *deployment) delete(offsets ...geo.Range) (admin.Outcome, error) {
-	return w.nodes["us-east"].Backend().Delete(w.t.Context(), admin.DeleteRequest{Log: orders.Stream(), Offsets: offsets}, ignoreSteps)
+func (w *deployment) delete(offsets ...geo.Range) (api.Outcome, error) {
+	return w.nodes["us-east"].Backend().Delete(w.t.Context(), api.DeleteRequest{Log: orders.Stream(), Offsets: offsets}, ignoreSteps)
 }
 
 func (w *deployment) awaitDeletions(region geo.Region, deletions uint64) {
@@ -93,7 +93,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 		t.Errorf("an older disk continues in epochs %s", l.Epochs)
 	}
 	w.awaitStreaming("eu-west")
-	if _, err := w.delete(one(60)); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ap-south") {
+	if _, err := w.delete(one(60)); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "ap-south") {
 		t.Errorf("ap-south may know of other deletions: %v", err)
 	}
 	w.start("ap-south")
@@ -125,14 +125,14 @@ func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
 	w.cfgs["us-east"].Broker.OpenWait = time.Second
 	w.start("us-east")
 	w.await("us-east")
-	if _, err := w.delete(one(9)); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "eu-west") {
+	if _, err := w.delete(one(9)); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "eu-west") {
 		t.Errorf("eu-west may know of other deletions: %v", err)
 	}
 	// The unconfirmed state survives a clean restart.
 	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
-	if _, err := w.delete(one(9)); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.delete(one(9)); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("after a restart: %v", err)
 	}
 	w.start("eu-west")
@@ -167,13 +167,13 @@ func TestConflictingDeletionsHaltLink(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitEvent("us-east", "us-east", "us-east and eu-west do not agree on what was deleted of ORDERS@us-east")
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "ahead" })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkHalted && l.Cause == "ahead" })
 	wantOutcome(t, 1)(w.delete(one(7)))
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "conflict" })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkHalted && l.Cause == "conflict" })
 	if here, there := len(w.held("us-east")), len(w.held("eu-west")); here != 19 || there != 20 {
 		t.Errorf("us-east holds %d entries, eu-west %d", here, there)
 	}
-	_, err := w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
+	_, err := w.nodes["eu-west"].Backend().Repair(t.Context(), api.RepairRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
 	if err != nil {
 		t.Fatal(err)
 	}

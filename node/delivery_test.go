@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -51,7 +51,7 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	create := func(name string, maxDeliver int) {
 		t.Helper()
-		must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Hour, MaxDeliver: maxDeliver}))(t)
+		must.Get(0, w.createGroup("us-east", api.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Hour, MaxDeliver: maxDeliver}))(t)
 	}
 	create("READAHEAD", 0)
 	create("TWICE", 2)
@@ -92,7 +92,7 @@ func TestReturnedMessagesKeepTheirDeliveryCount(t *testing.T) {
 func TestClusterReturnsMessagesAtTheConsumersLeader(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Hour}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Hour}))(t)
 	w.publishRange(brokers[0], "orders.created.1", 1, 2)
 	messages := w.newFetcher(brokers[0]).expectDeliveries("BILLING", `{"batch":2}`, 1, 1)
 	for _, broker := range brokers {

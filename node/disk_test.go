@@ -12,9 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -89,7 +90,7 @@ func (w *deployment) awaitAccepted(js jetstream.JetStream) (offset uint64) {
 }
 
 // awaitLink waits until the link for us-east's log in a region satisfies wanted.
-func (w *deployment) awaitLink(region geo.Region, wanted func(admin.Link) bool) {
+func (w *deployment) awaitLink(region geo.Region, wanted func(api.Link) bool) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes[region].Links() {
@@ -105,7 +106,7 @@ func (w *deployment) awaitLink(region geo.Region, wanted func(admin.Link) bool) 
 }
 
 // linkOf returns the link into a region's replica of a log. The links of control logs come first in the list.
-func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
+func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) api.Link {
 	w.t.Helper()
 	for _, l := range w.nodes[region].Links() {
 		if l.Log == log.Log && l.Origin == log.Origin {
@@ -113,20 +114,20 @@ func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 		}
 	}
 	w.t.Fatalf("region %s has no link of %s", region, log)
-	return admin.Link{}
+	return api.Link{}
 }
 
 // log returns a region's status of us-east's log.
-func (w *deployment) log(region geo.Region) admin.Log {
+func (w *deployment) log(region geo.Region) api.Log {
 	for _, l := range w.nodes[region].Backend().Local().Logs {
 		if l.Stream == orders.Stream() {
 			return l
 		}
 	}
-	return admin.Log{}
+	return api.Log{}
 }
 
-func streaming(l admin.Link) bool { return l.State == admin.LinkStreaming }
+func streaming(l api.Link) bool { return l.State == api.LinkStreaming }
 
 // When a replica's disk fills up, its link pauses with a reason and resumes once space is freed. Stored entries stay,
 // and control logs keep replicating.
@@ -137,8 +138,8 @@ func TestReplicaPausesOnFullDisk(t *testing.T) {
 	last := w.publish(js, 100)
 	w.holds("eu-west", "ORDERS@us-east", last)
 	w.setFree("eu-west", 8)
-	w.awaitLink("eu-west", func(l admin.Link) bool {
-		return l.State == admin.LinkWaiting && strings.Contains(l.Reason, "the disk of node") && !l.Since.IsZero()
+	w.awaitLink("eu-west", func(l api.Link) bool {
+		return l.State == api.LinkWaiting && strings.Contains(l.Reason, "the disk of node") && !l.Since.IsZero()
 	})
 	last = w.publish(js, 100)
 	if l := w.log("eu-west"); l.Last != 100 {
@@ -148,7 +149,7 @@ func TestReplicaPausesOnFullDisk(t *testing.T) {
 		t.Errorf("a disk that is full for replicas refuses producers: %v", err)
 	}
 	for _, l := range w.nodes["eu-west"].Links() {
-		if l.Control() && l.State != admin.LinkStreaming {
+		if l.Control() && l.State != api.LinkStreaming {
 			t.Errorf("the control log is not streaming: %+v", l)
 		}
 	}
@@ -167,7 +168,7 @@ func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 	w.setFree("us-east", 3)
 	last = max(last, w.awaitRejected(js))
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "free some space") || l.Last != geo.Offset(last) {
+		if l := w.log("us-east"); l.State != api.LogFenced || !strings.Contains(l.Fenced, "free some space") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
 		}
 		return nil
@@ -179,7 +180,7 @@ func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 	w.await("us-east")
 	js = w.client("us-east")
 	w.awaitRejected(js)
-	if l := w.log("us-east"); l.State != admin.LogFenced || l.Last != geo.Offset(last) {
+	if l := w.log("us-east"); l.State != api.LogFenced || l.Last != geo.Offset(last) {
 		t.Errorf("after a restart the log is %s and ends at %d", l.State, l.Last)
 	}
 	w.setFree("us-east", 20)
@@ -193,7 +194,7 @@ func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 func TestDiskIsCheckedBeforeAcceptingPublishes(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { node.SetFree(c.Data, 2) }, "us-east")
-	if l := w.log("us-east"); l.State != admin.LogFenced {
+	if l := w.log("us-east"); l.State != api.LogFenced {
 		t.Fatalf("the log is %s as soon as the node is ready", l.State)
 	}
 	w.awaitRejected(w.client("us-east"))
@@ -205,17 +206,17 @@ func TestOperationPausesLinkWaitingForSpace(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
 	w.setFree("eu-west", 8)
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkWaiting })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	err := w.nodes["eu-west"].WithLinkPaused(ctx, orders, func() error {
-		w.awaitLink("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "operation") })
+		w.awaitLink("eu-west", func(l api.Link) bool { return strings.Contains(l.Reason, "operation") })
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.awaitLink("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "disk") })
+	w.awaitLink("eu-west", func(l api.Link) bool { return strings.Contains(l.Reason, "disk") })
 }
 
 // longOpenWait makes recovery wait a minute for other regions, with a known admin port to observe it.
@@ -230,20 +231,20 @@ func longOpenWait(t *testing.T) func(*configs.Config) {
 func (w *deployment) awaitRecovering(brokers ...geo.Region) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		var logs []admin.Log
+		var logs []api.Log
 		for _, name := range brokers {
-			client, err := admin.NewClient("http://" + w.cfgs[name].Listen.Admin)
+			client, err := apiclient.NewClient("http://" + w.cfgs[name].Listen.Admin)
 			if err != nil {
 				return err
 			}
 			defer client.Close()
-			status, err := client.Status(ctx, admin.ScopeLocal)
+			status, err := client.Status(ctx, api.ScopeLocal)
 			if err != nil {
 				return err
 			}
 			logs = append(logs, status.Logs...)
 		}
-		if !slices.ContainsFunc(logs, func(l admin.Log) bool {
+		if !slices.ContainsFunc(logs, func(l api.Log) bool {
 			return l.Stream == orders.Stream() && l.Opening != nil && len(l.Opening.Silent) > 0
 		}) {
 			return fmt.Errorf("the logs are %+v", logs)

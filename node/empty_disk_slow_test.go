@@ -12,10 +12,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -24,7 +25,7 @@ func (w *deployment) startStandaloneGateway(t *testing.T) string {
 	t.Helper()
 	g, err := gateway.New(gateway.Config{
 		Listen: "127.0.0.1:0", Terms: gateway.Options{Region: "us-east"}, Log: w.logger,
-		Directory: &admin.Directory{Join: []string{"http://" + w.cfgs["us-east"].Listen.Admin}, Region: "us-east", Log: w.logger},
+		Directory: &apiclient.Directory{Join: []string{"http://" + w.cfgs["us-east"].Listen.Admin}, Region: "us-east", Log: w.logger},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -82,13 +83,13 @@ func TestSlowOriginWithEmptyDiskShowsProgressAndRedirectsProducers(t *testing.T)
 		}
 	}
 
-	client, err := admin.NewClient(w.nodes["eu-west"].Admin())
+	client, err := apiclient.NewClient(w.nodes["eu-west"].Admin())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		status, err := client.Status(ctx, admin.ScopeAll)
+		status, err := client.Status(ctx, api.ScopeAll)
 		for _, p := range status.Verdict.Troubles {
 			if o := p.Opening; p.Log == orders.Stream() && o != nil && o.RemainingSeconds != nil && *o.RemainingSeconds > 0 &&
 				*o.Percent > 0 && *o.Percent < 100 && strings.HasSuffix(p.Text, " remaining") {

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -76,7 +76,7 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 	if err := w.nodes["us-east"].Backend().Ready(); err != nil {
 		t.Errorf("the node is not ready: %v", err)
 	}
-	if l := w.log("us-east"); l.State != admin.LogOpen || l.Entries != uint64(l.Last) {
+	if l := w.log("us-east"); l.State != api.LogOpen || l.Entries != uint64(l.Last) {
 		t.Errorf("the log is %+v", l)
 	}
 }

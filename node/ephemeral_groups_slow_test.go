@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit/must"
 )
 
@@ -20,9 +20,9 @@ func TestEphemeralGroupExpiresOnlyWithoutClients(t *testing.T) {
 	defer must.Get(used.Consume(in.ack))(t).Stop()
 	abandoned := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{}))(t)
 	fetchNow(t, abandoned) // it then outlives a group that is wrongly taken for idle
-	w.awaitGroup(t, "eu-west", groupBehind(abandoned), func(g admin.Group) bool { return g.Name != "" })
+	w.awaitGroup(t, "eu-west", groupBehind(abandoned), func(g api.Group) bool { return g.Name != "" })
 	for region := range w.nodes {
-		w.awaitGroup(t, region, groupBehind(abandoned), func(g admin.Group) bool { return g.Name == "" })
+		w.awaitGroup(t, region, groupBehind(abandoned), func(g api.Group) bool { return g.Name == "" })
 	}
 	w.publishRange("eu-west", "orders.1", 1, 1)
 	in.expect(t, 1)

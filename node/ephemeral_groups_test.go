@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -37,10 +37,10 @@ func fetchNow(t *testing.T, c jetstream.Consumer) (bodies []string) {
 }
 
 // awaitGroup waits until a region has a group for which ok returns true. A group that does not exist has no name.
-func (w *deployment) awaitGroup(t *testing.T, at geo.Region, name string, ok func(admin.Group) bool) {
+func (w *deployment) awaitGroup(t *testing.T, at geo.Region, name string, ok func(api.Group) bool) {
 	t.Helper()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		var found admin.Group
+		var found api.Group
 		for _, g := range must.Get(w.nodes[at].Backend().Groups(ctx))(t) {
 			if g.Name == name {
 				found = g
@@ -54,8 +54,8 @@ func (w *deployment) awaitGroup(t *testing.T, at geo.Region, name string, ok fun
 }
 
 // hasProcessed returns a condition for awaitGroup: the committed offsets add up to n.
-func hasProcessed(n geo.Offset) func(admin.Group) bool {
-	return func(g admin.Group) bool {
+func hasProcessed(n geo.Offset) func(api.Group) bool {
+	return func(g api.Group) bool {
 		var sum geo.Offset
 		for _, part := range g.Parts {
 			sum += part.Floor
@@ -97,21 +97,21 @@ func ephemeralFirstFetch(t *testing.T, w *deployment) {
 		}
 		w.awaitGroup(t, "eu-west", groupBehind(c), hasProcessed(10))
 		must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "job"))(t)
-		w.awaitGroup(t, "eu-west", groupBehind(c), func(g admin.Group) bool { return g.Name == "" })
+		w.awaitGroup(t, "eu-west", groupBehind(c), func(g api.Group) bool { return g.Name == "" })
 	}
 }
 
 // The group of a deleted consumer had members in us-east. If they counted for its successor in eu-west, that region
 // could hand a log over before its client's only fetch.
 func ephemeralRecreated(t *testing.T, w *deployment) {
-	hasMembersIn := func(g admin.Group, region geo.Region) bool {
-		return slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return slices.Contains(p.Members, region) })
+	hasMembersIn := func(g api.Group, region geo.Region) bool {
+		return slices.ContainsFunc(g.Parts, func(p api.GroupPart) bool { return slices.Contains(p.Members, region) })
 	}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		js := w.client(region)
 		c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "again", InactiveThreshold: time.Hour}))(t)
 		consuming := must.Get(c.Consume(new(inbox).ack))(t)
-		w.awaitGroup(t, "us-east", groupBehind(c), func(g admin.Group) bool {
+		w.awaitGroup(t, "us-east", groupBehind(c), func(g api.Group) bool {
 			if region == "eu-west" && hasMembersIn(g, "us-east") {
 				t.Fatalf("the new group has the members of the deleted one: %+v", g.Parts)
 			}
@@ -120,7 +120,7 @@ func ephemeralRecreated(t *testing.T, w *deployment) {
 		w.awaitGroup(t, "eu-west", groupBehind(c), hasProcessed(10))
 		consuming.Stop()
 		must.Get(0, js.DeleteConsumer(t.Context(), "ORDERS", "again"))(t)
-		w.awaitGroup(t, "eu-west", groupBehind(c), func(g admin.Group) bool { return g.Name == "" })
+		w.awaitGroup(t, "eu-west", groupBehind(c), func(g api.Group) bool { return g.Name == "" })
 	}
 }
 
@@ -146,7 +146,7 @@ func ephemeralShared(t *testing.T, w *deployment) {
 	if got := c.CachedInfo().Config; got.AckWait != time.Hour || got.Durable != "" {
 		t.Errorf("after an update the consumer has %+v", got)
 	}
-	w.awaitGroup(t, "us-east", groupBehind(c), func(g admin.Group) bool {
+	w.awaitGroup(t, "us-east", groupBehind(c), func(g api.Group) bool {
 		return hasProcessed(10)(g) && g.Ephemeral == "billing" && len(g.Parts[0].Members) == 2
 	})
 	in.expect(t, 10)
@@ -236,7 +236,7 @@ func (w *deployment) expectProcessed(t *testing.T, at geo.Region, inboxes []*inb
 	}
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		groups := must.Get(w.nodes[at].Backend().Groups(ctx))(t)
-		done := slices.DeleteFunc(groups, func(g admin.Group) bool { return !hasProcessed(geo.Offset(n))(g) })
+		done := slices.DeleteFunc(groups, func(g api.Group) bool { return !hasProcessed(geo.Offset(n))(g) })
 		if len(done) != len(inboxes) {
 			return fmt.Errorf("%d groups have processed %d messages", len(done), n)
 		}
@@ -294,7 +294,7 @@ func TestEphemeralConsumerIsLocalWhereGroupsAreNotServed(t *testing.T) {
 	}
 	check(slave, true)
 	w.awaitState("eu-west", states.Up, "eu-west")
-	w.mustExecute("eu-west-1", admin.DrainRegionRequest{Region: "eu-west"})
+	w.mustExecute("eu-west-1", api.DrainRegionRequest{Region: "eu-west"})
 	w.awaitState("eu-west", states.Drained, "us-east")
 	check("eu-west-1", true)
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/controllog"
 )
 
@@ -38,7 +38,7 @@ func TestEventCursorResumesOnOtherNode(t *testing.T) {
 	if fmt.Sprint(texts(got)) != "[us-east 1 eu-west 1 us-east 2]" || !more {
 		t.Fatalf("the first three are %v, more: %v", texts(got), more)
 	}
-	again, err := admin.ParseEventCursor(cursor.String())
+	again, err := api.ParseEventCursor(cursor.String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/testkit"
 )
 
@@ -35,7 +36,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), broker.ReplicaConfig{ID: log}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removeLog("ap-south", admin.RemoveLogRequest{Log: "ORDERS@us-east"}); err != nil {
+	if _, err := w.removeLog("ap-south", api.RemoveLogRequest{Log: "ORDERS@us-east"}); err != nil {
 		t.Errorf("remove the excluded replica: %v", err)
 	}
 
@@ -44,8 +45,8 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 	if _, err := w.client("ap-south").Stream(t.Context(), "ORDERS@us-east"); err == nil {
 		t.Error("an excluded region holds a replica")
 	}
-	for _, problem := range admin.Assess(w.nodes["ap-south"].Backend().Local()).Troubles {
-		if problem.Kind == admin.ProblemLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
+	for _, problem := range assess.Assess(w.nodes["ap-south"].Backend().Local()).Troubles {
+		if problem.Kind == api.ProblemLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
 			return
 		}
 	}
@@ -58,7 +59,7 @@ func (w *deployment) denied(by geo.Region) {
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["ap-south"].Links() {
 			if l.Origin == "us-east" && l.Log == "ORDERS" {
-				if l.State == admin.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not replicate") {
+				if l.State == api.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not replicate") {
 					return nil
 				}
 				return fmt.Errorf("the link is %s: %s, %s", l.State, l.Cause, l.Reason)

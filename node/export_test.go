@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
@@ -15,6 +14,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service/checkpoint"
@@ -113,14 +113,14 @@ func (n *Node) Keep(ctx context.Context, log geo.CommitLog, e entry.Entry) error
 }
 
 // PublishAgain republishes a ledger entry without marking it as republished.
-func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, error) {
+func (n *Node) PublishAgain(ctx context.Context, id string) (api.Republished, error) {
 	record, err := n.shared.Records.Ledger.Show(ctx, id)
 	if err != nil {
-		return admin.Republished{}, err
+		return api.Republished{}, err
 	}
 	log, err := n.components.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
 	if err != nil {
-		return admin.Republished{}, err
+		return api.Republished{}, err
 	}
 	return n.components.logAdmin.PublishAgain(ctx, log, &record)
 }

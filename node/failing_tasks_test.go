@@ -10,7 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -34,15 +35,15 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := must.Get(admin.NewClient(w.nodes["eu-west-1"].Admin()))(t)
+	other := must.Get(apiclient.NewClient(w.nodes["eu-west-1"].Admin()))(t)
 	defer other.Close()
-	awaitProblems := func(want int) (tasks []admin.Problem) {
+	awaitProblems := func(want int) (tasks []api.Problem) {
 		testkit.Await(t, sys.ReportAfter+startTimeout, func(ctx context.Context) error {
-			status, err := other.Status(ctx, admin.ScopeAll)
+			status, err := other.Status(ctx, api.ScopeAll)
 			if err != nil {
 				return err
 			}
-			tasks = slices.DeleteFunc(slices.Clone(status.Verdict.Troubles), func(p admin.Problem) bool { return p.Kind != "task" })
+			tasks = slices.DeleteFunc(slices.Clone(status.Verdict.Troubles), func(p api.Problem) bool { return p.Kind != "task" })
 			metrics, err := lab.Get(ctx, http.DefaultClient, w.nodes[slave].Admin()+"/metrics")
 			counted := strings.Contains(string(metrics), fmt.Sprintf(`geomq_troubles{kind="task"} %d`, want))
 			if len(tasks) != want || !counted {

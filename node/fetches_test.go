@@ -13,11 +13,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -95,7 +95,7 @@ func (b fetcher) publish(totals ...int) {
 func TestFetchWithFilter(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	b := w.newFetcher("us-east")
@@ -104,7 +104,7 @@ func TestFetchWithFilter(t *testing.T) {
 	if want := []string{"orders.created.9 x", "orders.created.8 x"}; !slices.Equal(got, want) || reply != (group.Fetched{Entries: 2, Passed: 3}) {
 		t.Errorf("of five messages got %q, %+v", got, reply)
 	}
-	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 5 })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Floor == 5 })
 
 	waits := b.fetchRequest("BILLING", `{"batch":10,"filter":"total > 5","expires":"20s"}`)
 	b.publish(4, 7)
@@ -138,7 +138,7 @@ func TestFetchWithFilter(t *testing.T) {
 func TestFilteredFetchScansBacklog(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	b := w.newFetcher("us-east")
@@ -167,7 +167,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 	t.Parallel()
 	const ackWait = time.Second
 	w := newDeployment(t, nil, "us-east")
-	for _, op := range []admin.CreateGroupRequest{
+	for _, op := range []api.CreateGroupRequest{
 		{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait},
 		{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, AckWait: ackWait, Ordered: true},
 	} {
@@ -213,7 +213,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 func TestFilteredFetchOnReplica(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	home, away := w.newFetcher("us-east"), w.newFetcher("eu-west")
@@ -223,7 +223,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 		}
 	}
 	w.holds("eu-west", "ORDERS@us-east", 4)
-	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(api.GroupPart) bool { return true })
 	if got, reply := away.receiveAndAck(away.fetchRequest("BILLING", `{"batch":10,"expires":"500ms"}`)); len(got) > 0 || reply != (group.Fetched{}) {
 		t.Errorf("while us-east is active, eu-west receives %q, %+v", got, reply)
 	}
@@ -252,7 +252,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 func TestFetchFromCluster(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
-	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
+	if err := w.createGroup("eu-west", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	fetch := func(broker geo.Region, total int) {
@@ -300,7 +300,7 @@ teams:
 		t.Fatal(err)
 	}
 	w := newDeployment(t, func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.newFetcher("us-east").publish(9, 1, 8)
@@ -315,7 +315,7 @@ teams:
 	if got, reply := ann.receiveAndAck(ann.fetchRequest("BILLING", fetchRequest)); !slices.Equal(got, []string{"orders.created.9 x", "orders.created.8 x"}) {
 		t.Errorf("a team gets %q, %+v", got, reply)
 	}
-	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 3 })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Floor == 3 })
 
 	// These checks of a team's other permissions share the deployment.
 	if err := w.createGroup("us-east", refunds); err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -48,10 +48,10 @@ func startNewcomers(t *testing.T, w *deployment, prefix string) newcomers {
 	pushed := add("push")
 	must.Get(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { pushed.add(m.Data) }, nats.DeliverNew()))(t)
 
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: prefix + "create", Topic: "orders.>", Scope: group.Everywhere, New: true}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: prefix + "create", Topic: "orders.>", Scope: group.Everywhere, New: true}))(t)
 	bind("create")
 	create(jetstream.ConsumerConfig{Durable: prefix + "reset"})
-	w.mustExecute("eu-west", admin.ResetGroupRequest{Name: prefix + "reset", Now: true})
+	w.mustExecute("eu-west", api.ResetGroupRequest{Name: prefix + "reset", Now: true})
 	testkit.Await(t, startTimeout, func(ctx context.Context) error { // until then its consumers have their old positions
 		life := w.nodes["eu-west"].Definition(prefix + "reset").Start("ORDERS@eu-west").Life
 		for _, stream := range []string{"ORDERS@eu-west", "ORDERS@us-east"} {
@@ -68,7 +68,7 @@ func startNewcomers(t *testing.T, w *deployment, prefix string) newcomers {
 	bind("reset")
 	if w.nodes["us-east"] != nil { // adoption needs all regions
 		must.Get(js.CreateConsumer(ctx, "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: prefix + "adopt"}))(t)
-		w.mustExecute("eu-west", admin.AdoptGroupRequest{Name: prefix + "adopt", New: true})
+		w.mustExecute("eu-west", api.AdoptGroupRequest{Name: prefix + "adopt", New: true})
 		bind("adopt")
 	}
 
@@ -118,7 +118,7 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 		w.awaitState(region, states.Up, region)
 	}
 	pause := func(seconds uint64) {
-		w.mustExecute("eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: seconds, Anyway: true})
+		w.mustExecute("eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: seconds, Anyway: true})
 	}
 	w.publishRange("tokyo", "orders.1", 1, 2)
 	w.publishRange("us-east", "orders.1", 1, 1)
@@ -126,9 +126,9 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 	pause(3600)
 	w.publishRange("us-east", "orders.1", 2, 3)
 	time.Sleep(geo.ClockTolerance) // timestamps decide for tokyo, and for us-east if the machine is too busy for it to answer
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "probe", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: "probe", Topic: "orders.>", Scope: group.Once}))(t)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		plan, err := w.nodes["eu-west"].Backend().ResetGroup(ctx, admin.ResetGroupRequest{Name: "probe", Now: true, DryRun: true}, ignoreSteps)
+		plan, err := w.nodes["eu-west"].Backend().ResetGroup(ctx, api.ResetGroupRequest{Name: "probe", Now: true, DryRun: true}, ignoreSteps)
 		if !strings.Contains(plan.Text+";", "ORDERS@us-east moves from offset 1 to 4;") {
 			return fmt.Errorf("the origin's exact end is not used: %s, %v", plan.Text, err)
 		}
@@ -153,7 +153,7 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 		}
 	}
 
-	w.mustExecute("us-east", admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2})
+	w.mustExecute("us-east", api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2})
 	w.publishRange("us-east", "orders.1", 7, 7)
 	behindPause.expect(t, "us-east 4", "us-east 5", "us-east 6", "us-east 7")
 	whileDown.expect(t, "us-east 6", "us-east 7")
@@ -164,7 +164,7 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		_, err := w.nodes["us-east"].Backend().AddRegion(ctx, admin.AddRegionRequest{Region: "tokyo"}, ignoreSteps)
+		_, err := w.nodes["us-east"].Backend().AddRegion(ctx, api.AddRegionRequest{Region: "tokyo"}, ignoreSteps)
 		return err
 	})
 	behindPause.expect(t, "us-east 4", "us-east 5", "us-east 6", "us-east 7", "tokyo 3")

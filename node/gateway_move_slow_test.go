@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 )
@@ -178,7 +178,7 @@ func TestSlowDrainMovesWholeSessionsAndClosesOthers(t *testing.T) {
 	defer stop()
 	producer.Go(func() { publishBatches(publishing) })
 	awaitEach(hasReceived(10 * batch))
-	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	awaitEach(func(a *drainedApp) bool { return a.nc.ConnectedDomain() == "eu-west" })

@@ -16,11 +16,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -128,7 +129,7 @@ func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 	awaitAck(t, js, startTimeout)
 	killAndRestartAll(t, processes, cfgs, js)
 	for _, cfg := range cfgs { // all three must be ready before one may fail
-		client, err := admin.NewClient(cfg.Listen.Admin)
+		client, err := apiclient.NewClient(cfg.Listen.Admin)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -269,7 +270,7 @@ func TestPlannedOperationsWaitForGateways(t *testing.T) {
 	for name, operation := range map[string]func(*testing.T, *deployment){
 		"shutdown": func(_ *testing.T, w *deployment) { w.stop("us-east") },
 		"drain": func(t *testing.T, w *deployment) {
-			if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {}); err != nil {
+			if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, func(api.Step) {}); err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -34,7 +34,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 	change := func(queues int, header string) {
 		t.Helper()
 		writer.more(100)
-		op := admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
 			op.KeyToken = &key
 		}
@@ -78,7 +78,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 		}
 	}
 	w.awaitState("us-east", states.Up, "us-east")
-	drain := admin.DrainRegionRequest{Region: "us-east"} // must not wait for permanently closed queues
+	drain := api.DrainRegionRequest{Region: "us-east"} // must not wait for permanently closed queues
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if _, err := w.nodes["us-east"].Backend().DrainRegion(ctx, drain, ignoreSteps); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit/must"
 )
@@ -20,7 +20,7 @@ func (w *teamDeployment) awaitMembers(user, group string, want ...string) {
 	w.t.Helper()
 	w.eventually(func(context.Context) error {
 		_, response := w.send(user, "/api/v1/groups/"+group+"/members", "")
-		var list struct{ Members []admin.Member }
+		var list struct{ Members []api.Member }
 		if err := json.Unmarshal([]byte(response), &list); err != nil || list.Members == nil {
 			return fmt.Errorf("the response is %s", response)
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/failover"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/settings"
@@ -16,10 +16,10 @@ import (
 
 // groupOperations is the admin API of consumer groups.
 type groupOperations interface {
-	admin.GroupService
-	admin.GroupRecoverer
-	admin.GroupAdopter
-	admin.GroupDowngrader
+	api.GroupService
+	api.GroupRecoverer
+	api.GroupAdopter
+	api.GroupDowngrader
 }
 
 // groupNode implements groups.Node.

@@ -17,10 +17,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -31,7 +31,7 @@ func replaced(name string) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 1}
 }
 
-func (w *deployment) mustAdopt(at geo.Region, op admin.AdoptGroupRequest) {
+func (w *deployment) mustAdopt(at geo.Region, op api.AdoptGroupRequest) {
 	w.t.Helper()
 	if _, err := w.adopt(at, op); err != nil {
 		w.t.Fatal(err)
@@ -65,7 +65,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "push", New: true})
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "push", New: true})
 	expectPush := func(stream string, offset uint64) {
 		t.Helper()
 		m, err := pushed.NextMsg(30 * time.Second)
@@ -85,15 +85,15 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	if _, err := none.Next(); err != nil {
 		t.Fatal(err)
 	}
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "none"})
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "none"})
 	w.receives("us-east", east, "none", 2, 3, 4, 5, 6)
 
 	ackExcept(t, w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "memory", MemoryStorage: true}), 4)
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "memory"})
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "memory"})
 	w.receives("us-east", east, "memory", 5, 6)
 
 	ackExcept(t, w.durable("us-east", west, jetstream.ConsumerConfig{Durable: "replica"}), 5, 2)
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "replica"})
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "replica"})
 	w.receives("us-east", west, "replica", 2, 6)
 
 	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "limited"}, replaced("limited-replaced")} {
@@ -101,7 +101,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 		c := w.durable("us-east", east, cfg)
 		ackExcept(t, c, 3, 2)
 		ackExcept(t, c, 1)
-		w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: cfg.Durable})
+		w.mustAdopt("us-east", api.AdoptGroupRequest{Name: cfg.Durable})
 		w.receives("us-east", east, cfg.Durable, 5, 6)
 	}
 
@@ -173,7 +173,7 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 		}
 	}()
 	for name := range done {
-		if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: name}); err != nil {
+		if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: name}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -213,7 +213,7 @@ func TestSlowAdoptHoldsPullRequestsForTheGroup(t *testing.T) {
 	var adoption sync.WaitGroup
 	defer adoption.Wait()
 	adoption.Go(func() {
-		if _, err := w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupRequest{Name: "billing"}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes["us-east"].Backend().AdoptGroup(t.Context(), api.AdoptGroupRequest{Name: "billing"}, func(api.Step) {}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -240,7 +240,7 @@ func (w *deployment) awaitFloor(at geo.Region, floor geo.Offset) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		all, err := w.nodes[at].Backend().Groups(ctx)
-		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == floor }) {
+		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p api.GroupPart) bool { return p.Floor == floor }) {
 			return fmt.Errorf("no part is acknowledged through offset %d: %+v, %v", floor, all, err)
 		}
 		return nil
@@ -254,8 +254,8 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
-	w.mustExecute("us-east", admin.DowngradeGroupsRequest{Region: "us-east"}) // the group's state is then in one directory
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "billing"})
+	w.mustExecute("us-east", api.DowngradeGroupsRequest{Region: "us-east"}) // the group's state is then in one directory
 	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))
@@ -279,35 +279,35 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	w.holds("us-east", west, 6)
 	ackExcept(t, w.durable("eu-west", west, replaced("billing")), 5, 2)
 	w.durable("us-east", "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "billing"})
-	if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: "billing", DryRun: true}); err != nil {
+	if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: "billing", DryRun: true}); err != nil {
 		t.Fatal(err)
 	}
 
 	// eu-west stops after it has reported its consumer, and before the group is recorded.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, admin.AdoptGroupRequest{Name: "billing"}, func(s admin.Step) {
-		if s.Name == "record the group" && s.State == admin.StepPlanned {
+	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, api.AdoptGroupRequest{Name: "billing"}, func(s api.Step) {
+		if s.Name == "record the group" && s.State == api.StepPlanned {
 			w.stop("eu-west")
 		} else if strings.HasSuffix(s.Name, "in eu-west") {
 			cancel()
 		}
 	})
-	if !errors.Is(err, admin.ErrNotReady) {
+	if !errors.Is(err, api.ErrNotReady) {
 		t.Errorf("an incomplete adoption returned %v", err)
 	}
-	_, err = w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupRequest{Name: "other"}, func(admin.Step) {})
-	if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "eu-west did not report") {
+	_, err = w.nodes["us-east"].Backend().AdoptGroup(t.Context(), api.AdoptGroupRequest{Name: "other"}, func(api.Step) {})
+	if !errors.Is(err, api.ErrNotReady) || !strings.Contains(err.Error(), "eu-west did not report") {
 		t.Errorf("an adoption without eu-west returned %v", err)
 	}
 	// A change of settings must not cancel the adoption.
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.start("eu-west")
 	w.await("eu-west")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		if left, err := w.nodes["eu-west"].Backend().Durables(ctx, admin.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
+		if left, err := w.nodes["eu-west"].Backend().Durables(ctx, api.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
 			return fmt.Errorf("not converted: %+v, %v", left, err)
 		}
 		return nil
@@ -324,13 +324,13 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	w.publishOrders("eu-west", 1)
 	w.holds("us-east", "ORDERS@eu-west", 1)
 	ackExcept(t, w.durable("eu-west", east, jetstream.ConsumerConfig{Durable: "billing"}), 2)
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 2)
 	w.receives("us-east", east, "billing", 5, 6)
 	w.awaitFloor("us-east", 6)
-	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
+	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "billing"})
 	w.receives("us-east", east, "billing", 3, 4)
 }
 
@@ -340,7 +340,7 @@ func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publishOrders("us-east", 2)
 	w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "billing"})
-	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("eu-west", api.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
@@ -369,7 +369,7 @@ func TestSlowAdoptInACluster(t *testing.T) {
 	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "single", Replicas: 1}), 3)
 	w.durable(at, east, jetstream.ConsumerConfig{Durable: "left"})
 	for name, want := range map[string][]uint64{"billing": {2, 4, 6}, "audit": {5, 6}, "single": {4, 5, 6}} {
-		w.mustAdopt("eu-west", admin.AdoptGroupRequest{Name: name})
+		w.mustAdopt("eu-west", api.AdoptGroupRequest{Name: name})
 		w.receives(at, east, name, want...)
 	}
 
@@ -387,7 +387,7 @@ func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
 	master, slave := w.master()
 	w.publishOrders(master, 6)
 	ackExcept(t, w.durable(master, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
-	w.mustAdopt("eu-west-1", admin.AdoptGroupRequest{Name: "billing"})
+	w.mustAdopt("eu-west-1", api.AdoptGroupRequest{Name: "billing"})
 	w.inSync(master, slave)
 	w.stop(master)
 	w.receives(slave, east, "billing", 2, 4, 6)
@@ -418,8 +418,8 @@ func TestSlowAdoptATeamsConsumer(t *testing.T) {
 	if hints := w.adoptHints("us-east"); len(hints) != 1 || hints[0] != "geomq group adopt billing --log ORDERS --team shop" {
 		t.Errorf("status suggests %q", hints)
 	}
-	op := admin.AdoptGroupRequest{Name: "billing", Team: "shop"}
-	if _, err := w.adopt("us-east", op); !errors.Is(err, admin.ErrRefused) {
+	op := api.AdoptGroupRequest{Name: "billing", Team: "shop"}
+	if _, err := w.adopt("us-east", op); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("without the right to the group: %v", err)
 	}
 	write("billing")

@@ -12,9 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -55,10 +55,10 @@ func ackExcept(t testing.TB, c jetstream.Consumer, n int, rejected ...uint64) {
 }
 
 // adopt runs the operation, retrying until the regions have discovered each other.
-func (w *deployment) adopt(at geo.Region, op admin.AdoptGroupRequest) (outcome admin.Outcome, err error) {
+func (w *deployment) adopt(at geo.Region, op api.AdoptGroupRequest) (outcome api.Outcome, err error) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		if outcome, err = w.nodes[at].Backend().AdoptGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
+		if outcome, err = w.nodes[at].Backend().AdoptGroup(ctx, op, func(api.Step) {}); errors.Is(err, api.ErrNotReady) {
 			return err
 		}
 		return nil
@@ -133,11 +133,11 @@ func TestAdoptGroup(t *testing.T) {
 		return nil
 	})
 	for name, reason := range map[string]string{"all": "ack policy all", "slow": "replay policy", "per-origin": "but the group consumes", "ephemeral": "no region has"} {
-		if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: name, DryRun: true}); err == nil || !strings.Contains(err.Error(), reason) {
+		if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: name, DryRun: true}); err == nil || !strings.Contains(err.Error(), reason) {
 			t.Errorf("the plan for %s returned %v, want %q", name, err, reason)
 		}
 	}
-	if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: "billing", DryRun: true}); err != nil || w.nodes["us-east"].Definition("billing") != nil {
+	if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: "billing", DryRun: true}); err != nil || w.nodes["us-east"].Definition("billing") != nil {
 		t.Fatalf("a dry run failed or recorded the group: %v", err)
 	}
 
@@ -145,7 +145,7 @@ func TestAdoptGroup(t *testing.T) {
 		t.Parallel()
 		w := w.in(t)
 		for range 2 {
-			if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: "billing", New: true}); err != nil {
+			if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: "billing", New: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -168,7 +168,7 @@ func TestAdoptGroup(t *testing.T) {
 	t.Run("replaced, by an operation in another region", func(t *testing.T) {
 		t.Parallel()
 		w := w.in(t)
-		if _, err := w.adopt("eu-west", admin.AdoptGroupRequest{Name: "audit"}); err != nil {
+		if _, err := w.adopt("eu-west", api.AdoptGroupRequest{Name: "audit"}); err != nil {
 			t.Fatal(err)
 		}
 		w.receives("us-east", east, "audit", 5, 6)
@@ -177,7 +177,7 @@ func TestAdoptGroup(t *testing.T) {
 	t.Run("existing group that started at the end keeps the backlog", func(t *testing.T) {
 		t.Parallel()
 		w := w.in(t)
-		if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "late", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+		if err := w.createGroup("eu-west", api.CreateGroupRequest{Name: "late", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -187,7 +187,7 @@ func TestAdoptGroup(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: "late"}); err != nil {
+		if _, err := w.adopt("us-east", api.AdoptGroupRequest{Name: "late"}); err != nil {
 			t.Fatal(err)
 		}
 		w.receives("us-east", east, "late", 3, 4, 5, 6)

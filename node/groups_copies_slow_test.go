@@ -16,9 +16,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -31,7 +31,7 @@ func TestSlowCopyRuleInEveryKindOfRegion(t *testing.T) {
 func TestSlowJetStreamConsumersSkipDuplicatesAtAFailover(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	w.mustExecute("eu-west", admin.DowngradeGroupsRequest{Region: "eu-west"})
+	w.mustExecute("eu-west", api.DowngradeGroupsRequest{Region: "eu-west"})
 	checkDuplicatesAfterFailover(t, w)
 }
 

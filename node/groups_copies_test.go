@@ -10,11 +10,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -23,13 +23,13 @@ import (
 // copyTest has a group with its own topic, and a client in each of two regions.
 type copyTest struct {
 	*deployment
-	request    admin.CreateGroupRequest
+	request    api.CreateGroupRequest
 	at, remote geo.Region
 	east, west jetstream.JetStream
 }
 
 func newCopyTest(w *deployment, at, remote geo.Region, name string) *copyTest {
-	request := admin.CreateGroupRequest{Name: name, Topic: geo.Topic("orders." + name + ".*"), Scope: group.Once, AckWait: time.Hour}
+	request := api.CreateGroupRequest{Name: name, Topic: geo.Topic("orders." + name + ".*"), Scope: group.Once, AckWait: time.Hour}
 	return &copyTest{deployment: w, request: request, at: at, remote: remote, east: w.client(at), west: w.client(remote)}
 }
 
@@ -75,7 +75,7 @@ func (c *copyTest) process(js jetstream.JetStream, key string) {
 func (c *copyTest) awaitDone(offset geo.Offset, open uint64) {
 	c.t.Helper()
 	c.holds(c.remote, "ORDERS@us-east", uint64(offset))
-	c.awaitGroupPart(c.remote, c.request.Name, func(p admin.GroupPart) bool { return uint64(p.Floor)+p.Above+open >= uint64(offset) })
+	c.awaitGroupPart(c.remote, c.request.Name, func(p api.GroupPart) bool { return uint64(p.Floor)+p.Above+open >= uint64(offset) })
 }
 
 // copyCases are the ways in which a group can finish with the message "first" in us-east.
@@ -104,7 +104,7 @@ var copyCases = map[string]struct {
 	"reset": {finish: func(c *copyTest, offset geo.Offset) {
 		c.create()
 		c.expect(c.east, "first")
-		c.mustExecute(c.at, admin.ResetGroupRequest{Name: c.request.Name, Log: "ORDERS@us-east", Now: true})
+		c.mustExecute(c.at, api.ResetGroupRequest{Name: c.request.Name, Log: "ORDERS@us-east", Now: true})
 		c.awaitDone(offset, 0)
 	}},
 	"earlier-topic": {finish: func(c *copyTest, _ geo.Offset) {
@@ -183,7 +183,7 @@ func TestGroupSkipsOnlyCopiesOfProcessedMessages(t *testing.T) {
 	other.Data = []byte("another body")
 	must.Get(c.west.PublishMsg(t.Context(), other))(t)
 	c.process(c.west, "another body")
-	w.awaitPart("us-east", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.Floor == 3 && p.Repeats == 1 })
+	w.awaitPart("us-east", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.Floor == 3 && p.Repeats == 1 })
 
 	checkCopyRule(t, w, "us-east", "eu-west")
 	w.wantTrace("us-east", "retry-a", "ORDERS@us-east/1 retry done in us-east", "ORDERS@eu-west/1 retry done in eu-west (copy)")
@@ -213,23 +213,23 @@ func TestUnconfirmedMessageWaitsAndIsSkippedAfterItsRetry(t *testing.T) {
 	w.await("us-east")
 	c.east = w.client("us-east")
 	c.process(c.east, "confirmed")
-	w.awaitConfirmState("us-east", admin.ConfirmRefusing, false)
+	w.awaitConfirmState("us-east", api.ConfirmRefusing, false)
 	member := must.Get(c.east.Consumer(t.Context(), "ORDERS@us-east", "billing"))(t)
 	for m := range must.Get(member.FetchNoWait(1))(t).Messages() {
 		t.Fatalf("%q is delivered without a confirmation", m.Data())
 	}
 
 	// The confirmation arrives before the retry has been replicated.
-	w.mustExecute("us-east", admin.PauseLinksRequest{From: "eu-west", To: "us-east", Log: "ORDERS", Seconds: 600, Anyway: true})
+	w.mustExecute("us-east", api.PauseLinksRequest{From: "eu-west", To: "us-east", Log: "ORDERS", Seconds: 600, Anyway: true})
 	w.awaitEvent("eu-west", "eu-west", "ORDERS@eu-west acknowledges messages without a confirmation")
 	c.put(c.west, "retried")
 	c.process(c.west, "retried")
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.Floor == 1 })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.Floor == 1 })
 	w.resume("eu-west")
-	w.awaitConfirmState("us-east", admin.ConfirmSynchronous, true)
+	w.awaitConfirmState("us-east", api.ConfirmSynchronous, true)
 	for m := range must.Get(member.Fetch(1, jetstream.FetchMaxWait(time.Second)))(t).Messages() {
 		t.Fatalf("%q is delivered before us-east has caught up", m.Data())
 	}
-	w.mustExecute("us-east", admin.PauseLinksRequest{From: "eu-west", To: "us-east", Log: "ORDERS"})
+	w.mustExecute("us-east", api.PauseLinksRequest{From: "eu-west", To: "us-east", Log: "ORDERS"})
 	c.process(c.east, "not-retried")
 }

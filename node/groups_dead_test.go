@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -23,7 +23,7 @@ import (
 func TestLargeDeadLetters(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
@@ -68,7 +68,7 @@ func TestLargeDeadLetters(t *testing.T) {
 	})
 	w.awaitProblem("us-east", "geomq log delete ORDERS@us-east 2")
 	close(healthy)
-	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), api.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(api.Step) {})
 	if err != nil || outcome.Entries != 2 {
 		t.Fatalf("%+v, %v", outcome, err)
 	}
@@ -86,7 +86,7 @@ func TestLargeDeadLetters(t *testing.T) {
 func TestNewestDeadLettersAreListed(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	newest := func(ctx context.Context, limit int) (from []string) {

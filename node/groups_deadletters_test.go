@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -42,7 +42,7 @@ func (w *deployment) rejectAll(js jetstream.JetStream, name string, n int) {
 }
 
 // awaitDeadLetters waits until us-east lists exactly n dead letters of a group.
-func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter) {
+func (w *deployment) awaitDeadLetters(name string, n int) (letters []api.DeadLetter) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		if letters, err = w.nodes["us-east"].Backend().DeadLetters(ctx, name, 100); err == nil && len(letters) != n {
@@ -57,7 +57,7 @@ func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadL
 func TestDeadLetterIsStoredAfterLastMemberHasLeft(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
@@ -75,7 +75,7 @@ func TestDeadLetterIsStoredAfterLastMemberHasLeft(t *testing.T) {
 func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	sent := []*nats.Msg{
@@ -99,7 +99,7 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 			t.Errorf("dead letter %d has the subject %.40q, want %.40q", i, letter.Subject, sent[i].Subject)
 		}
 	}
-	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), api.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(api.Step) {}); err != nil {
 		t.Fatalf("%.300v", err)
 	}
 	for i, want := range sent {
@@ -113,7 +113,7 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Retention.MaxAge = time.Hour }, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")

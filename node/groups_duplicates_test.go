@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -112,13 +112,13 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 
 func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
 	did := &processedBodies{done: map[string][]string{}}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", makeIDs("known", 1, 90, 1))
 	w.holds("eu-west", "ORDERS@us-east", 90)
 	w.setFree("eu-west", 8) // pauses replication
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkWaiting })
 	w.send("us-east", makeIDs("late", 1, 60, 1))
 	w.stop("us-east")
 	w.setFree("eu-west", 50)
@@ -132,12 +132,12 @@ func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
 	}
 	w.startMember("eu-west", "ORDERS@eu-west", did, "known4")
 	did.await(t, len(again)) // all except the unacknowledged one, plus the one with the reused ID
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return uint64(p.Floor)+p.Above == uint64(len(again)) })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return uint64(p.Floor)+p.Above == uint64(len(again)) })
 
 	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	w.startMember("eu-west", "ORDERS@us-east", did, "")
 	did.await(t, 90+30+1)
-	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 29 && p.Floor == 90 })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Repeats == 29 && p.Floor == 90 })
 	w.awaitEvent("eu-west", "eu-west", "skips 29 entries of ORDERS@us-east")
 
 	w.start("us-east")
@@ -146,7 +146,7 @@ func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
 	w.nodes["us-east"].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	w.startMember("us-east", "ORDERS@us-east", did, "")
-	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 59 && p.Floor == 150 && p.Region == "us-east" })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Repeats == 59 && p.Floor == 150 && p.Region == "us-east" })
 	w.send("us-east", makeIDs("new", 1, 10, 1))
 	did.await(t, 90+60+1+10)
 	w.awaitEvent("us-east", "eu-west", "skips 30 entries of ORDERS@us-east")
@@ -159,8 +159,8 @@ func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
 	clear(did.done)
 	did.mu.Unlock()
 	// A reset redelivers everything, including the skipped duplicates.
-	op := admin.ResetGroupRequest{Name: "BILLING", Log: "ORDERS@us-east", Beginning: true}
-	if _, err := w.nodes["us-east"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {}); err != nil {
+	op := api.ResetGroupRequest{Name: "BILLING", Log: "ORDERS@us-east", Beginning: true}
+	if _, err := w.nodes["us-east"].Backend().ResetGroup(t.Context(), op, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	did.await(t, 90+60+10)
@@ -172,7 +172,7 @@ func TestGroupResumesAfterProcessingUnreplicatedMessages(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, nil, threeRegions...)
 	did, others := &processedBodies{done: map[string][]string{}}, threeRegions[1:]
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	for _, origin := range threeRegions {
@@ -182,11 +182,11 @@ func TestGroupResumesAfterProcessingUnreplicatedMessages(t *testing.T) {
 	did.await(t, 3)
 	for _, region := range others {
 		w.setFree(region, 8) // pauses replication
-		w.awaitLink(region, func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+		w.awaitLink(region, func(l api.Link) bool { return l.State == api.LinkWaiting })
 	}
 	w.send("us-east", []string{"unreplicated"})
 	for _, region := range others {
-		w.awaitPart(region, "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 2 })
+		w.awaitPart(region, "ORDERS@us-east", func(p api.GroupPart) bool { return p.Floor == 2 })
 	}
 	w.stop("us-east")
 	for _, region := range others {
@@ -211,7 +211,7 @@ func TestGroupResumesAfterProcessingUnreplicatedMessages(t *testing.T) {
 }
 
 // awaitPart waits until a region's view of the group on a log satisfies wanted.
-func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.GroupPart) bool) {
+func (w *deployment) awaitPart(region geo.Region, log string, wanted func(api.GroupPart) bool) {
 	w.t.Helper()
 	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
 		all, err := w.nodes[region].Backend().Groups(ctx)
@@ -227,12 +227,12 @@ func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.
 }
 
 // awaitGroupPart waits until a node's view of a group's work on ORDERS@us-east satisfies ok.
-func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
+func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(api.GroupPart) bool) {
 	w.t.Helper()
 	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
 		all, err := w.nodes[at].Backend().Groups(ctx)
 		for _, g := range all {
-			if g.Name == name && slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
+			if g.Name == name && slices.ContainsFunc(g.Parts, func(p api.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
 				return nil
 			}
 		}

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -27,10 +27,10 @@ func (w *deployment) churnGroups(at geo.Region, prefix string, n int) {
 	w.t.Helper()
 	for range n {
 		name := prefix + rand.Text()
-		if err := w.createGroup(at, admin.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once}); err != nil {
+		if err := w.createGroup(at, api.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once}); err != nil {
 			w.t.Fatal(err)
 		}
-		w.mustExecute(at, admin.DeleteGroupRequest{Name: name})
+		w.mustExecute(at, api.DeleteGroupRequest{Name: name})
 	}
 }
 
@@ -93,7 +93,7 @@ func (w *deployment) churnUntilExpiry(at geo.Region) {
 
 func TestSlowDeletedGroupsExpire(t *testing.T) {
 	forEachRegionKind(t, nil, func(t *testing.T, w *deployment, at, remote geo.Region) {
-		w.startGroup(at, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
+		w.startGroup(at, api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 		w.churnGroups(remote, expiring, 10)
 		w.churnUntilExpiry(remote)
 		for node, n := range w.nodes {
@@ -107,9 +107,9 @@ func TestSlowDeletedGroupsExpire(t *testing.T) {
 // The old disk has a group that was deleted since, with its consumers, and no tombstone is left anywhere.
 func TestSlowOldDiskDoesNotReviveExpiredGroups(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: expiring, Topic: "orders.>"})
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "REJECTS", Topic: "orders.>", MaxDeliver: 1})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: expiring, Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "REJECTS", Topic: "orders.>", MaxDeliver: 1})
 	w.publishOrders("us-east", 1)
 	w.rejectAll(w.client("us-east"), "REJECTS", 1)
 	w.awaitDeadLetters("REJECTS", 1)
@@ -121,10 +121,10 @@ func TestSlowOldDiskDoesNotReviveExpiredGroups(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 
-	w.mustExecute("us-east", admin.DeleteGroupRequest{Name: "REJECTS"})
-	w.mustExecute("eu-west", admin.DeleteGroupRequest{Name: expiring}) // us-east's control log still defines it
+	w.mustExecute("us-east", api.DeleteGroupRequest{Name: "REJECTS"})
+	w.mustExecute("eu-west", api.DeleteGroupRequest{Name: expiring}) // us-east's control log still defines it
 	w.churnUntilExpiry("eu-west")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "NEWER", Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "NEWER", Topic: "orders.>"})
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.nodes["eu-west"].Definition("NEWER") == nil {
 			return errors.New("eu-west does not know NEWER")
@@ -141,7 +141,7 @@ func TestSlowOldDiskDoesNotReviveExpiredGroups(t *testing.T) {
 	testkit.Await(t, startTimeout, func(ctx context.Context) error { return w.traceOfExpiring(ctx, "us-east") })
 	w.churnUntilExpiry("eu-west") // positions that the old disk has sent meanwhile take two more rounds
 	for _, name := range []string{"BILLING", "NEWER"} {
-		w.awaitGroupPart("us-east", name, func(p admin.GroupPart) bool { return p.LeftUnknown == "" })
+		w.awaitGroupPart("us-east", name, func(p api.GroupPart) bool { return p.LeftUnknown == "" })
 	}
 
 	// The dead letters of a deleted group stay, although nodes derive their log from the groups.

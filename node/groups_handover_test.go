@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -20,7 +20,7 @@ func TestDrainedRegionCanStopImmediately(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	const n = 200
@@ -41,7 +41,7 @@ func TestDrainedRegionCanStopImmediately(t *testing.T) {
 		}
 		did.done[fmt.Sprintf("ORDERS@us-east/%d", meta.Sequence.Stream)] = []geo.Region{"us-east"}
 	}
-	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.stop("us-east")

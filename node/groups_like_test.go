@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -20,7 +20,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 60)
@@ -32,9 +32,9 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 		return nil
 	})
 	leave()
-	reset := func(dry bool) (admin.Outcome, error) {
-		op := admin.ResetGroupRequest{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
-		return w.nodes["ap-south"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
+	reset := func(dry bool) (api.Outcome, error) {
+		op := api.ResetGroupRequest{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
+		return w.nodes["ap-south"].Backend().ResetGroup(t.Context(), op, func(api.Step) {})
 	}
 	testkit.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
 		plan, err := reset(true)
@@ -89,7 +89,7 @@ func TestRedeliveryFollowsBackoff(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	backoff := []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 3)

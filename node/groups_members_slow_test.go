@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -20,7 +20,7 @@ func TestSlowAbandonedMessageDoesNotBlockReassignment(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 10)
@@ -45,7 +45,7 @@ func TestSlowBusyMemberKeepsAssignment(t *testing.T) {
 	did := &work{done: map[string][]geo.Region{}}
 	w.publishOrders("us-east", 10)
 	time.Sleep(ackWait)
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait}); err != nil {
 		t.Fatal(err)
 	}
 	w.ackHalf("us-east", "BILLING", did, 2)

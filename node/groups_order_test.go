@@ -13,11 +13,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -94,17 +94,17 @@ func numbers(first, last int) (all []string) {
 func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", numbers(1, 20))
 	w.holds("eu-west", "ORDERS@us-east", 20)
-	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(api.GroupPart) bool { return true })
 	w.stop("us-east")
 	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	w.send("eu-west", numbers(21, 40))
 	c := &orderRecorder{blockAt: 41, resume: make(chan struct{})}
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
 	c.startMember(w, "eu-west", "ORDERS@eu-west")
 	c.startMember(w, "eu-west", "ORDERS@us-east")
 	c.awaitInOrder(t, 40)
@@ -116,7 +116,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "us-east"} {
 		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	}
-	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	w.send("us-east", numbers(61, 80))
 	close(c.resume)
 	c.awaitInOrder(t, 80)
@@ -127,16 +127,16 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}))(t)
+	must.Get(0, w.createGroup("us-east", api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}))(t)
 	w.send("us-east", numbers(1, 9))
 	w.holds("eu-west", "ORDERS@us-east", 9)
-	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(api.GroupPart) bool { return true })
 	w.pause("eu-west")
 	w.send("us-east", numbers(10, 10))
 	w.stop("us-east")
 	w.resume("eu-west")
 	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
 	w.send("eu-west", numbers(10, 10))
 	c := &orderRecorder{blockAt: 11, resume: make(chan struct{})}
 	c.startMember(w, "eu-west", "ORDERS")
@@ -154,10 +154,10 @@ func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "us-east"} {
 		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	}
-	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Region == "us-east" })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Region == "us-east" })
 	w.send("us-east", numbers(21, 30))
 	must.Get(west.ResumeConsumer(t.Context(), "ORDERS", "LEDGER"))(t)
-	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	close(c.resume)
 	c.awaitInOrder(t, 30)
 }
@@ -166,7 +166,7 @@ func TestOrderedGroupWaitsAfterSkippingADuplicate(t *testing.T) {
 func TestOrderedGroupWithMembersInAThirdRegion(t *testing.T) {
 	t.Parallel()
 	checkBacklogKeepsItsOrder(t, func(w *deployment) error {
-		return w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true})
+		return w.createGroup("us-east", api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true})
 	})
 }
 
@@ -185,7 +185,7 @@ func TestOrderedGroupWithAWindowStopsAtTheFailback(t *testing.T) {
 func (w *deployment) awaitFailback() {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, api.FailbackRequest{Region: "us-east"}, ignoreSteps)
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")
@@ -207,7 +207,7 @@ func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error
 
 	w.drainUSEast()
 	w.send("eu-west", numbers(11, 20))
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
 	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
 	w.holds("ap-south", "ORDERS@us-east", 20)
@@ -222,13 +222,13 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", numbers(1, 10))
 	w.drainUSEast()
 	w.send("eu-west", numbers(11, 20))
-	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
 	if _, err := w.delete(geo.Range{First: 10, Last: 10}); err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +238,7 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 	c.awaitInOrder(t, 10)
 	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
-	w.awaitPart("ap-south", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	w.awaitPart("ap-south", "ORDERS@us-east", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	close(c.resume)
 	c.awaitInOrder(t, 29)
 }
@@ -247,8 +247,8 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 func TestOrderedGroupRequiresKey(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
-	op := admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
-	if err := w.createGroup("us-east", op); !errors.Is(err, admin.ErrRefused) {
+	op := api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
+	if err := w.createGroup("us-east", op); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("there is no key: %v", err)
 	}
 }
@@ -257,7 +257,7 @@ func TestOrderedGroupRequiresKey(t *testing.T) {
 func TestPlanWarnsWhenOrderingIsDisabled(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	op := admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
+	op := api.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
 	if err := w.createGroup("us-east", op); err != nil {
 		t.Fatal(err)
 	}

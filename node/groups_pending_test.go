@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -133,7 +133,7 @@ func checkPendingMessagesMove(t *testing.T, w *deployment, at, remote geo.Region
 	m.reply(here, "11#1", "+ACK")
 	m.reply(here, "9#2", "+ACK")
 	m.reply(here, "1#2", "+ACK")
-	w.awaitGroup(t, at, "billing", func(g admin.Group) bool {
+	w.awaitGroup(t, at, "billing", func(g api.Group) bool {
 		for _, part := range g.Parts {
 			if part.Log == "ORDERS@us-east" {
 				return part.Floor >= 11

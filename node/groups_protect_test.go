@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -20,7 +20,7 @@ func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 	const stream = "ORDERS@us-east"
 	w := newDeployment(t, func(c *configs.Config) { c.Logs = append(c.Logs, payments) }, "us-east")
 	for name, scope := range map[string]group.Scope{"BILLING": group.Once, "CACHES": group.Everywhere} {
-		if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: name, Topic: "orders.created.*", Scope: scope, MaxDeliver: 7}); err != nil {
+		if err := w.createGroup("us-east", api.CreateGroupRequest{Name: name, Topic: "orders.created.*", Scope: scope, MaxDeliver: 7}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -71,7 +71,7 @@ func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 	w.restart(func(*configs.Config) {}, "us-east")
 	check("CACHES")
 
-	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), admin.DeleteGroupRequest{Name: "CACHES"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), api.DeleteGroupRequest{Name: "CACHES"}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")

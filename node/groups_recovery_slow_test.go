@@ -12,37 +12,37 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
 func (w *deployment) awaitExpired(at geo.Region, name string, n uint64) {
 	w.t.Helper()
-	w.awaitGroupPart(at, name, func(p admin.GroupPart) bool { return p.Expired == n })
+	w.awaitGroupPart(at, name, func(p api.GroupPart) bool { return p.Expired == n })
 }
 
 func (w *deployment) awaitBacklog(at geo.Region, name string, n uint64) {
 	w.t.Helper()
-	w.awaitGroupPart(at, name, func(p admin.GroupPart) bool { return p.Left == n && p.LeftUnknown == "" })
+	w.awaitGroupPart(at, name, func(p api.GroupPart) bool { return p.Left == n && p.LeftUnknown == "" })
 }
 
 func (w *deployment) hasGroupProblem(at geo.Region, text string) bool {
-	return slices.ContainsFunc(w.nodes[at].Backend().Local().Findings, func(t admin.Problem) bool {
-		return t.Kind == admin.ProblemGroup && t.Grave && strings.Contains(t.Text, text)
+	return slices.ContainsFunc(w.nodes[at].Backend().Local().Findings, func(t api.Problem) bool {
+		return t.Kind == api.ProblemGroup && t.Grave && strings.Contains(t.Text, text)
 	})
 }
 
-func (w *deployment) startGroup(at geo.Region, op admin.CreateGroupRequest) {
+func (w *deployment) startGroup(at geo.Region, op api.CreateGroupRequest) {
 	w.t.Helper()
 	op.Scope = group.Once
 	if err := w.createGroup(at, op); err != nil {
 		w.t.Fatal(err)
 	}
-	w.awaitGroupPart(at, op.Name, func(p admin.GroupPart) bool { return p.LeftUnknown == "" })
+	w.awaitGroupPart(at, op.Name, func(p api.GroupPart) bool { return p.LeftUnknown == "" })
 }
 
 // forEachRegionKind runs test with us-east as one broker, three brokers, and a master with a slave.
@@ -64,21 +64,21 @@ func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *
 func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 100 }, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for name, topic := range map[string]geo.Topic{"IDLE": "orders.>", "FILTERED": "orders.created.*", "UNRELATED": "orders.paid.*", "REMOTE": "orders.>"} {
-			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: topic})
+			w.startGroup(at, api.CreateGroupRequest{Name: name, Topic: topic})
 		}
 		w.join(remote, "REMOTE", &work{done: map[string][]geo.Region{}})
 		w.publishOrders(at, 100)
 		w.awaitBacklog(at, "FILTERED", 100)
-		w.awaitGroupPart(at, "REMOTE", func(p admin.GroupPart) bool { return p.Floor >= 100 })
+		w.awaitGroupPart(at, "REMOTE", func(p api.GroupPart) bool { return p.Floor >= 100 })
 		w.publishOrders(at, 30)
-		w.startGroup(at, admin.CreateGroupRequest{Name: "LATE", Topic: "orders.>"})
+		w.startGroup(at, api.CreateGroupRequest{Name: "LATE", Topic: "orders.>"})
 		w.awaitExpired(remote, "IDLE", 30)
 		w.awaitExpired(remote, "FILTERED", 30)
 		w.awaitEvent(remote, "us-east", "at least 30 entries of ORDERS@us-east before group IDLE")
 		if !w.hasGroupProblem(at, "accept-loss IDLE") {
 			t.Error("the loss is not in the status")
 		}
-		if out, err := w.nodes[at].Backend().AcceptGroupLoss(t.Context(), admin.AcceptGroupLossRequest{Name: "IDLE"}, func(admin.Step) {}); err != nil || out.Entries != 30 {
+		if out, err := w.nodes[at].Backend().AcceptGroupLoss(t.Context(), api.AcceptGroupLossRequest{Name: "IDLE"}, func(api.Step) {}); err != nil || out.Entries != 30 {
 			t.Fatalf("accept the loss: %+v, %v", out, err)
 		}
 		if w.hasGroupProblem(at, "accept-loss IDLE") {
@@ -94,10 +94,10 @@ func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 
 func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "ALL", Topic: "orders.>"})
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "FILTERED", Topic: "orders.created.*"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "ALL", Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "FILTERED", Topic: "orders.created.*"})
 	w.publishOrders("us-east", 100)
-	if _, err := w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 21}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 21}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.delete(geo.Range{First: 21, Last: 25}, geo.Range{First: 41, Last: 45}); err != nil {
@@ -105,18 +105,18 @@ func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 	}
 	w.awaitBacklog("us-east", "FILTERED", 70)
 	w.nextMessage(w.client("us-east"), "ORDERS@us-east", "ALL") // expires in flight
-	w.awaitGroupPart("us-east", "ALL", func(p admin.GroupPart) bool { return p.Floor == 25 })
+	w.awaitGroupPart("us-east", "ALL", func(p api.GroupPart) bool { return p.Floor == 25 })
 	for range 2 {
 		w.restart(func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 10 }, "us-east")
 		w.awaitExpired("us-east", "ALL", 60)
-		w.awaitGroupPart("us-east", "FILTERED", func(p admin.GroupPart) bool { return p.Expired > 0 })
+		w.awaitGroupPart("us-east", "FILTERED", func(p api.GroupPart) bool { return p.Expired > 0 })
 	}
 }
 
 func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 	forEachRegionKind(t, quickFailover, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for _, name := range []string{"BILLING", "SHIPPING"} {
-			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: "orders.>", MaxDeliver: 1, AckWait: 2 * time.Second})
+			w.startGroup(at, api.CreateGroupRequest{Name: name, Topic: "orders.>", MaxDeliver: 1, AckWait: 2 * time.Second})
 		}
 		awaitLetters := func(n int) {
 			t.Helper()
@@ -137,7 +137,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 			for _, dry := range []bool{true, false} {
 				testkit.Await(t, startTimeout, func(ctx context.Context) error {
 					for _, n := range w.nodes { // only the leader of the dead-letter log can do it
-						if out, err := n.Backend().RetryDead(ctx, admin.RetryDeadRequest{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
+						if out, err := n.Backend().RetryDead(ctx, api.RetryDeadRequest{Name: "BILLING", Region: "us-east", DryRun: dry}, func(api.Step) {}); err == nil && out.Entries == 1 {
 							return nil
 						}
 					}
@@ -175,52 +175,52 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 
 func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	w.join("eu-west", "BILLING", &work{done: map[string][]geo.Region{}})
-	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
 	w.stop("us-east")
-	w.awaitGroupPart("eu-west", "BILLING", func(p admin.GroupPart) bool { return strings.Contains(p.LeftUnknown, "the replica in eu-west") })
+	w.awaitGroupPart("eu-west", "BILLING", func(p api.GroupPart) bool { return strings.Contains(p.LeftUnknown, "the replica in eu-west") })
 	w.start("us-east")
 	w.await("us-east")
-	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
 	w.stop("eu-west")
-	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.LeftUnknown == "eu-west is unavailable" })
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.LeftUnknown == "eu-west is unavailable" })
 }
 
 func TestSlowGroupLeavesARegionWhoseLinkIsPaused(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	did := &work{done: map[string][]geo.Region{}}
 	w.join("eu-west", "BILLING", did)
-	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" })
-	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.Region == "eu-west" })
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
 	time.Sleep(3 * time.Second) // long enough for a handover, which must not happen while no other region has members
-	if all, err := w.nodes["eu-west"].Backend().Groups(t.Context()); err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool {
+	if all, err := w.nodes["eu-west"].Backend().Groups(t.Context()); err != nil || !slices.ContainsFunc(all[0].Parts, func(p api.GroupPart) bool {
 		return p.Log == "ORDERS@us-east" && p.Region == "eu-west" && slices.Contains(p.Members, "eu-west")
 	}) {
 		t.Errorf("the only region with members did not keep the work: %+v, %v", all, err)
 	}
 	w.join("ap-south", "BILLING", did)
 	w.publishOrders("us-east", 10)
-	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "ap-south" && did.count() == 10 })
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.Region == "ap-south" && did.count() == 10 })
 }
 
 func TestSlowGroupBacklogIsUnknownWithoutQuorum(t *testing.T) {
 	w, brokers := newCluster(t)
-	w.startGroup(brokers[0], admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup(brokers[0], api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	leader := w.leader(brokers[0])
 	followers := slices.DeleteFunc(brokers, func(b geo.Region) bool { return b == leader })
 	w.stop(followers[0])
 	w.stop(leader)
 	for _, at := range []geo.Region{followers[1], "eu-west"} {
-		w.awaitGroupPart(at, "BILLING", func(p admin.GroupPart) bool { return p.LeftUnknown != "" })
+		w.awaitGroupPart(at, "BILLING", func(p api.GroupPart) bool { return p.LeftUnknown != "" })
 	}
 }
 
 func TestSlowStuckGroupIsReported(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "ORDERED", Topic: "orders.>", Ordered: true, AckWait: time.Second})
-	w.startGroup("us-east", admin.CreateGroupRequest{Name: "LIMITED", Topic: "orders.>", MaxDeliver: 1, AckWait: time.Second})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "ORDERED", Topic: "orders.>", Ordered: true, AckWait: time.Second})
+	w.startGroup("us-east", api.CreateGroupRequest{Name: "LIMITED", Topic: "orders.>", MaxDeliver: 1, AckWait: time.Second})
 	w.publishOrders("us-east", 1)
 	js := w.client("us-east")
 	w.setFree("us-east", 0) // closes the dead-letter log
@@ -236,7 +236,7 @@ func TestSlowStuckGroupIsReported(t *testing.T) {
 		poison = w.nextMessage(js, "ORDERS@us-east", "ORDERED")
 	}
 	for name, cause := range map[string]string{"ORDERED": "members keep failing", "LIMITED": "cannot be stored"} {
-		w.awaitGroupPart("us-east", name, func(p admin.GroupPart) bool { return strings.Contains(p.Stuck, cause) && p.Left == 1 })
+		w.awaitGroupPart("us-east", name, func(p api.GroupPart) bool { return strings.Contains(p.Stuck, cause) && p.Left == 1 })
 		if !w.hasGroupProblem("us-east", cause) {
 			t.Errorf("the status does not report %s", name)
 		}
@@ -260,7 +260,7 @@ func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
 	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 50 }, func(t *testing.T, w *deployment, at, _ geo.Region) {
 		js, consumers := w.client(at), map[string]jetstream.Consumer{}
 		for _, name := range []string{"FAST", "SLOW"} {
-			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: "orders.>"})
+			w.startGroup(at, api.CreateGroupRequest{Name: name, Topic: "orders.>"})
 			c, err := js.Consumer(t.Context(), "ORDERS@us-east", name)
 			if err != nil {
 				t.Fatal(err)
@@ -283,7 +283,7 @@ func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
 			}
 		}
 		const lost = rounds*9 - 49
-		w.awaitGroupPart(at, "SLOW", func(p admin.GroupPart) bool { return p.Expired > lost*9/10 && p.Expired <= lost })
+		w.awaitGroupPart(at, "SLOW", func(p api.GroupPart) bool { return p.Expired > lost*9/10 && p.Expired <= lost })
 		w.awaitExpired(at, "FAST", 0)
 	})
 }

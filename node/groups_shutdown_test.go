@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -19,7 +19,7 @@ import (
 func TestMemberShutdownDoesNotDeadLetter(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 1)

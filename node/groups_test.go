@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -188,7 +188,7 @@ func (w *deployment) publishOrders(region geo.Region, n int) {
 	}
 }
 
-func (w *deployment) createGroup(region geo.Region, op admin.CreateGroupRequest) (err error) {
+func (w *deployment) createGroup(region geo.Region, op api.CreateGroupRequest) (err error) {
 	if op.AckWait == 0 {
 		op.AckWait = time.Minute
 	}
@@ -196,7 +196,7 @@ func (w *deployment) createGroup(region geo.Region, op admin.CreateGroupRequest)
 		op.MaxAckPending = 1
 	}
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		if _, err = w.nodes[region].Backend().CreateGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
+		if _, err = w.nodes[region].Backend().CreateGroup(ctx, op, func(api.Step) {}); errors.Is(err, api.ErrNotReady) {
 			return err // the group is recorded, but its consumers do not exist yet
 		}
 		return nil
@@ -208,10 +208,10 @@ func TestGroupScopes(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
 	once, everywhere := &work{done: map[string][]geo.Region{}}, &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once}); err != nil {
+	if err := w.createGroup("eu-west", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.createGroup("ap-south", admin.CreateGroupRequest{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
+	if err := w.createGroup("ap-south", api.CreateGroupRequest{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
@@ -256,10 +256,10 @@ func TestGroupScopes(t *testing.T) {
 		}
 		return nil
 	})
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.paid", Scope: group.Once}); !errors.Is(err, admin.ErrRefused) {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.paid", Scope: group.Once}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("another topic: %v", err)
 	}
-	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), admin.DeleteGroupRequest{Name: "BILLING"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), api.DeleteGroupRequest{Name: "BILLING"}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
@@ -279,7 +279,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 500)
@@ -346,7 +346,7 @@ func TestGroupReset(t *testing.T) {
 	between := time.Now()
 	w.publishOrders("us-east", 100)
 	w.holds("eu-west", "ORDERS@us-east", 300)
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.join("us-east", "BILLING", did)
@@ -365,31 +365,31 @@ func TestGroupReset(t *testing.T) {
 		})
 	}
 	await(300, 1)
-	try := func(op admin.ResetGroupRequest) (admin.Outcome, error) {
+	try := func(op api.ResetGroupRequest) (api.Outcome, error) {
 		op.Name = "BILLING"
-		return w.nodes["eu-west"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
+		return w.nodes["eu-west"].Backend().ResetGroup(t.Context(), op, func(api.Step) {})
 	}
-	reset := func(op admin.ResetGroupRequest) {
+	reset := func(op api.ResetGroupRequest) {
 		t.Helper()
 		if _, err := try(op); err != nil {
 			t.Fatal(err)
 		}
 	}
 	testkit.Await(t, 10*time.Second, func(context.Context) error { // until eu-west knows the group and the position of us-east
-		if plan, err := try(admin.ResetGroupRequest{Time: &between, DryRun: true}); err != nil || plan.Entries != 100 {
+		if plan, err := try(api.ResetGroupRequest{Time: &between, DryRun: true}); err != nil || plan.Entries != 100 {
 			return fmt.Errorf("a dry run reports %d messages, %v", plan.Entries, err)
 		}
 		return nil
 	})
 	for _, region := range []geo.Region{"begining", "us-east"} { // a typo, and a region, which scope once does not allow
-		if _, err := try(admin.ResetGroupRequest{Like: region}); !errors.Is(err, admin.ErrBadRequest) {
+		if _, err := try(api.ResetGroupRequest{Like: region}); !errors.Is(err, api.ErrBadRequest) {
 			t.Errorf("reset to the position of %s: %v", region, err)
 		}
 	}
-	reset(admin.ResetGroupRequest{Time: &between})
+	reset(api.ResetGroupRequest{Time: &between})
 	await(201, 2)
 	await(300, 2)
-	reset(admin.ResetGroupRequest{Log: "ORDERS@us-east", Offset: 291})
+	reset(api.ResetGroupRequest{Log: "ORDERS@us-east", Offset: 291})
 	await(291, 3)
 	await(300, 3)
 	// A deleted consumer is recreated at its last known position.
@@ -417,7 +417,7 @@ func TestGroupReset(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Await(t, time.Minute, func(context.Context) error {
-		plan, err := try(admin.ResetGroupRequest{Log: "ORDERS@us-east", Offset: 301, DryRun: true})
+		plan, err := try(api.ResetGroupRequest{Log: "ORDERS@us-east", Offset: 301, DryRun: true})
 		if err != nil || plan.Entries != 6 {
 			return fmt.Errorf("a dry run reports %d messages, want 6, %v", plan.Entries, err)
 		}
@@ -430,10 +430,10 @@ func TestDeadLetters(t *testing.T) {
 	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "MOURNERS", Topic: "dead-letters.>", Scope: group.Once, MaxDeliver: 2}); !errors.Is(err, admin.ErrRefused) {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "MOURNERS", Topic: "dead-letters.>", Scope: group.Once, MaxDeliver: 2}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("a group on dead letters may dead-letter: %v", err)
 	}
 	w.publishOrders("us-east", 10)
@@ -461,7 +461,7 @@ func TestDeadLetters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer consuming.Stop()
-	var letters []admin.DeadLetter
+	var letters []api.DeadLetter
 	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		if letters, err = w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 2 {
 			return fmt.Errorf("eu-west reports %+v, %v", letters, err)
@@ -501,13 +501,13 @@ func TestDeadLetters(t *testing.T) {
 	failing = false
 	mu.Unlock()
 	// Dead letters remain after the group's delivery limit is removed.
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
-	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), api.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(api.Step) {})
 	if err != nil || outcome.Entries != 2 {
 		t.Fatalf("%+v, %v", outcome, err)
 	}
@@ -532,7 +532,7 @@ func TestDeadLetters(t *testing.T) {
 // log.
 func (w *deployment) createDeadLetterLog(brokers []geo.Region, queue string) {
 	w.t.Helper()
-	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 5, AckWait: 5 * time.Second}); err != nil {
+	if err := w.createGroup("eu-west", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 5, AckWait: 5 * time.Second}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.holds("eu-west", queue, 0)
@@ -601,7 +601,7 @@ func TestManyGroupsStartConcurrently(t *testing.T) {
 		var making sync.WaitGroup
 		for i := from; i < to; i++ {
 			making.Go(func() {
-				if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
+				if err := w.createGroup("us-east", api.CreateGroupRequest{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -630,7 +630,7 @@ func TestManyGroupsStartConcurrently(t *testing.T) {
 func TestGroupOnSeveralQueues(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
@@ -683,10 +683,10 @@ func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 	w.stop("ap-south")
 	delete(w.nodes, "ap-south")
 	w.awaitState("ap-south", states.Down, "us-east")
-	var last admin.Step
+	var last api.Step
 	began := time.Now()
-	op := admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
-	_, err := w.nodes["us-east"].Backend().CreateGroup(t.Context(), op, func(s admin.Step) {
+	op := api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
+	_, err := w.nodes["us-east"].Backend().CreateGroup(t.Context(), op, func(s api.Step) {
 		if strings.HasPrefix(s.Name, "create the dead-letter log") {
 			last = s
 		}
@@ -701,7 +701,7 @@ func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 func TestInterruptedPauseDoesNotBlockMembers(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -730,7 +730,7 @@ func TestInterruptedPauseDoesNotBlockMembers(t *testing.T) {
 func TestStalledGroupIsReportedBeforeFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {

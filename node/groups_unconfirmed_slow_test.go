@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -45,7 +45,7 @@ func TestSlowUnconfirmedMessageBlocksOnlyGroupsWithMembers(t *testing.T) {
 			}
 			var stuck []string
 			for _, g := range groups {
-				if slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Stuck != "" }) {
+				if slices.ContainsFunc(g.Parts, func(p api.GroupPart) bool { return p.Stuck != "" }) {
 					stuck = append(stuck, g.Name)
 				}
 			}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -53,11 +53,11 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	w.awaitReason("eu-west-1", states.Suspect, "no master")
 	w.awaitReason(slave, states.Suspect, "no master")
 
-	_, err := w.nodes[slave].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {})
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq failover --from us-east") {
+	_, err := w.nodes[slave].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, func(api.Step) {})
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "geomq failover --from us-east") {
 		t.Errorf("drain does not name the next command: %v", err)
 	}
-	if _, err := w.nodes["eu-west-1"].Backend().Failover(t.Context(), admin.FailoverRequest{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["eu-west-1"].Backend().Failover(t.Context(), api.FailoverRequest{From: "us-east", To: "eu-west"}, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitReason(slave, states.Down, "an operator declared it down")
@@ -74,13 +74,13 @@ func TestSlowForcedFailoverOfHealthyRegion(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	op := admin.FailoverRequest{From: "us-east", To: "eu-west", Force: true}
-	if _, err := w.nodes["eu-west"].Backend().Failover(t.Context(), op, func(admin.Step) {}); err != nil {
+	op := api.FailoverRequest{From: "us-east", To: "eu-west", Force: true}
+	if _, err := w.nodes["eu-west"].Backend().Failover(t.Context(), op, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitState("us-east", states.Down, "eu-west")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, api.FailbackRequest{Region: "us-east"}, func(api.Step) {})
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -187,8 +187,8 @@ func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 	w.up("eu-west")
 	w.awaitProblem("eu-west", "is missing offsets 300…420")
 	w.awaitProblem("eu-west", "it will be rebuilt as soon as another region is usable")
-	w.awaitLink("eu-west", func(l admin.Link) bool {
-		return l.State == admin.LinkWaiting && strings.Contains(l.Reason, "is missing offsets")
+	w.awaitLink("eu-west", func(l api.Link) bool {
+		return l.State == api.LinkWaiting && strings.Contains(l.Reason, "is missing offsets")
 	})
 	if n := len(w.held("eu-west")); n != 898-121 {
 		t.Fatalf("of 777 entries %d are left", n)
@@ -272,7 +272,7 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
 	ctx := t.Context()
-	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			if first := w.log(region).First; first != 51 {
@@ -288,7 +288,7 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 	w.start("ap-south")
 	w.up("eu-west")
 	w.await("ap-south")
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.From == "ap-south" && streaming(l) })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.From == "ap-south" && streaming(l) })
 	if n := len(w.held("eu-west")); n != 700 {
 		t.Fatalf("eu-west holds %d entries", n)
 	}

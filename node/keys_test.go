@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -52,7 +52,7 @@ func TestGossipKeyRotation(t *testing.T) {
 	t.Parallel()
 	old, next := newKey(), newKey()
 	w := newDeployment(t, func(c *configs.Config) { c.Gossip.Key = old }, "us-east", "eu-west", "ap-south")
-	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	did := &work{done: map[string][]geo.Region{}}

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/logadmin"
 	"geomq/internal/feature/settings"
@@ -32,12 +32,12 @@ func (c *components) features(remote *peers.Peers, users *settings.Users) []life
 
 // replicaOperations adds the consequences for features to the operations on replicas.
 type replicaOperations struct {
-	admin.ReplicaOperator
+	api.ReplicaOperator
 	workers  logs.Set
 	features *lifecycle.Registry
 }
 
-func (o replicaOperations) Repair(ctx context.Context, op admin.RepairRequest, report admin.Report) (admin.Outcome, error) {
+func (o replicaOperations) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.ReplicaOperator.Repair(ctx, op, report)
 	id, _ := geo.ParseCommitLog(op.Log) // Repair has rejected an invalid name
 	if log := o.workers.Find(id); err == nil && log != nil {
@@ -46,7 +46,7 @@ func (o replicaOperations) Repair(ctx context.Context, op admin.RepairRequest, r
 	return out, err
 }
 
-func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
+func (o replicaOperations) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.ReplicaOperator.PauseLinks(ctx, op, report)
 	if err == nil && op.Seconds > 0 {
 		change := lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log}
@@ -55,7 +55,7 @@ func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksRe
 	return out, err
 }
 
-func (o replicaOperations) SetLinks(ctx context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
+func (o replicaOperations) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
 	out, err := o.ReplicaOperator.SetLinks(ctx, op, report)
 	if err == nil && op.MaxRate > 0 {
 		change := lifecycle.Operation{Kind: lifecycle.LinkLimit, Region: op.From, Log: op.Log}

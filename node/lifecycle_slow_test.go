@@ -12,11 +12,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -28,7 +28,7 @@ func newRemovalDeployment(t *testing.T, regions ...geo.Region) *deployment {
 	return w
 }
 
-var removeUsEast = admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}
+var removeUsEast = api.RemoveRegionRequest{Region: "us-east", By: "us-east"}
 
 func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	t.Parallel()
@@ -43,7 +43,7 @@ func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "PRIVATE"}); err != nil {
 		t.Fatal(err)
 	}
-	w.needsAcceptance("us-east", admin.RebuildRegionRequest{Region: "us-east", SetAside: true, DryRun: true}, "client-streams")
+	w.needsAcceptance("us-east", api.RebuildRegionRequest{Region: "us-east", SetAside: true, DryRun: true}, "client-streams")
 	op := removeUsEast
 	op.AcceptLoss = "dead-letters,delayed-messages,buckets,client-streams"
 	w.needsAcceptance("us-east", removeUsEast, op.AcceptLoss)
@@ -67,12 +67,12 @@ func TestSlowRegionRemovalDeliversMessagesThatAreDueSoon(t *testing.T) {
 func TestSlowRegionRemovalChecksAgainAfterTheDrain(t *testing.T) {
 	t.Parallel()
 	w := newRemovalDeployment(t, "us-east", "eu-west")
-	_, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), removeUsEast, func(s admin.Step) {
-		if s.Name == "close the logs to producers" && s.State == admin.StepPlanned {
+	_, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), removeUsEast, func(s api.Step) {
+		if s.Name == "close the logs to producers" && s.State == api.StepPlanned {
 			w.schedule(w.client("us-east"), "reminder", "Deliver-After", "30m")
 		}
 	})
-	if err == nil || errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--accept-loss delayed-messages. us-east stays drained") {
+	if err == nil || errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "--accept-loss delayed-messages. us-east stays drained") {
 		t.Errorf("got %v, want a failure that names the loss and the drain", err)
 	}
 }
@@ -118,21 +118,21 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			w.createBilling("ap-south")
 			w.bucket("conf", "ap-south")
 			w.awaitEvent("us-east", "ap-south", "group BILLING consumes")
-			w.mustExecute("us-east", admin.DeleteGroupRequest{Name: "BILLING"})
-			w.mustExecute("us-east", admin.DeleteBucketRequest{Bucket: "conf"})
-			if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
+			w.mustExecute("us-east", api.DeleteGroupRequest{Name: "BILLING"})
+			w.mustExecute("us-east", api.DeleteBucketRequest{Bucket: "conf"})
+			if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
 				t.Fatal(err)
 			}
 			if lost {
 				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
 				w.stop("us-east")
 				testkit.Await(t, startTimeout, func(context.Context) error {
-					_, err := w.execute("eu-west", admin.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true})
+					_, err := w.execute("eu-west", api.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true})
 					return err
 				})
 			} else {
 				w.mustExecute("us-east", removeUsEast)
-				if _, err := w.execute("us-east", admin.DeleteGroupRequest{Name: "SHIPPING"}); !errors.Is(err, admin.ErrRefused) {
+				if _, err := w.execute("us-east", api.DeleteGroupRequest{Name: "SHIPPING"}); !errors.Is(err, api.ErrRefused) {
 					t.Errorf("deleting a group in the removed region: %v", err)
 				}
 				w.stop("us-east")
@@ -166,7 +166,7 @@ func TestSlowLogRemovalNamesTheLogsThatStay(t *testing.T) {
 	w.awaitDeadLetters("BILLING", 1)
 	w.schedule(w.client("us-east"), "reminder", "Deliver-After", "30m")
 	w.restart(func(c *configs.Config) { c.Logs = []configs.Log{payments} }, "us-east")
-	plan := fmt.Sprint(w.mustExecute("us-east", admin.RemoveLogRequest{Log: "ORDERS", Region: "us-east", LastCopy: true, DryRun: true}).Steps)
+	plan := fmt.Sprint(w.mustExecute("us-east", api.RemoveLogRequest{Log: "ORDERS", Region: "us-east", LastCopy: true, DryRun: true}).Steps)
 	if !strings.Contains(plan, "ORDERS-LATER stays") || !strings.Contains(plan, "ORDERS-DLQ stays") {
 		t.Errorf("the plan: %s", plan)
 	}
@@ -180,7 +180,7 @@ func TestSlowRegionRemovalWaitsForRetriedDeadLetters(t *testing.T) {
 	w.publishOrders("us-east", 1)
 	w.rejectAll(js, "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
-	w.mustExecute("us-east", admin.RetryDeadRequest{Name: "BILLING", Region: "us-east"})
+	w.mustExecute("us-east", api.RetryDeadRequest{Name: "BILLING", Region: "us-east"})
 	op := removeUsEast
 	op.DryRun = true
 	if plan := fmt.Sprint(w.mustExecute("us-east", op).Steps); !strings.Contains(plan, "ORDERS-DLQ@us-east left (to skip them: geomq group reset BILLING --log ORDERS-DLQ@us-east --to now)") {

@@ -8,22 +8,23 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 // execute sends an operation to a node's admin API.
-func (w *deployment) execute(at geo.Region, op admin.Operation) (admin.Outcome, error) {
-	api, err := admin.NewClient(w.nodes[at].Admin())
+func (w *deployment) execute(at geo.Region, op api.Operation) (api.Outcome, error) {
+	adminClient, err := apiclient.NewClient(w.nodes[at].Admin())
 	if err != nil {
-		return admin.Outcome{}, err
+		return api.Outcome{}, err
 	}
-	defer api.Close()
-	return api.Do(w.t.Context(), op, ignoreSteps)
+	defer adminClient.Close()
+	return adminClient.Do(w.t.Context(), op, ignoreSteps)
 }
 
-func (w *deployment) mustExecute(at geo.Region, op admin.Operation) admin.Outcome {
+func (w *deployment) mustExecute(at geo.Region, op api.Operation) api.Outcome {
 	w.t.Helper()
 	out, err := w.execute(at, op)
 	if err != nil {
@@ -33,16 +34,16 @@ func (w *deployment) mustExecute(at geo.Region, op admin.Operation) admin.Outcom
 }
 
 // needsAcceptance checks that an operation is refused for the losses of exactly these features.
-func (w *deployment) needsAcceptance(at geo.Region, op admin.Operation, features string) {
+func (w *deployment) needsAcceptance(at geo.Region, op api.Operation, features string) {
 	w.t.Helper()
-	if _, err := w.execute(at, op); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
+	if _, err := w.execute(at, op); !errors.Is(err, api.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
 		w.t.Fatalf("%s: got %v, want a refusal for %s", op.Verb(), err, features)
 	}
 }
 
 func (w *deployment) createBilling(at geo.Region) {
 	w.t.Helper()
-	if err := w.createGroup(at, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup(at, api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -52,12 +53,12 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	const delayed = "ORDERS-LATER@us-east"
 	w.decide("us-east", "Drop", w.schedule(w.client("us-east"), "recalled", "Deliver-After", "30m"))
-	if out := w.mustExecute("us-east", admin.PurgeRequest{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
+	if out := w.mustExecute("us-east", api.PurgeRequest{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
 		t.Errorf("a purge by subject removes %d entries, want the message without its outcome records", out.Entries)
 	}
-	w.needsAcceptance("us-east", admin.DeleteRequest{Log: delayed, Offsets: geo.Ranges{{First: 2, Last: 2}}}, "delayed-messages,transactions")
-	w.needsAcceptance("us-east", admin.PurgeRequest{Log: delayed, Before: 2}, "delayed-messages,transactions")
-	w.mustExecute("us-east", admin.PurgeRequest{Log: delayed, Before: 2, AcceptLoss: "delayed-messages,transactions"})
+	w.needsAcceptance("us-east", api.DeleteRequest{Log: delayed, Offsets: geo.Ranges{{First: 2, Last: 2}}}, "delayed-messages,transactions")
+	w.needsAcceptance("us-east", api.PurgeRequest{Log: delayed, Before: 2}, "delayed-messages,transactions")
+	w.mustExecute("us-east", api.PurgeRequest{Log: delayed, Before: 2, AcceptLoss: "delayed-messages,transactions"})
 	w.awaitEvent("us-east", "us-east", "with --accept-loss delayed-messages")
 	metrics, err := http.Get(w.nodes["us-east"].Admin() + "/metrics")
 	if err != nil {
@@ -70,7 +71,7 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 
 	w.createBilling("us-east")
 	w.publishOrders("us-east", 1)
-	plan := w.mustExecute("us-east", admin.PurgeRequest{Log: "ORDERS@us-east", Before: 2, DryRun: true})
+	plan := w.mustExecute("us-east", api.PurgeRequest{Log: "ORDERS@us-east", Before: 2, DryRun: true})
 	if !strings.Contains(fmt.Sprint(plan.Steps), "group BILLING has not processed") {
 		t.Errorf("the plan does not name the group: %+v", plan.Steps)
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // A master changes the queue count under load. Its slave learns the layout only from the voters and the master, and
@@ -22,7 +22,7 @@ func TestSlowSlaveInheritsQueueChanges(t *testing.T) {
 		t.Helper()
 		writer.more(100)
 		key := 3
-		op := admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
 			op.KeyToken = &key
 		}

@@ -11,11 +11,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -61,11 +62,11 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 		parallel.FailedStart(t, "the preferred node us-east-1 missed the startup grace period, and %s became master", master)
 	}
 	at := w.nodes[slave].Backend() // redirects operations to the master
-	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east", DryRun: true}, ignoreSteps)
-	_, purge := at.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", DryRun: true}, ignoreSteps)
-	_, create := at.CreateGroup(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", DryRun: true}, ignoreSteps)
+	_, drain := at.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east", DryRun: true}, ignoreSteps)
+	_, purge := at.Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", DryRun: true}, ignoreSteps)
+	_, create := at.CreateGroup(t.Context(), api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", DryRun: true}, ignoreSteps)
 	for _, err := range []error{drain, purge, create} {
-		if !errors.Is(err, admin.ErrElsewhere) {
+		if !errors.Is(err, api.ErrElsewhere) {
 			t.Errorf("a slave handled an operation: %v", err)
 		}
 	}
@@ -119,7 +120,7 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 		t.Fatal("the master did not wait for its slave")
 	default:
 	}
-	if ready == nil || log.State == admin.LogOpen {
+	if ready == nil || log.State == api.LogOpen {
 		t.Errorf("producers are refused, and it reports that it is ready (%v) and that the log is %s", ready, log.State)
 	}
 	if own := log.Copies[0]; own.SlaveAckOffset != log.Last {
@@ -138,7 +139,7 @@ func TestSlaveSkipsPurgedEntries(t *testing.T) {
 	w.inSync(master, slave)
 	w.stop(slave)
 	w.publish(w.client(master), 100)
-	if _, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
+	if _, err := w.nodes[master].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	w.publish(w.client(master), 10)
@@ -174,8 +175,8 @@ func (w *deployment) inSync(master, slave geo.Region) {
 func (w *deployment) retryOperationDuringFailover(slave geo.Region) error {
 	at := w.nodes[slave].Backend()
 	for late := time.Now().Add(startTimeout); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
-		_, err := at.Purge(w.t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 1, DryRun: true}, ignoreSteps)
-		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens automatically") {
+		_, err := at.Purge(w.t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 1, DryRun: true}, ignoreSteps)
+		if err == nil || !errors.Is(err, api.ErrElsewhere) && !strings.Contains(err.Error(), "opens automatically") {
 			return err
 		}
 	}
@@ -192,17 +193,17 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, asked := range []geo.Region{"eu-west-1", slave} {
-		c, err := admin.NewClient(w.nodes[asked].Admin())
+		c, err := apiclient.NewClient(w.nodes[asked].Admin())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		op := admin.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream()}
+		op := api.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream()}
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			_, err := c.Do(ctx, op, nil)
 			return err
 		})
-		page, err := c.Ledger(t.Context(), "us-east", admin.LedgerQuery{Node: string(slave)})
+		page, err := c.Ledger(t.Context(), "us-east", api.LedgerQuery{Node: string(slave)})
 		if err != nil || len(page.Records) != 1 || page.Node != string(slave) || page.Records[0].Again == nil {
 			t.Fatalf("%s reports the slave's ledger as %+v, %v", asked, page, err)
 		}
@@ -212,7 +213,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	master, _ := w.master()
-	op := admin.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
+	op := api.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
 	if plan, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
 		t.Errorf("entries already in the log: %v, %+v", err, plan)
 	}
@@ -254,7 +255,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 	w := newPairDeployment(t)
 	master, slave := w.master()
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup(master, api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	const n, open = 200, 10
@@ -312,7 +313,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 	w.failOverTo(master, slave)
 	w.start(slave)
 	w.await(slave)
-	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
+	if err := w.createGroup(master, api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.abandonMessage(master, 1, master, slave, "eu-west-1")
@@ -431,21 +432,21 @@ func TestSlaveListsTheMembersOfAllRegions(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
 	master, slave := w.master()
-	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup(master, api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	did := &work{done: map[string][]geo.Region{}}
 	defer w.join(master, "BILLING", did)()
 	defer w.join("eu-west-1", "BILLING", did)()
 	for _, asked := range []geo.Region{master, slave} {
-		client := must.Get(admin.NewClient(w.nodes[asked].Admin()))(t)
+		client := must.Get(apiclient.NewClient(w.nodes[asked].Admin()))(t)
 		defer client.Close()
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			groups, err := client.Groups(ctx)
 			if err != nil {
 				return err
 			}
-			hasBoth := func(p admin.GroupPart) bool { return slices.Equal(p.Members, []geo.Region{"eu-west", "us-east"}) }
+			hasBoth := func(p api.GroupPart) bool { return slices.Equal(p.Members, []geo.Region{"eu-west", "us-east"}) }
 			if len(groups) != 1 || !slices.ContainsFunc(groups[0].Parts, hasBoth) {
 				return fmt.Errorf("%s lists %+v", asked, groups)
 			}

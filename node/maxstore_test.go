@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -48,7 +48,7 @@ func TestMaxStoreLimit(t *testing.T) {
 	w.fill(js, limit*91/100)
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {
-			if l.Origin == "eu-west" && !l.Control() && l.State == admin.LinkWaiting && strings.Contains(l.Reason, "broker.max_store (16MiB)") {
+			if l.Origin == "eu-west" && !l.Control() && l.State == api.LinkWaiting && strings.Contains(l.Reason, "broker.max_store (16MiB)") {
 				return nil
 			}
 		}
@@ -58,7 +58,7 @@ func TestMaxStoreLimit(t *testing.T) {
 	last = max(last, w.awaitRejected(js))
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		l := w.log("us-east")
-		if l.State != admin.LogFenced || !strings.Contains(l.Fenced, "raise broker.max_store") || l.Last != geo.Offset(last) {
+		if l.State != api.LogFenced || !strings.Contains(l.Fenced, "raise broker.max_store") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
 		}
 		return nil

@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
@@ -114,9 +115,9 @@ func TestEveryKindOfMessageReplicatesExactly(t *testing.T) {
 // compare checks that both regions return the same entry at every offset.
 func compare(t *testing.T, w *deployment, stream string, last uint64) {
 	t.Helper()
-	clients := map[geo.Region]*admin.Client{}
+	clients := map[geo.Region]*apiclient.Client{}
 	for region, n := range w.nodes {
-		c, err := admin.NewClient(n.Admin())
+		c, err := apiclient.NewClient(n.Admin())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +139,7 @@ func compare(t *testing.T, w *deployment, stream string, last uint64) {
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["eu-west"].Links() {
-			if l.State != admin.LinkStreaming || l.LagEntries == nil || *l.LagEntries != 0 {
+			if l.State != api.LinkStreaming || l.LagEntries == nil || *l.LagEntries != 0 {
 				return fmt.Errorf("link %+v", l)
 			}
 		}

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/groups"
 )
 
@@ -15,7 +15,7 @@ type migrationNode struct {
 }
 
 func (n migrationNode) ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error {
-	op := admin.ResetGroupRequest{Name: group, Log: log.Stream(), Offset: at}
-	_, err := groups.Operations{Coordinator: n.components.groups}.ResetGroup(ctx, op, func(admin.Step) {})
+	op := api.ResetGroupRequest{Name: group, Log: log.Stream(), Offset: at}
+	_, err := groups.Operations{Coordinator: n.components.groups}.ResetGroup(ctx, op, func(api.Step) {})
 	return err
 }

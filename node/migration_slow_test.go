@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -28,9 +28,9 @@ func TestSlowStreamMigrationInCluster(t *testing.T) {
 	var leader geo.Region
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, leader = range brokers {
-			if _, err := w.nodes[leader].Backend().TakeLog(t.Context(), admin.MigrateRequest{Log: "SALES", Region: "us-east", From: old.ClientURL()}, ignoreSteps); err == nil {
+			if _, err := w.nodes[leader].Backend().TakeLog(t.Context(), api.MigrateRequest{Log: "SALES", Region: "us-east", From: old.ClientURL()}, ignoreSteps); err == nil {
 				return nil
-			} else if !errors.Is(err, admin.ErrElsewhere) {
+			} else if !errors.Is(err, api.ErrElsewhere) {
 				return err
 			}
 		}
@@ -48,7 +48,7 @@ func TestSlowStreamMigrationInCluster(t *testing.T) {
 			if b == leader {
 				continue
 			}
-			out, err := w.nodes[b].Backend().TakeLog(t.Context(), admin.MigrateRequest{Log: "SALES", Region: "us-east", CutOver: true}, ignoreSteps)
+			out, err := w.nodes[b].Backend().TakeLog(t.Context(), api.MigrateRequest{Log: "SALES", Region: "us-east", CutOver: true}, ignoreSteps)
 			if err == nil {
 				t.Log(out.Text)
 				return nil
@@ -81,12 +81,12 @@ func BenchmarkStreamMigration(b *testing.B) {
 	}
 	<-there.PublishAsyncComplete()
 	began := time.Now()
-	if out, err := w.take("us-east", admin.MigrateRequest{From: old.ClientURL()}); err != nil || out.Entries != n {
+	if out, err := w.take("us-east", api.MigrateRequest{From: old.ClientURL()}); err != nil || out.Entries != n {
 		b.Fatal(out, err)
 	}
 	b.ReportMetric(n/time.Since(began).Seconds(), "events/s")
 	began = time.Now()
-	if out, err := w.take("us-east", admin.MigrateRequest{CutOver: true}); err != nil {
+	if out, err := w.take("us-east", api.MigrateRequest{CutOver: true}); err != nil {
 		b.Fatal(out, err)
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "cutover-s")

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )
@@ -63,7 +63,7 @@ func newSales(t testing.TB, regions ...geo.Region) *deployment {
 	}, regions...)
 }
 
-func (w *deployment) take(region geo.Region, op admin.MigrateRequest) (admin.Outcome, error) {
+func (w *deployment) take(region geo.Region, op api.MigrateRequest) (api.Outcome, error) {
 	op.Log, op.Region = "SALES", region
 	return w.nodes[region].Backend().TakeLog(w.t.Context(), op, ignoreSteps)
 }
@@ -89,7 +89,7 @@ func TestStreamMigration(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	op := admin.MigrateRequest{From: old.ClientURL()}
+	op := api.MigrateRequest{From: old.ClientURL()}
 	dry := op
 	dry.DryRun = true
 	if out, err := w.take("us-east", dry); err != nil {
@@ -103,7 +103,7 @@ func TestStreamMigration(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", "SALES@us-east", 3001)
-	out, err := w.take("us-east", admin.MigrateRequest{CutOver: true})
+	out, err := w.take("us-east", api.MigrateRequest{CutOver: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,10 +147,10 @@ func TestStreamMigration(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	old.Shutdown()
-	if out, err := w.take("eu-west", admin.MigrateRequest{CutOver: true}); !errors.Is(err, admin.ErrRefused) {
+	if out, err := w.take("eu-west", api.MigrateRequest{CutOver: true}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("cut-over from a server that is down: %+v, %v", out, err)
 	}
-	if out, err := w.take("eu-west", admin.MigrateRequest{CutOver: true, Lost: true}); err != nil {
+	if out, err := w.take("eu-west", api.MigrateRequest{CutOver: true, Lost: true}); err != nil {
 		t.Fatal(out, err)
 	}
 	if ack, err := w.client("eu-west").Publish(t.Context(), "sales.new", nil); err != nil || ack.Sequence != 2 {
@@ -216,12 +216,12 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 		return s, dial(t, s.ClientURL())
 	}
 	old, there := start()
-	op := admin.MigrateRequest{From: old.ClientURL()}
+	op := api.MigrateRequest{From: old.ClientURL()}
 
 	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range []admin.MigrateRequest{op, {Abort: true}} { // nothing was copied
+	for _, o := range []api.MigrateRequest{op, {Abort: true}} { // nothing was copied
 		if out, err := w.take("us-east", o); err != nil {
 			t.Fatal(out, err)
 		}
@@ -249,7 +249,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	w.await("us-east")
 	w.awaitSalesOpen("us-east", false)
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		if l := w.salesLog("us-east"); l.State != admin.LogMigrating || l.Taking == nil || l.Taking.Problem == "" {
+		if l := w.salesLog("us-east"); l.State != api.LogMigrating || l.Taking == nil || l.Taking.Problem == "" {
 			return fmt.Errorf("the status does not report that the old server is down: %+v", l)
 		}
 		return nil
@@ -258,7 +258,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	stream = sales(t, there, 10)
 	w.holds("us-east", "SALES@us-east", 2020)
 
-	if out, err := w.take("us-east", admin.MigrateRequest{Abort: true}); err != nil {
+	if out, err := w.take("us-east", api.MigrateRequest{Abort: true}); err != nil {
 		t.Fatal(out, err)
 	}
 	w.awaitSalesOpen("us-east", false)
@@ -277,21 +277,21 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	if _, err := there.Publish(t.Context(), "sales.after", nil, jetstream.WithRetryAttempts(0)); err == nil {
 		t.Error("the old stream still accepts messages")
 	}
-	if out, err := w.take("us-east", admin.MigrateRequest{Abort: true}); !errors.Is(err, admin.ErrRefused) {
+	if out, err := w.take("us-east", api.MigrateRequest{Abort: true}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("aborting after the cut-over: %+v, %v", out, err)
 	}
-	if out, err := w.take("us-east", admin.MigrateRequest{CutOver: true}); err != nil {
+	if out, err := w.take("us-east", api.MigrateRequest{CutOver: true}); err != nil {
 		t.Errorf("consumers can't be moved again: %+v, %v", out, err)
 	}
 }
 
-func (w *deployment) salesLog(region geo.Region) admin.Log {
+func (w *deployment) salesLog(region geo.Region) api.Log {
 	for _, l := range w.nodes[region].Backend().Local().Logs {
 		if l.Log == "SALES" && l.Origin == l.Region {
 			return l
 		}
 	}
-	return admin.Log{}
+	return api.Log{}
 }
 
 // awaitSalesOpen waits until the log accepts or rejects publishes, as given. It stores no message.
@@ -321,7 +321,7 @@ func TestStreamMigrationWithDirectGets(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	for _, op := range []admin.MigrateRequest{{From: old.ClientURL()}, {CutOver: true}} {
+	for _, op := range []api.MigrateRequest{{From: old.ClientURL()}, {CutOver: true}} {
 		op.Log, op.Region = "SALES", "us-east"
 		if _, err := w.nodes["us-east"].Backend().TakeLog(ctx, op, ignoreSteps); err != nil {
 			t.Fatalf("%v: %+v", err, w.salesLog("us-east").Taking)
@@ -344,7 +344,7 @@ func TestStreamMigrationFailsOnPermanentError(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	op := admin.MigrateRequest{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
+	op := api.MigrateRequest{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
 	if _, err := w.nodes["us-east"].Backend().TakeLog(ctx, op, ignoreSteps); err == nil || !strings.Contains(err.Error(), "broker.max_payload") {
 		t.Fatalf("the operation does not report the oversized message: %v", err)
 	}
@@ -394,11 +394,11 @@ func TestStreamMigrationWarnsAboutRestrictiveSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			warned := false
-			op := admin.MigrateRequest{Log: name, Region: "us-east", From: old.ClientURL(), CutOver: true}
-			_, err = w.nodes["us-east"].Backend().TakeLog(ctx, op, func(s admin.Step) { warned = warned || s.Feature == setting })
+			op := api.MigrateRequest{Log: name, Region: "us-east", From: old.ClientURL(), CutOver: true}
+			_, err = w.nodes["us-east"].Backend().TakeLog(ctx, op, func(s api.Step) { warned = warned || s.Feature == setting })
 			next := uint64(2)
 			if config.NoAck {
-				if next = 1; !errors.Is(err, admin.ErrRefused) {
+				if next = 1; !errors.Is(err, api.ErrRefused) {
 					t.Fatalf("got %v, want a refusal", err)
 				}
 			} else if err != nil || !warned && !config.Sealed {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
@@ -65,7 +65,7 @@ func checkMembershipChanges(t *testing.T, brokers int) {
 func (w *deployment) haveEntries(nodes []geo.Region, stream string, want uint64) error {
 	for _, name := range nodes {
 		logs := w.nodes[name].Backend().Local().Logs
-		if !slices.ContainsFunc(logs, func(l admin.Log) bool { return l.Stream == stream && l.NoOrigin && l.Entries == want }) {
+		if !slices.ContainsFunc(logs, func(l api.Log) bool { return l.Stream == stream && l.NoOrigin && l.Entries == want }) {
 			return fmt.Errorf("%s does not have %d entries of %s without an origin: %+v", name, want, stream, logs)
 		}
 	}

@@ -11,10 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -34,13 +35,13 @@ func (w *deployment) awaitCount(stream, subject string, want uint64, nodes ...ge
 // awaitNoProblems waits until the status of the deployment, as one node sees it, has no problems.
 func (w *deployment) awaitNoProblems(at geo.Region) {
 	w.t.Helper()
-	api, err := admin.NewClient(w.nodes[at].Admin())
+	adminClient, err := apiclient.NewClient(w.nodes[at].Admin())
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	defer api.Close()
+	defer adminClient.Close()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		status, err := api.Status(ctx, admin.ScopeAll)
+		status, err := adminClient.Status(ctx, api.ScopeAll)
 		if err == nil && (status.Verdict.Code != 0 || len(status.Verdict.Troubles) > 0) {
 			err = fmt.Errorf("%+v", status.Verdict)
 		}
@@ -74,20 +75,20 @@ func (w *deployment) removeRegion(region geo.Region) {
 	for name := range w.nodes {
 		w.awaitState(w.cfgs[name].Region, states.Up, w.cfgs[name].Region)
 	}
-	w.mustExecute(region, admin.RemoveRegionRequest{Region: region, By: region})
+	w.mustExecute(region, api.RemoveRegionRequest{Region: region, By: region})
 }
 
 func (w *deployment) addRegion(region, at geo.Region) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error { // until its node is known
-		_, err := w.execute(at, admin.AddRegionRequest{Region: region})
+		_, err := w.execute(at, api.AddRegionRequest{Region: region})
 		return err
 	})
 }
 
 func (w *deployment) purgeErased(at geo.Region, stream string, entries uint64, outstanding ...geo.Region) {
 	w.t.Helper()
-	out := w.mustExecute(at, admin.PurgeRequest{Log: stream, Subject: "orders.erased"})
+	out := w.mustExecute(at, api.PurgeRequest{Log: stream, Subject: "orders.erased"})
 	if out.Entries != entries || !slices.Equal(out.Outstanding, outstanding) {
 		w.t.Errorf("purged %d entries, outstanding in %v: %s", out.Entries, out.Outstanding, out.Text)
 	}
@@ -112,7 +113,7 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 		return errors.New("eu-west has no seal yet")
 	})
 	w.removeRegion("tokyo")
-	if _, err := w.execute("tokyo", admin.PurgeRequest{Log: stream, Subject: "orders.erased"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.execute("tokyo", api.PurgeRequest{Log: stream, Subject: "orders.erased"}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("a purge in the removed region, which no other region would follow: %v", err)
 	}
 	w.wipe("tokyo")
@@ -134,7 +135,7 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 		}
 	}
 	w.awaitViewCount(originalRegions, "orders.erased", 0)
-	w.mustExecute("eu-west", admin.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 3, Last: 3}}})
+	w.mustExecute("eu-west", api.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 3, Last: 3}}})
 	w.awaitCount(stream, "orders.>", each-1, originalRegions...)
 
 	w.wipe("us-east") // it has recorded the first purge
@@ -171,7 +172,7 @@ func TestPurgeAndRetentionWhileOriginIsDown(t *testing.T) {
 	w.awaitCount(stream, "orders.>", 4, replicas...)
 	w.awaitCount("CLICKS@us-east", "clicks.>", 2, replicas...)
 	for _, region := range replicas {
-		w.mustExecute(region, admin.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true})
+		w.mustExecute(region, api.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true})
 		w.awaitLinkStopped(region)
 	}
 	w.publishAlternately("us-east", 2)
@@ -192,7 +193,7 @@ func TestPurgeAndRetentionWhileOriginIsDown(t *testing.T) {
 	}
 	w.publishRange("us-east", "orders.erased", 1, 1)
 	for _, region := range replicas {
-		w.mustExecute(region, admin.PauseLinksRequest{From: "us-east", To: region})
+		w.mustExecute(region, api.PauseLinksRequest{From: "us-east", To: region})
 	}
 	all := append(replicas, "us-east")
 	w.awaitCount(stream, "orders.kept", 3, all...)
@@ -221,7 +222,7 @@ func (w *deployment) checkLogRegionsReload(writer func() geo.Region) {
 		return nil
 	})
 	w.awaitCount("ORDERS", "orders.before", 2, "eu-west")
-	w.mustExecute("eu-west", admin.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}})
+	w.mustExecute("eu-west", api.DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}})
 	w.awaitCount(stream, "orders.before", 1, "eu-west")
 
 	setRegions("eu-west", "tokyo", "us-east")
@@ -244,14 +245,14 @@ func TestLogRegionsChangeOnReload(t *testing.T) {
 	// Operators may remove the former origin's copy, and a replica without an origin. That must not be fetched again.
 	w.reload(func(c *configs.Config) { c.Logs[0].Regions = []geo.Region{"eu-west", "tokyo"} }, "eu-west", "tokyo", "us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ORDERS"})
+		_, err := w.removeLog("us-east", api.RemoveLogRequest{Log: "ORDERS"})
 		return err
 	})
-	if out := w.mustExecute("eu-west", admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.after"}); out.Entries != 1 || len(out.Outstanding) > 0 {
+	if out := w.mustExecute("eu-west", api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.after"}); out.Entries != 1 || len(out.Outstanding) > 0 {
 		t.Errorf("a purge after the former origin has removed its copy: %s", out.Text)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ORDERS@us-east"})
+		_, err := w.removeLog("eu-west", api.RemoveLogRequest{Log: "ORDERS@us-east"})
 		return err
 	})
 	w.restart(func(*configs.Config) {}, "eu-west")

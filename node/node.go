@@ -11,11 +11,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/wan"
 	"geomq/internal/feature/confirmations"
@@ -52,7 +53,7 @@ type Node struct {
 	dialer       *natslink.Dialer
 	linkSockets  wan.Sockets
 	clients      gateway.Clients // of all gateways
-	latency      admin.PublishLatency
+	latency      apiserver.PublishLatency
 	scrubLimiter *scrub.RateLimiter // nil if scrubbing is disabled
 	failures     *sys.FailureMonitor
 
@@ -92,7 +93,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		cfg:        &fixed,
 		opts:       opts,
 		log:        opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		latency:    admin.NewPublishLatency(),
+		latency:    apiserver.NewPublishLatency(),
 		components: &components{},
 		workers:    &workerSet{},
 		ready:      make(chan struct{}),
@@ -183,7 +184,7 @@ func (n *Node) NATS() string { return natsURL(n.cfg, n.shared.Broker) }
 func (n *Node) Admin() string { return adminURL(n.cfg, n.endpoints.admin.Addr()) }
 
 // Links describes the links that this node runs.
-func (n *Node) Links() []admin.Link { return status.Links(n.workers.StatusLogs(), n.cfg.Node) }
+func (n *Node) Links() []api.Link { return status.Links(n.workers.StatusLogs(), n.cfg.Node) }
 
 // States returns the region states known to this node. The table is immutable.
 func (n *Node) States() states.Table { return n.metadata.states() }

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/dev"
@@ -222,7 +222,7 @@ func TestLogsReplicateAtSameOffsets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	var one admin.Status
+	var one api.Status
 	if err := json.NewDecoder(answer.Body).Decode(&one); err != nil || len(one.Logs) != 1 || one.Logs[0].Origin != "us-east" || one.Logs[0].Last != n {
 		t.Errorf("the status for one log has %+v, %v", one.Logs, err)
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
@@ -238,7 +237,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.users != nil {
 		listed = n.users.Now
 	}
-	adminConfig := admin.Config{
+	adminConfig := apiserver.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version,
 		Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
@@ -250,12 +249,12 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.endpoints.gateway != nil {
 		adminConfig.Gateway = n.endpoints.gateway.Status
 	}
-	if n.endpoints.admin, err = admin.New(adminConfig); err != nil {
+	if n.endpoints.admin, err = apiserver.New(adminConfig); err != nil {
 		return err
 	}
 	n.components.alerts.Deployment = n.endpoints.admin
 	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
-		if n.endpoints.monitor, err = admin.NewMonitor(adminConfig, n.shared.Broker.Monitoring()); err != nil {
+		if n.endpoints.monitor, err = apiserver.NewMonitor(adminConfig, n.shared.Broker.Monitoring()); err != nil {
 			return fmt.Errorf("listen.monitor: %w", err)
 		}
 	}
@@ -278,8 +277,8 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 
 // endpoints holds a node's listeners other than those of its broker and gossip. One that is not configured, or not open yet, is nil.
 type endpoints struct {
-	admin    *admin.Server
-	monitor  *admin.Server // serves NATS monitoring
+	admin    *apiserver.Server
+	monitor  *apiserver.Server // serves NATS monitoring
 	gateway  *gateway.Gateway
 	rocketMQ *rocketmq.Server
 }

@@ -10,31 +10,31 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
 // afterClosing returns a report that calls fault once a drain has closed the logs.
-func afterClosing(fault func()) admin.Report {
+func afterClosing(fault func()) api.Report {
 	var once sync.Once
-	return func(s admin.Step) {
-		if s.Name == "close the logs to producers" && s.State == admin.StepDone {
+	return func(s api.Step) {
+		if s.Name == "close the logs to producers" && s.State == api.StepDone {
 			once.Do(fault)
 		}
 	}
 }
 
 // drainWithFault drains us-east at a node, and calls fault once the logs are closed.
-func (w *deployment) drainWithFault(at geo.Region, fault func()) (admin.Outcome, error) {
+func (w *deployment) drainWithFault(at geo.Region, fault func()) (api.Outcome, error) {
 	for _, region := range w.cfgs[at].Regions {
 		w.awaitState(region, states.Up, region)
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), 30*time.Second)
 	defer cancel()
-	outcome, err := w.nodes[at].Backend().DrainRegion(ctx, admin.DrainRegionRequest{Region: "us-east"}, afterClosing(fault))
+	outcome, err := w.nodes[at].Backend().DrainRegion(ctx, api.DrainRegionRequest{Region: "us-east"}, afterClosing(fault))
 	w.t.Logf("the drain: %q, %v", outcome.Text, err)
 	return outcome, err
 }
@@ -67,7 +67,7 @@ func TestSlowDrainIsUndoneIfALogLosesItsOnlyReplica(t *testing.T) {
 		quickFailover(c)
 		c.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}
 	}, "us-east", "eu-west", "ap-south")
-	if _, err := w.drainWithFault("us-east", w.stopping("eu-west")); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.drainWithFault("us-east", w.stopping("eu-west")); !errors.Is(err, api.ErrRefused) {
 		t.Fatal("the drain must be refused")
 	}
 	w.awaitState("us-east", states.Up, "us-east")
@@ -82,8 +82,8 @@ func TestSlowDrainIsUndoneIfARegionFailsDuringARemoval(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	_, err := w.nodes["us-east"].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: "us-east"}, afterClosing(w.stopping("eu-west")))
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--without eu-west") {
+	_, err := w.nodes["us-east"].Backend().RemoveRegion(ctx, api.RemoveRegionRequest{Region: "us-east"}, afterClosing(w.stopping("eu-west")))
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "--without eu-west") {
 		t.Fatal(err)
 	}
 	w.awaitState("us-east", states.Up, "us-east")
@@ -96,7 +96,7 @@ func TestSlowDrainIsUndoneAloneWithOnSilenceTakeover(t *testing.T) {
 		quickFailover(c)
 		c.Failover.OnSilence = configs.SilenceTakeover
 	}, "us-east", "eu-west")
-	if _, err := w.drainWithFault("us-east", w.stopping("eu-west")); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.drainWithFault("us-east", w.stopping("eu-west")); !errors.Is(err, api.ErrRefused) {
 		t.Fatal("the drain must be refused")
 	}
 	w.awaitState("eu-west", states.Down, "us-east")
@@ -108,12 +108,12 @@ func TestSlowDrainIsUndoneInAClusterWithoutAMajority(t *testing.T) {
 	w, brokers := newCluster(t, quickFailover)
 	w.moveLead(geo.ControlLog("us-east"), brokers[0])
 	w.moveLead(orders, brokers[1])
-	if _, err := w.drainWithFault(brokers[0], w.stopping("eu-west")); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.drainWithFault(brokers[0], w.stopping("eu-west")); !errors.Is(err, api.ErrRefused) {
 		t.Fatal("the drain must be refused")
 	}
 	w.awaitAccepted(w.client(brokers[1]))
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := w.execute(brokers[0], admin.FailbackRequest{Region: "us-east", Stopped: true})
+		_, err := w.execute(brokers[0], api.FailbackRequest{Region: "us-east", Stopped: true})
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")
@@ -129,10 +129,10 @@ func TestSlowDrainIsUndoneByTheNextVoter(t *testing.T) {
 		w.awaitState("us-east", states.Up, "us-east")
 		w.awaitAccepted(w.client(brokers[2]))
 	})
-	if !errors.Is(err, admin.ErrRefused) {
+	if !errors.Is(err, api.ErrRefused) {
 		t.Fatal("the drain must be refused")
 	}
-	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
+	w.mustExecute(brokers[0], api.DrainRegionRequest{Region: "us-east"})
 	w.awaitState("us-east", states.Drained, "eu-west")
 }
 
@@ -146,7 +146,7 @@ func TestSlowDrainIsUndoneByTheNextMaster(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := w.nodes[master].Backend().DrainRegion(ctx, admin.DrainRegionRequest{Region: "us-east"}, afterClosing(func() {
+	_, err := w.nodes[master].Backend().DrainRegion(ctx, api.DrainRegionRequest{Region: "us-east"}, afterClosing(func() {
 		w.stopping(master)()
 		w.awaitState("us-east", states.Up, "us-east")
 		w.awaitAccepted(w.client(slave))

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -26,7 +26,7 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 		done := make(chan error, 1)
 		closed[region] = done
 		go func() {
-			_, err := n.Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: region}, func(admin.Step) {})
+			_, err := n.Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: region}, func(api.Step) {})
 			done <- err
 		}()
 	}
@@ -36,7 +36,7 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 		drained, yielded = yielded, drained
 	}
 	t.Logf("%s: %v", yielded, errs[yielded])
-	if errs[drained] != nil || !errors.Is(errs[yielded], admin.ErrRefused) {
+	if errs[drained] != nil || !errors.Is(errs[yielded], api.ErrRefused) {
 		t.Fatalf("%v", errs)
 	}
 	w.awaitState(drained, states.Drained, yielded)
@@ -52,7 +52,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 		w.awaitState(region, states.Up, region)
 	}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
-		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: region}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: region}, func(api.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Await(t, startTimeout, func(context.Context) error {
@@ -81,7 +81,7 @@ func TestDrainLastsUntilAllNodesHaveRestarted(t *testing.T) {
 	w, brokers := newCluster(t, quickFailover)
 	w.awaitState("us-east", states.Up, "us-east")
 	w.awaitState("eu-west", states.Up, "eu-west")
-	w.mustExecute(brokers[0], admin.DrainRegionRequest{Region: "us-east"})
+	w.mustExecute(brokers[0], api.DrainRegionRequest{Region: "us-east"})
 	restart := func(broker geo.Region) {
 		w.stop(broker)
 		w.start(broker)

@@ -13,10 +13,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -51,8 +51,8 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	if err := w.tryPublish("us-east"); err != nil {
 		t.Fatal(err)
 	}
-	logStep := func(s admin.Step) { t.Logf("%+v", s) }
-	if _, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, logStep); err != nil {
+	logStep := func(s api.Step) { t.Logf("%+v", s) }
+	if _, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), api.RemoveRegionRequest{Region: "us-east", By: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRegions("eu-west", "eu-west")
@@ -62,10 +62,10 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	}
 	w.start("us-east")
 	w.checkStaysBlocked("us-east")
-	if _, err := w.nodes["eu-west"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, logStep); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.nodes["eu-west"].Backend().RemoveRegion(t.Context(), api.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, logStep); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("removing the last region: %v", err)
 	}
-	if _, err := w.nodes["eu-west"].Backend().AddRegion(t.Context(), admin.AddRegionRequest{Region: "us-east"}, logStep); err != nil {
+	if _, err := w.nodes["eu-west"].Backend().AddRegion(t.Context(), api.AddRegionRequest{Region: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
 	for region := range w.nodes {
@@ -74,7 +74,7 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, logStep)
+		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, logStep)
 		return err
 	})
 }
@@ -91,10 +91,10 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 			c.Regions = []geo.Region{"eu-west", "us-east", "tokyo"}
 		}
 	}, "eu-west", "us-east", "tokyo", "office")
-	logStep := func(s admin.Step) { t.Logf("%+v", s) }
+	logStep := func(s api.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["eu-west"].Backend()
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
+		_, err := orders.AddRegion(t.Context(), api.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
 	for _, region := range []geo.Region{"eu-west", "us-east", "tokyo"} {
@@ -107,11 +107,11 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	w.start("eu-west") // has not heard from us-east since its start
 	w.await("eu-west")
 	orders = w.nodes["eu-west"].Backend()
-	if _, err := orders.RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true, DryRun: true}, logStep); err != nil {
+	if _, err := orders.RemoveRegion(t.Context(), api.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true, DryRun: true}, logStep); err != nil {
 		t.Errorf("right after its start: %v", err)
 	}
-	op := admin.RemoveRegionRequest{Region: "us-east", By: "eu-west"}
-	if _, err := orders.RemoveRegion(t.Context(), op, logStep); !errors.Is(err, admin.ErrRefused) {
+	op := api.RemoveRegionRequest{Region: "us-east", By: "eu-west"}
+	if _, err := orders.RemoveRegion(t.Context(), op, logStep); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("removing a down region without --lost: %v", err)
 	}
 	op.Lost = true

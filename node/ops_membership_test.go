@@ -13,10 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -53,8 +54,8 @@ func withoutTokyo(c *configs.Config) {
 func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
-	_, err := w.nodes[region].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: region}, func(s admin.Step) {
-		if s.Name == "remove "+string(region) && s.State == admin.StepDone {
+	_, err := w.nodes[region].Backend().RemoveRegion(ctx, api.RemoveRegionRequest{Region: region, By: region}, func(s api.Step) {
+		if s.Name == "remove "+string(region) && s.State == api.StepDone {
 			cancel()
 		}
 	})
@@ -62,7 +63,7 @@ func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 		w.t.Fatalf("the operation was not cancelled: %v", err)
 	}
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error { // until the other region has read the record
-		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: other}, ignoreSteps)
+		_, err := w.nodes[other].Backend().RemoveRegion(ctx, api.RemoveRegionRequest{Region: region, By: other}, ignoreSteps)
 		return err
 	})
 }
@@ -117,13 +118,13 @@ func TestAddAndRemoveRegion(t *testing.T) {
 		t.Fatal(err)
 	}
 	stopPublishing := w.publishWithoutFailure(originalRegions...)
-	logStep := func(s admin.Step) { t.Logf("%+v", s) }
+	logStep := func(s api.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["us-east"].Backend()
-	if _, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
+	if _, err := orders.AddRegion(t.Context(), api.AddRegionRequest{Region: "paris"}, logStep); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("adding a region without nodes: %v", err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
+		_, err := orders.AddRegion(t.Context(), api.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
 	for region := range w.nodes {
@@ -140,7 +141,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	if w.tryPublish("tokyo") == nil {
 		t.Error("a removed region accepts publishes")
 	}
-	w.awaitLink("tokyo", func(l admin.Link) bool { return l.Cause == string(mirror.CauseDenied) }) // its open sessions end
+	w.awaitLink("tokyo", func(l api.Link) bool { return l.Cause == string(mirror.CauseDenied) }) // its open sessions end
 	published := stopPublishing()
 	w.stop("tokyo")
 	delete(w.nodes, "tokyo")
@@ -160,40 +161,40 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	logStep := func(s admin.Step) { t.Logf("%+v", s) }
-	do := func(op admin.Operation, at geo.Region) (admin.Outcome, error) {
-		asked, err := admin.NewClient(w.nodes[at].Admin())
+	logStep := func(s api.Step) { t.Logf("%+v", s) }
+	do := func(op api.Operation, at geo.Region) (api.Outcome, error) {
+		asked, err := apiclient.NewClient(w.nodes[at].Admin())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer asked.Close()
 		return asked.Do(t.Context(), op, logStep)
 	}
-	if _, err := do(admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
+	if _, err := do(api.RemoveRegionRequest{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
-	for _, op := range []admin.Operation{
-		admin.FailbackRequest{Region: "us-east"}, admin.RemoveRegionRequest{Region: "eu-west", By: "us-east"}, admin.RebuildRegionRequest{Region: "us-east"},
+	for _, op := range []api.Operation{
+		api.FailbackRequest{Region: "us-east"}, api.RemoveRegionRequest{Region: "eu-west", By: "us-east"}, api.RebuildRegionRequest{Region: "us-east"},
 	} {
-		if _, err := do(op, "us-east"); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
+		if _, err := do(op, "us-east"); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
 			t.Errorf("%s in a removed region: %v", op.Verb(), err)
 		}
 	}
 	w.awaitState("ap-south", states.Up, "ap-south")
-	if _, err := do(admin.RemoveRegionRequest{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
+	if _, err := do(api.RemoveRegionRequest{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := do(admin.AddRegionRequest{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
+	if out, err := do(api.AddRegionRequest{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
 		t.Fatalf("not added, by %q: %v", out.Region, err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { // until us-east serves
-		_, err := do(admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, "eu-west")
+		_, err := do(api.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, "eu-west")
 		return err
 	})
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
-	if _, err := do(admin.AddRegionRequest{Region: "ap-south"}, "us-east"); err != nil {
+	if _, err := do(api.AddRegionRequest{Region: "ap-south"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
 	for region := range w.nodes {

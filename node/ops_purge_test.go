@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -29,23 +29,23 @@ func TestPurgeBySubjectCoversAllQueues(t *testing.T) {
 	at, key := w.nodes["us-east"].Backend(), 0
 	publish()
 	for _, queues := range []int{3, 2} {
-		if _, err := at.Queues(t.Context(), admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyToken: &key}, ignoreSteps); err != nil {
+		if _, err := at.Queues(t.Context(), api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyToken: &key}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 		publish()
 	}
 	w.awaitViewCount(regions, "orders.ann", 3)
-	if _, err := at.Admit(t.Context(), admin.AdmitRequest{Log: "ORDERS@us-east", Seconds: 1}, ignoreSteps); err == nil || !strings.Contains(err.Error(), "name one of ORDERS-0@us-east, ORDERS-1@us-east") {
+	if _, err := at.Admit(t.Context(), api.AdmitRequest{Log: "ORDERS@us-east", Seconds: 1}, ignoreSteps); err == nil || !strings.Contains(err.Error(), "name one of ORDERS-0@us-east, ORDERS-1@us-east") {
 		t.Errorf("admit on a former queue: %v", err)
 	}
 
-	out, err := at.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 2}, ignoreSteps)
+	out, err := at.Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 2}, ignoreSteps)
 	if err != nil || out.Entries != 1 || !strings.Contains(out.Text, "nothing is purged from ORDERS-0@us-east, ORDERS-1@us-east, ORDERS-2@us-east") {
 		t.Errorf("before an offset: %+v, %v", out, err)
 	}
 	w.awaitViewCount(regions, "orders.ann", 2) // the first entry had this subject
-	wantOutcome(t, 2)(at.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann", DryRun: true}, ignoreSteps))
-	wantOutcome(t, 2)(at.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann"}, ignoreSteps))
+	wantOutcome(t, 2)(at.Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann", DryRun: true}, ignoreSteps))
+	wantOutcome(t, 2)(at.Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann"}, ignoreSteps))
 	w.awaitViewCount(regions, "orders.ann", 0)
 	w.awaitViewCount(regions, "orders.bob", 3)
 	for _, region := range regions {
@@ -64,8 +64,8 @@ func TestPurgeBySubjectCoversAllQueues(t *testing.T) {
 func TestPurgeByOffsetRequiresQueue(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
-	_, err := w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 2}, ignoreSteps)
-	if !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "name one of ORDERS-0@us-east, ORDERS-1@us-east") {
+	_, err := w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 2}, ignoreSteps)
+	if !errors.Is(err, api.ErrNotFound) || !strings.Contains(err.Error(), "name one of ORDERS-0@us-east, ORDERS-1@us-east") {
 		t.Error(err)
 	}
 }

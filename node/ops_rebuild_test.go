@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -29,7 +29,7 @@ func TestRegionRebuild(t *testing.T) {
 		}
 	}
 	w.holds("us-east", "ORDERS@eu-west", 1)
-	if _, err := w.nodes["us-east"].Backend().RebuildRegion(t.Context(), admin.RebuildRegionRequest{Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().RebuildRegion(t.Context(), api.RebuildRegionRequest{Region: "us-east"}, func(api.Step) {}); err != nil {
 		t.Errorf("rebuilding a new region: %v", err)
 	}
 	w.stop("us-east")
@@ -38,14 +38,14 @@ func TestRegionRebuild(t *testing.T) {
 	first := w.nodes["us-east"]
 	w.awaitState("us-east", states.Up, "us-east")
 
-	rebuild := func(n *node.Node, o admin.RebuildRegionRequest) (admin.Outcome, error) {
+	rebuild := func(n *node.Node, o api.RebuildRegionRequest) (api.Outcome, error) {
 		o.Region = "us-east"
-		return n.Backend().RebuildRegion(t.Context(), o, func(s admin.Step) { t.Logf("%+v", s) })
+		return n.Backend().RebuildRegion(t.Context(), o, func(s api.Step) { t.Logf("%+v", s) })
 	}
-	if _, err := rebuild(first, admin.RebuildRegionRequest{}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := rebuild(first, api.RebuildRegionRequest{}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("rebuild of a disk in use without SetAside: %v", err)
 	}
-	if _, err := rebuild(first, admin.RebuildRegionRequest{SetAside: true, Without: []geo.Region{"eu-west", "ap-south"}}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := rebuild(first, api.RebuildRegionRequest{SetAside: true, Without: []geo.Region{"eu-west", "ap-south"}}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("rebuild without any other holder: %v", err)
 	}
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -54,13 +54,13 @@ func TestRegionRebuild(t *testing.T) {
 		t.Fatal(before, err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { // until all others answer
-		out, err := rebuild(first, admin.RebuildRegionRequest{SetAside: true})
+		out, err := rebuild(first, api.RebuildRegionRequest{SetAside: true})
 		t.Log(out.Text)
 		return err
 	})
 	w.awaitRestart("us-east")
 	second := w.nodes["us-east"]
-	if _, err := rebuild(second, admin.RebuildRegionRequest{}); err != nil {
+	if _, err := rebuild(second, api.RebuildRegionRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	after, err := second.Held(t.Context(), id)

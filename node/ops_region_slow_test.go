@@ -12,10 +12,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -28,26 +28,26 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 			for region := range w.nodes {
 				w.awaitState(region, states.Up, region)
 			}
-			orders, logStep := w.nodes["us-east"].Backend(), func(s admin.Step) { t.Logf("%+v", s) }
-			if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, logStep); err != nil {
+			orders, logStep := w.nodes["us-east"].Backend(), func(s api.Step) { t.Logf("%+v", s) }
+			if _, err := orders.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, logStep); err != nil {
 				t.Fatal(err)
 			}
 			w.stop("eu-west")
 			delete(w.nodes, "eu-west")
 			if onSilence == configs.SilenceWait {
 				testkit.Await(t, startTimeout, func(context.Context) error { // until eu-west is seen as unreachable
-					_, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east", Stopped: true}, logStep)
+					_, err := orders.Failback(t.Context(), api.FailbackRequest{Region: "us-east", Stopped: true}, logStep)
 					return err
 				})
 			}
 			w.awaitState("us-east", states.Up, "us-east")
 			testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
-			op := admin.FailoverRequest{From: "eu-west", To: "us-east"}
+			op := api.FailoverRequest{From: "eu-west", To: "us-east"}
 			if onSilence == configs.SilenceTakeover {
 				w.awaitState("eu-west", states.Down, "us-east")
 				return
 			}
-			if _, err := orders.Failover(t.Context(), op, logStep); !errors.Is(err, admin.ErrRefused) {
+			if _, err := orders.Failover(t.Context(), op, logStep); !errors.Is(err, api.ErrRefused) {
 				t.Errorf("failover without Stopped: %v", err)
 			}
 			op.Stopped = true
@@ -95,8 +95,8 @@ func TestSlowClusterDrainAndFailback(t *testing.T) {
 			acked = ack.Sequence
 		}
 	}()
-	backend, logStep := w.nodes[voter].Backend(), func(s admin.Step) { t.Logf("%+v", s) }
-	if _, err := backend.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, logStep); err != nil {
+	backend, logStep := w.nodes[voter].Backend(), func(s api.Step) { t.Logf("%+v", s) }
+	if _, err := backend.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
 	there := w.lastOffset("eu-west", orders.Stream())
@@ -105,7 +105,7 @@ func TestSlowClusterDrainAndFailback(t *testing.T) {
 		t.Errorf("eu-west has %d of %d entries when the region may be stopped", there, acked)
 	}
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		_, err := backend.Failback(ctx, admin.FailbackRequest{Region: "us-east"}, logStep)
+		_, err := backend.Failback(ctx, api.FailbackRequest{Region: "us-east"}, logStep)
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")

@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -39,19 +39,19 @@ func TestDrainAndFailback(t *testing.T) {
 	orders := w.nodes["us-east"].Backend()
 	refused := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, admin.ErrRefused) {
+		if !errors.Is(err, api.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	_, err := w.nodes["eu-west"].Backend().Failover(t.Context(), admin.FailoverRequest{From: "us-east", To: "eu-west"}, func(admin.Step) {})
+	_, err := w.nodes["eu-west"].Backend().Failover(t.Context(), api.FailoverRequest{From: "us-east", To: "eu-west"}, func(api.Step) {})
 	refused("failover from a reachable region", err)
-	_, err = orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+	_, err = orders.Failback(t.Context(), api.FailbackRequest{Region: "us-east"}, func(api.Step) {})
 	refused("failback of a region that is up", err)
 
 	// A drain that is cancelled after closing the logs reopens them.
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = orders.DrainRegion(ctx, admin.DrainRegionRequest{Region: "us-east"}, func(s admin.Step) {
-		if s.State == admin.StepDone {
+	_, err = orders.DrainRegion(ctx, api.DrainRegionRequest{Region: "us-east"}, func(s api.Step) {
+		if s.State == api.StepDone {
 			cancel()
 		}
 	})
@@ -61,8 +61,8 @@ func TestDrainAndFailback(t *testing.T) {
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 	w.awaitState("us-east", states.Up, "us-east")
 
-	var steps []admin.Step
-	outcome, err := orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east", Reason: "a test"}, func(s admin.Step) { steps = append(steps, s) })
+	var steps []api.Step
+	outcome, err := orders.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east", Reason: "a test"}, func(s api.Step) { steps = append(steps, s) })
 	if err != nil {
 		t.Fatalf("%v, after %+v", err, steps)
 	}
@@ -76,10 +76,10 @@ func TestDrainAndFailback(t *testing.T) {
 		}
 	}
 	w.awaitState("us-east", states.Drained, "eu-west")
-	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {})
+	_, err = orders.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, func(api.Step) {})
 	refused("drain of a drained region", err)
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		outcome, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+		outcome, err := orders.Failback(t.Context(), api.FailbackRequest{Region: "us-east"}, func(api.Step) {})
 		if err == nil && !strings.Contains(outcome.Text, "back now, or, if it was recently stopped or unreachable, once") {
 			t.Errorf("the failback reports: %s", outcome.Text)
 		}
@@ -102,8 +102,8 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 		go func() {
 			var err error
 			for ctx := t.Context(); ctx.Err() == nil; { // until us-east is seen as unreachable
-				_, err = w.nodes[to].Backend().Failover(ctx, admin.FailoverRequest{From: "us-east", To: to}, func(admin.Step) {})
-				if !errors.Is(err, admin.ErrRefused) || w.nodes[to].States().Of("us-east").State == states.Down {
+				_, err = w.nodes[to].Backend().Failover(ctx, api.FailoverRequest{From: "us-east", To: to}, func(api.Step) {})
+				if !errors.Is(err, api.ErrRefused) || w.nodes[to].States().Of("us-east").State == states.Down {
 					break
 				}
 				time.Sleep(100 * time.Millisecond)
@@ -128,21 +128,21 @@ func TestConcurrentDrainIsRefused(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
-	drain := func(report admin.Report) error {
-		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, report)
+	drain := func(report api.Report) error {
+		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east"}, report)
 		return err
 	}
 	var seconds []error
-	first := drain(func(s admin.Step) {
-		if s.State != admin.StepPlanned {
-			seconds = append(seconds, drain(func(admin.Step) {}))
+	first := drain(func(s api.Step) {
+		if s.State != api.StepPlanned {
+			seconds = append(seconds, drain(func(api.Step) {}))
 		}
 	})
 	if first != nil {
 		t.Errorf("the first: %v", first)
 	}
 	for _, err := range seconds {
-		if !errors.Is(err, admin.ErrRefused) {
+		if !errors.Is(err, api.ErrRefused) {
 			t.Errorf("a concurrent drain: %v", err)
 		}
 	}

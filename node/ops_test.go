@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -68,8 +68,8 @@ func (w *deployment) wantOffsets(got, want []geo.Offset) {
 }
 
 // wantOutcome returns a function that checks that an operation succeeded for the given number of entries.
-func wantOutcome(t testing.TB, entries uint64) func(admin.Outcome, error) {
-	return func(o admin.Outcome, err error) {
+func wantOutcome(t testing.TB, entries uint64) func(api.Outcome, error) {
+	return func(o api.Outcome, err error) {
 		t.Helper()
 		if err != nil || o.Entries != entries {
 			t.Fatalf("the operation returned %+v (%v), want %d entries", o, err, entries)
@@ -77,7 +77,7 @@ func wantOutcome(t testing.TB, entries uint64) func(admin.Outcome, error) {
 	}
 }
 
-func ignoreSteps(admin.Step) {}
+func ignoreSteps(api.Step) {}
 
 // A purge has the same result in every region. Keep counts entries, not holes.
 func TestPurge(t *testing.T) {
@@ -88,16 +88,16 @@ func TestPurge(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", 100)
 	us, ctx := w.nodes["us-east"].Backend(), t.Context()
 
-	wantOutcome(t, 10)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 11, DryRun: true}, ignoreSteps))
-	wantOutcome(t, 15)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0", DryRun: true}, ignoreSteps))
+	wantOutcome(t, 10)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 11, DryRun: true}, ignoreSteps))
+	wantOutcome(t, 15)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0", DryRun: true}, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100))
-	if _, err := us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 102}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
+	if _, err := us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 102}, ignoreSteps); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("purging future offsets: %v", err)
 	}
-	wantOutcome(t, 10)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 11}, ignoreSteps))
-	wantOutcome(t, 0)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 11}, ignoreSteps))
-	wantOutcome(t, 13)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0"}, ignoreSteps))
-	wantOutcome(t, 0)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0"}, ignoreSteps))
+	wantOutcome(t, 10)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 11}, ignoreSteps))
+	wantOutcome(t, 0)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 11}, ignoreSteps))
+	wantOutcome(t, 13)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0"}, ignoreSteps))
+	wantOutcome(t, 0)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Subject: "orders.*.0"}, ignoreSteps))
 	var left []geo.Offset
 	for o := geo.Offset(11); o <= 100; o++ {
 		if (o-1)%7 != 0 {
@@ -112,13 +112,13 @@ func TestPurge(t *testing.T) {
 	})
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), left)
 
-	wantOutcome(t, 34)(us.Delete(ctx, admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 61, Last: 100}}}, ignoreSteps))
+	wantOutcome(t, 34)(us.Delete(ctx, api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 61, Last: 100}}}, ignoreSteps))
 	left = slices.DeleteFunc(left, func(o geo.Offset) bool { return o > 60 })
 	keep := uint64(5)
-	wantOutcome(t, uint64(len(left))-keep)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Keep: &keep}, ignoreSteps))
+	wantOutcome(t, uint64(len(left))-keep)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Keep: &keep}, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), left[len(left)-5:])
 	keep = 0
-	wantOutcome(t, 5)(us.Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Keep: &keep}, ignoreSteps))
+	wantOutcome(t, 5)(us.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Keep: &keep}, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), nil)
 	if next := w.publish(w.client("us-east"), 1); next != 101 {
 		t.Errorf("the log continues at %d", next)
@@ -134,10 +134,10 @@ func TestDelete(t *testing.T) {
 	w.publish(js, 50)
 	w.holds("eu-west", "ORDERS@us-east", 50)
 	w.setFree("eu-west", 8)
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkWaiting })
 	w.publish(js, 50)
 	us, ctx := w.nodes["us-east"].Backend(), t.Context()
-	op := admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1, Last: 1}, {First: 40, Last: 41}, {First: 60, Last: 61}, {First: 100, Last: 140}}}
+	op := api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1, Last: 1}, {First: 40, Last: 41}, {First: 60, Last: 61}, {First: 100, Last: 140}}}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 6)(us.Delete(ctx, dry, ignoreSteps))
@@ -146,8 +146,8 @@ func TestDelete(t *testing.T) {
 	}
 	wantOutcome(t, 6)(us.Delete(ctx, op, ignoreSteps))
 	wantOutcome(t, 0)(us.Delete(ctx, op, ignoreSteps))
-	beyond := admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 101, Last: 140}}}
-	if _, err := us.Delete(ctx, beyond, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
+	beyond := api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 101, Last: 140}}}
+	if _, err := us.Delete(ctx, beyond, ignoreSteps); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("a future offset: %v", err)
 	}
 	w.setFree("eu-west", 50)
@@ -181,7 +181,7 @@ func TestRecordedDeletionIsCompleted(t *testing.T) {
 	w.await("us-east")
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(20, 20))
 	record(2, 7)
-	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Delete(t.Context(), admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 9, Last: 9}}}, ignoreSteps))
+	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Delete(t.Context(), api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 9, Last: 9}}}, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(20, 7, 9, 20))
 }
 
@@ -193,10 +193,10 @@ func TestConcurrentDeletions(t *testing.T) {
 	var group sync.WaitGroup
 	for i := range geo.Offset(4) {
 		group.Go(func() {
-			op := admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1 + 100*i, Last: 99 + 100*i}}}
+			op := api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1 + 100*i, Last: 99 + 100*i}}}
 			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				_, err := w.nodes["us-east"].Backend().Delete(ctx, op, ignoreSteps)
-				if err != nil && !errors.Is(err, admin.ErrRefused) {
+				if err != nil && !errors.Is(err, api.ErrRefused) {
 					t.Errorf("the operation failed: %v", err)
 				}
 				return err
@@ -213,7 +213,7 @@ func TestCancelledDeletionCompletes(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100)
 	ctx, cancel := context.WithCancel(t.Context())
-	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Delete(ctx, admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1, Last: 50}}}, func(s admin.Step) {
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Delete(ctx, api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1, Last: 50}}}, func(s api.Step) {
 		if s.Name == "remove the entries" {
 			cancel()
 		}

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -18,9 +18,9 @@ import (
 func (w *deployment) pause(region geo.Region) {
 	w.t.Helper()
 	w.awaitLinkStarted(region, orders)
-	op := admin.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true}
+	op := api.PauseLinksRequest{From: "us-east", To: region, Seconds: 3600, Anyway: true}
 	wantOutcome(w.t, 0)(w.nodes[region].Backend().PauseLinks(w.t.Context(), op, ignoreSteps))
-	w.awaitLink(region, func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	w.awaitLink(region, func(l api.Link) bool { return l.Cause == api.LinkPaused })
 	w.awaitLinkStopped(region)
 }
 
@@ -50,12 +50,12 @@ func (w *deployment) awaitLinkStopped(region geo.Region) {
 // resume ends the pauses of the links from us-east into a region.
 func (w *deployment) resume(region geo.Region) {
 	w.t.Helper()
-	op := admin.PauseLinksRequest{From: "us-east", To: region}
+	op := api.PauseLinksRequest{From: "us-east", To: region}
 	wantOutcome(w.t, 0)(w.nodes[region].Backend().PauseLinks(w.t.Context(), op, ignoreSteps))
 }
 
 // purge purges us-east's log, and checks how many entries that removes.
-func (w *deployment) purge(op admin.PurgeRequest, entries uint64) {
+func (w *deployment) purge(op api.PurgeRequest, entries uint64) {
 	w.t.Helper()
 	op.Log = orders.Stream()
 	wantOutcome(w.t, entries)(w.nodes["us-east"].Backend().Purge(w.t.Context(), op, ignoreSteps))
@@ -91,18 +91,18 @@ func TestDeletionsPassStoppedLink(t *testing.T) {
 	w.publish(js, 7)
 
 	// The replica has only the first of the offsets 4 and 11.
-	w.purge(admin.PurgeRequest{Subject: "orders.created.3"}, 2)
+	w.purge(api.PurgeRequest{Subject: "orders.created.3"}, 2)
 	w.awaitOffsets("eu-west", 1, 2, 3, 5, 6, 7)
 	w.awaitViewCount([]geo.Region{"eu-west"}, "orders.>", 6)
 
 	w.stop("eu-west")
 	wantOutcome(t, 1)(w.delete(one(14)))
 	wantOutcome(t, 1)(w.delete(one(7)))
-	w.purge(admin.PurgeRequest{Before: 2}, 1)
+	w.purge(api.PurgeRequest{Before: 2}, 1)
 	w.stop("us-east") // a starting node's link may run until the node has read the pause from its control log
 	w.start("eu-west")
 	w.await("eu-west")
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.Cause == api.LinkPaused })
 	w.start("us-east")
 	w.await("us-east")
 	js = w.client("us-east")
@@ -116,10 +116,10 @@ func TestDeletionsPassStoppedLink(t *testing.T) {
 	w.awaitLinkStopped("eu-west")
 	w.publish(js, 1)
 	wantOutcome(t, 1)(w.delete(one(9)))
-	w.purge(admin.PurgeRequest{Before: 6}, 3)
+	w.purge(api.PurgeRequest{Before: 6}, 3)
 	w.awaitOffsets("eu-west", 6, 8, 10, 12, 13)
 
-	w.purge(admin.PurgeRequest{Keep: new(uint64)}, 6)
+	w.purge(api.PurgeRequest{Keep: new(uint64)}, 6)
 	w.awaitOffsets("eu-west")
 }
 
@@ -148,10 +148,10 @@ func TestDeletionsPassHaltedLink(t *testing.T) {
 	w.stop("eu-west")
 	w.publish(js, 3)
 	wantOutcome(t, 1)(w.delete(one(2)))
-	w.purge(admin.PurgeRequest{Before: 6}, 4)
+	w.purge(api.PurgeRequest{Before: 6}, 4)
 	w.start("eu-west")
 	w.await("eu-west")
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkHalted })
 	w.awaitOffsets("eu-west", 1, 3)
 }
 
@@ -191,9 +191,9 @@ func TestDeletionsPassRateLimitedBacklog(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.holds("eu-west", orders.Stream(), w.publish(js, 3))
-	limit := admin.SetLinksRequest{From: "us-east", To: "eu-west", Anyway: true, LinkSettings: admin.LinkSettings{MaxRate: 10_000}}
+	limit := api.SetLinksRequest{From: "us-east", To: "eu-west", Anyway: true, LinkSettings: api.LinkSettings{MaxRate: 10_000}}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().SetLinks(t.Context(), limit, ignoreSteps))
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.MaxRate > 0 && streaming(l) })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.MaxRate > 0 && streaming(l) })
 	noise := make([]byte, 16<<10)
 	for range 200 {
 		rand.Read(noise)

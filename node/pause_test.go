@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
@@ -23,8 +23,8 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "ap-south")
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
-	is := func(values ...string) func(admin.Link) bool {
-		return func(l admin.Link) bool {
+	is := func(values ...string) func(api.Link) bool {
+		return func(l api.Link) bool {
 			var found []string
 			for _, s := range l.Settings {
 				found = append(found, s.Value+" by "+s.Source)
@@ -32,7 +32,7 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 			return slices.Equal(found, values)
 		}
 	}
-	set := func(op admin.SetLinksRequest) error {
+	set := func(op api.SetLinksRequest) error {
 		op.From, op.To = "us-east", "ap-south"
 		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
@@ -40,16 +40,16 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	usual := is("none by default", "none by default", "16MiB by default", "256KiB by default", "zstd by default")
 	w.awaitLink("ap-south", usual)
 
-	first := admin.LinkSettings{First: []geo.LogName{orders.Log}}
-	if err := set(admin.SetLinksRequest{LinkSettings: first}); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
+	first := api.LinkSettings{First: []geo.LogName{orders.Log}}
+	if err := set(api.SetLinksRequest{LinkSettings: first}); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
 		t.Errorf("log priority without a rate limit: %v", err)
 	}
-	if err := set(admin.SetLinksRequest{DryRun: true, LinkSettings: admin.LinkSettings{MaxRate: 1e6}}); err != nil {
+	if err := set(api.SetLinksRequest{DryRun: true, LinkSettings: api.LinkSettings{MaxRate: 1e6}}); err != nil {
 		t.Error(err)
 	}
 	w.awaitLink("ap-south", usual)
 	first.MaxRate, first.Credit = 2e6, 8<<20
-	for _, op := range []admin.SetLinksRequest{{LinkSettings: first}, {LinkSettings: admin.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: admin.LinkSettings{Compression: "s2"}}} {
+	for _, op := range []api.SetLinksRequest{{LinkSettings: first}, {LinkSettings: api.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: api.LinkSettings{Compression: "s2"}}} {
 		if err := set(op); err != nil {
 			t.Error(err)
 		}
@@ -58,7 +58,7 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	w.start("ap-south")
 	w.awaitLink("ap-south", is("2MB/s by order", string(orders.Log)+" by order", "8MiB by order", "256KiB by default", "s2 by order"))
 	w.holds("ap-south", log, w.publish(js, 10))
-	if err := errors.Join(set(admin.SetLinksRequest{}), set(admin.SetLinksRequest{Log: orders.Log, Last: true})); err != nil {
+	if err := errors.Join(set(api.SetLinksRequest{}), set(api.SetLinksRequest{Log: orders.Log, Last: true})); err != nil {
 		t.Error(err)
 	}
 	w.awaitLink("ap-south", usual)
@@ -71,8 +71,8 @@ func TestPauseLinks(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
-	paused := func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 }
-	op := admin.PauseLinksRequest{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
+	paused := func(l api.Link) bool { return l.Cause == api.LinkPaused && l.Applied == 10 }
+	op := api.PauseLinksRequest{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
 
 	for i := range 3000 { // the restarted node reads these records before it finds the pause
 		w.nodes["ap-south"].Event(testRecord(strconv.Itoa(i), strings.Repeat("x", 4000)))
@@ -86,15 +86,15 @@ func TestPauseLinks(t *testing.T) {
 	w.awaitLink("ap-south", paused)
 	w.stop("ap-south")
 	w.start("ap-south")
-	w.awaitLink("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	w.awaitLink("ap-south", func(l api.Link) bool { return l.Cause == api.LinkPaused })
 	replica := must.Get(w.client("ap-south").Stream(t.Context(), log))(t)
 	if last := replica.CachedInfo().State.LastSeq; last != 10 {
 		t.Errorf("the paused replica has advanced from offset 10 to %d during a restart", last)
 	}
 
-	other := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
+	other := api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
 	_, err := w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps)
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--anyway") {
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "--anyway") {
 		t.Errorf("pausing the last active replica: %v", err)
 	}
 	op.Seconds = 0
@@ -117,12 +117,12 @@ func TestRateLimitOnLastReplica(t *testing.T) {
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	set := func(op admin.SetLinksRequest, rate uint64) error {
+	set := func(op api.SetLinksRequest, rate uint64) error {
 		op.From, op.To, op.MaxRate = "us-east", "ap-south", rate
 		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
 	}
-	dry := admin.SetLinksRequest{DryRun: true}
+	dry := api.SetLinksRequest{DryRun: true}
 	busy := func() error { // for a second
 		for began := time.Now(); time.Since(began) < time.Second; <-time.After(5 * time.Millisecond) {
 			noise := make([]byte, 4<<10)
@@ -142,19 +142,19 @@ func TestRateLimitOnLastReplica(t *testing.T) {
 	err := busy()
 	for late := time.Now().Add(20 * time.Second); err == nil && time.Now().Before(late); err = busy() {
 	}
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), log) || !strings.Contains(err.Error(), "--anyway") {
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), log) || !strings.Contains(err.Error(), "--anyway") {
 		t.Errorf("limiting the last replica below the publish rate: %v", err)
 	}
 	if err := set(dry, 1e9); err != nil {
 		t.Errorf("a limit above the publish rate: %v", err)
 	}
-	if err := errors.Join(set(admin.SetLinksRequest{Anyway: true}, 20_000), set(admin.SetLinksRequest{}, 30_000)); err != nil {
+	if err := errors.Join(set(api.SetLinksRequest{Anyway: true}, 20_000), set(api.SetLinksRequest{}, 30_000)); err != nil {
 		t.Errorf("forcing a limit and then raising it: %v", err)
 	}
-	if err := set(admin.SetLinksRequest{Last: true}, 0); !errors.Is(err, admin.ErrRefused) {
+	if err := set(api.SetLinksRequest{Last: true}, 0); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("reverting to the lower limit: %v", err)
 	}
-	if err := set(admin.SetLinksRequest{}, 0); err != nil {
+	if err := set(api.SetLinksRequest{}, 0); err != nil {
 		t.Error(err)
 	}
 }
@@ -169,7 +169,7 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	op := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
+	op := api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
@@ -177,18 +177,18 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	w.publish(js, 10)
 	w.start("eu-west")
 	w.awaitState("eu-west", states.Up, "eu-west")
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.Cause == api.LinkPaused && l.Applied == 10 })
 }
 
 func TestPlanOfAPauseSummarisesGroups(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	for i := range 8 {
-		w.mustExecute("eu-west", admin.CreateGroupRequest{Name: "G" + strconv.Itoa(i), Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1})
+		w.mustExecute("eu-west", api.CreateGroupRequest{Name: "G" + strconv.Itoa(i), Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1})
 	}
 	var notes []string
-	pause := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}
-	must.Get(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), pause, func(s admin.Step) {
+	pause := api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}
+	must.Get(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), pause, func(s api.Step) {
 		if s.Feature == "groups" {
 			notes = append(notes, s.Note)
 		}

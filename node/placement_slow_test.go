@@ -15,10 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -277,7 +277,7 @@ func TestSlowQueueRebalance(t *testing.T) {
 	if at := homes(); at[string(brokers[2])] != 3 {
 		t.Fatalf("moved together, the queues are at %v", at)
 	}
-	outcome, err := w.nodes[brokers[0]].Backend().Even(t.Context(), admin.RebalanceRequest{Log: "ORDERS", Region: "us-east"}, ignoreSteps)
+	outcome, err := w.nodes[brokers[0]].Backend().Even(t.Context(), api.RebalanceRequest{Log: "ORDERS", Region: "us-east"}, ignoreSteps)
 	if at := homes(); err != nil || len(at) != 3 {
 		t.Fatalf("evened out, the queues are at %v: %s, %v", at, outcome.Text, err)
 	}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/status"
@@ -24,7 +24,7 @@ type planner struct {
 	metadata   *metadata
 	components *components
 	workers    *workerSet
-	latency    admin.PublishLatency
+	latency    apiserver.PublishLatency
 
 	starting    sync.Mutex // serialises startLog; locked before configuring
 	configuring sync.Mutex // serialises the creation and reconfiguration of workers

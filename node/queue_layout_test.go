@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -19,7 +19,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	for _, queues := range []int{2, 1} {
-		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues}, ignoreSteps); err != nil {
+		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 		w.publish(w.client("us-east"), 10)
@@ -30,7 +30,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", ack.Stream, ack.Sequence)
-	w.awaitQueueLabels(map[string]string{"ORDERS@us-east": admin.SoleQueue, "ORDERS-0@us-east": "0", "ORDERS-1@us-east": "1", "ORDERS@eu-west": "0"})
+	w.awaitQueueLabels(map[string]string{"ORDERS@us-east": api.SoleQueue, "ORDERS-0@us-east": "0", "ORDERS-1@us-east": "1", "ORDERS@eu-west": "0"})
 
 	w.stop("us-east")
 	if err := os.RemoveAll(w.cfgs["us-east"].Data); err != nil {
@@ -46,7 +46,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 			return fmt.Errorf("%+v, %w", ack, err)
 		}
 		for _, l := range w.nodes["us-east"].Backend().Local().Logs {
-			if l.Origin == "us-east" && !l.Control() && (l.State == admin.LogClosed) == (l.Stream == "ORDERS@us-east") {
+			if l.Origin == "us-east" && !l.Control() && (l.State == api.LogClosed) == (l.Stream == "ORDERS@us-east") {
 				return fmt.Errorf("%s is %s: %s", l.Stream, l.State, l.Problem)
 			}
 		}
@@ -82,11 +82,11 @@ func TestQueueChangeOfARetiredLogCompletes(t *testing.T) {
 	backend := w.nodes["us-east"].Backend()
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.RequestTimeout)
 	defer cancel()
-	retire := admin.RetireRequest{Log: "ORDERS", Region: "us-east"}
+	retire := api.RetireRequest{Log: "ORDERS", Region: "us-east"}
 	if _, err := backend.RetireLog(ctx, retire, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := backend.Queues(ctx, admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2}, ignoreSteps); err != nil {
+	if _, err := backend.Queues(ctx, api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	if w.tryPublish("us-east") == nil {

@@ -11,13 +11,14 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/feature/natslink"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -60,7 +61,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	other := issue(t, t.TempDir(), "other", "us-east", certs.MaxLifetime)
 	other.CA = expired.CA // so that it trusts the server
 	for name, files := range map[string]certs.Files{"expired certificate": expired, "unknown certificate authority": other} {
-		client, err := admin.NewSecureClient(east.Admin(), identityOf(t, files).Client())
+		client, err := apiclient.NewSecureClient(east.Admin(), identityOf(t, files).Client())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +86,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 			return err
 		})
 		wantRejected("an admin client", func(ctx context.Context) error {
-			_, err := client.Status(ctx, admin.ScopeLocal)
+			_, err := client.Status(ctx, api.ScopeLocal)
 			return err
 		})
 	}
@@ -124,13 +125,13 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	}
 	defer foreign.Close()
 
-	api, err := admin.NewSecureClient(east.Admin(), own.Client())
+	adminClient, err := apiclient.NewSecureClient(east.Admin(), own.Client())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer api.Close()
+	defer adminClient.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{string(control.PeerRejected)}, Limit: 100})
+		page, err := adminClient.Events(ctx, api.EventQuery{Kinds: []string{string(control.PeerRejected)}, Limit: 100})
 		if err != nil {
 			return err
 		}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -40,7 +40,7 @@ func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		var all []string
 		for _, f := range w.nodes[at].Backend().Local().Findings {
-			if f.Kind == admin.ProblemConfiguration {
+			if f.Kind == api.ProblemConfiguration {
 				all = append(all, f.Text)
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -37,9 +37,9 @@ func (w *deployment) forgeConflict(region geo.Region, tail ...entry.Entry) {
 }
 
 // ledger returns the records of a region's ledger.
-func (w *deployment) ledger(region geo.Region) []admin.LedgerRecord {
+func (w *deployment) ledger(region geo.Region) []api.LedgerRecord {
 	w.t.Helper()
-	page, err := w.nodes[region].Backend().LedgerEntries(w.t.Context(), admin.LedgerQuery{Limit: 100})
+	page, err := w.nodes[region].Backend().LedgerEntries(w.t.Context(), api.LedgerQuery{Limit: 100})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -64,9 +64,9 @@ func TestRepair(t *testing.T) {
 	if err := w.nodes["eu-west"].RecordDeletion(t.Context(), orders, geo.Deletion{Number: 1, Offsets: []geo.Offset{3}, Digests: [][16]byte{{1}}}); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "ahead" })
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkHalted && l.Cause == "ahead" })
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west"}
+	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west"}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 4)(eu.Repair(ctx, dry, ignoreSteps))
@@ -100,18 +100,18 @@ func TestRepair(t *testing.T) {
 // checkRepublish republishes TestRepair's ledger into eu-west's own log.
 func checkRepublish(t *testing.T, w *deployment) {
 	eu, ctx := w.nodes["eu-west"], t.Context()
-	dry := admin.RepublishRequest{Region: "eu-west", Log: orders.Stream(), DryRun: true}
+	dry := api.RepublishRequest{Region: "eu-west", Log: orders.Stream(), DryRun: true}
 	wantOutcome(t, 4)(eu.Backend().Republish(ctx, dry, ignoreSteps))
 	// Simulate a crash between publishing and recording it.
 	first, err := eu.PublishAgain(ctx, "ORDERS@us-east/1/1501")
 	if err != nil || first.Duplicate || first.As != "ORDERS@eu-west/1/1" {
 		t.Fatalf("published as %+v, %v", first, err)
 	}
-	outcome, err := eu.Backend().Republish(ctx, admin.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
-	if err == nil || errors.Is(err, admin.ErrRefused) || !strings.Contains(fmt.Sprint(err), "elsewhere.x") || len(outcome.Again) != 3 {
+	outcome, err := eu.Backend().Republish(ctx, api.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
+	if err == nil || errors.Is(err, api.ErrRefused) || !strings.Contains(fmt.Sprint(err), "elsewhere.x") || len(outcome.Again) != 3 {
 		t.Errorf("of four entries, one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
-	if outcome, err = eu.Backend().Republish(ctx, admin.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, admin.ErrRefused) || len(outcome.Again) != 0 {
+	if outcome, err = eu.Backend().Republish(ctx, api.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, api.ErrRefused) || len(outcome.Again) != 0 {
 		t.Errorf("of the one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
 	for _, again := range outcome.Again {
@@ -149,17 +149,17 @@ func TestAcceptGap(t *testing.T) {
 	w.refusesGap("eu-west", "no gap to accept", nil)
 	w.stop("eu-west")
 	w.publish(js, 80)
-	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	w.start("eu-west")
 	w.await("eu-west")
-	w.awaitLink("eu-west", func(l admin.Link) bool {
-		return l.State == admin.LinkHalted && l.Missing.Len() == 30 && l.Missing.Covers(geo.Range{First: 21, Last: 50})
+	w.awaitLink("eu-west", func(l api.Link) bool {
+		return l.State == api.LinkHalted && l.Missing.Len() == 30 && l.Missing.Covers(geo.Range{First: 21, Last: 50})
 	})
 	eu := w.nodes["eu-west"].Backend()
 	w.refusesGap("eu-west", "has already reached offset 20", geo.Ranges{{First: 10, Last: 50}})
 	w.refusesGap("eu-west", "us-east has entries of ORDERS@us-east at offsets 51…60", geo.Ranges{{First: 21, Last: 60}})
 	w.refusesGap("eu-west", "has not been written yet", geo.Ranges{{First: 21, Last: 50}, {First: 101, Last: 120}})
-	op := admin.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}
+	op := api.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 30)(eu.AcceptGap(ctx, dry, ignoreSteps))
@@ -174,8 +174,8 @@ func TestAcceptGap(t *testing.T) {
 // refusesGap checks that accepting the given ranges is refused with the reason.
 func (w *deployment) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
 	w.t.Helper()
-	_, err := w.nodes[region].Backend().AcceptGap(w.t.Context(), admin.AcceptGapRequest{Log: orders.Stream(), Region: region, Ranges: ranges}, ignoreSteps)
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), why) {
+	_, err := w.nodes[region].Backend().AcceptGap(w.t.Context(), api.AcceptGapRequest{Log: orders.Stream(), Region: region, Ranges: ranges}, ignoreSteps)
+	if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), why) {
 		w.t.Errorf("accepting %v: %v, want a refusal with %s", ranges, err, why)
 	}
 	if l := w.log(region); len(l.Gaps) > 0 {
@@ -202,13 +202,13 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	if err := log.DeleteEntries(ctx, []geo.Offset{30, 31}); err != nil {
 		t.Fatal(err)
 	}
-	haltedAtGap := func(l admin.Link) bool {
-		return l.State == admin.LinkHalted && l.Applied <= 29 && l.Missing.Len() == 2 && l.Missing.Contains(30)
+	haltedAtGap := func(l api.Link) bool {
+		return l.State == api.LinkHalted && l.Applied <= 29 && l.Missing.Len() == 2 && l.Missing.Contains(30)
 	}
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", haltedAtGap)
-	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, admin.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
+	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, api.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
 	wantOutcome(t, 2)(outcome, err)
 	if !strings.Contains(outcome.Text, "us-east cannot serve them; ap-south did not answer") {
 		t.Errorf("it reports %q", outcome.Text)
@@ -223,7 +223,7 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	w.await("ap-south")
 	w.awaitLink("ap-south", haltedAtGap)
 	w.stop("us-east")
-	w.awaitLink("ap-south", func(l admin.Link) bool { return l.From == "eu-west" && haltedAtGap(l) })
+	w.awaitLink("ap-south", func(l api.Link) bool { return l.From == "eu-west" && haltedAtGap(l) })
 }
 
 // Two regions are asked to rebuild their replicas from each other. At most one does, and no entry is lost.
@@ -242,7 +242,7 @@ func TestMutualRepairsLoseNothing(t *testing.T) {
 	var group sync.WaitGroup
 	for region, from := range from {
 		group.Go(func() {
-			_, err := w.nodes[region].Backend().Repair(ctx, admin.RepairRequest{Log: orders.Stream(), Region: region, From: from}, ignoreSteps)
+			_, err := w.nodes[region].Backend().Repair(ctx, api.RepairRequest{Log: orders.Stream(), Region: region, From: from}, ignoreSteps)
 			mu.Lock()
 			defer mu.Unlock()
 			done[region] = err
@@ -254,7 +254,7 @@ func TestMutualRepairsLoseNothing(t *testing.T) {
 		switch {
 		case err == nil:
 			made++
-		case !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "itself recovering or rebuilding"):
+		case !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "itself recovering or rebuilding"):
 			t.Errorf("%s: %v", region, err)
 		}
 	}
@@ -276,18 +276,18 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 		w.holds(region, "ORDERS@us-east", 900)
 	}
 	w.setFree("ap-south", 8) // pauses its links
-	w.awaitLink("ap-south", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.awaitLink("ap-south", func(l api.Link) bool { return l.State == api.LinkWaiting })
 	w.forgeConflict("eu-west")
 	w.stop("us-east")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	outcome, err := eu.Repair(ctx, op, ignoreSteps)
 	wantOutcome(t, 1)(outcome, err)
 	if !strings.Contains(outcome.Text, "from ap-south: 899 entries are the same there, 1 that only") {
 		t.Errorf("it reports %q", outcome.Text)
 	}
 	w.forgeConflict("eu-west", entry.Entry{Subject: []byte("orders.only"), Body: []byte("a")})
-	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
+	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
 		t.Errorf("no other holder has offset 901: %v", err)
 	}
 	op.From, op.DryRun = "ap-south", false
@@ -295,7 +295,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 	w.wantOffsets(w.awaitEqual("eu-west", "ap-south"), upTo(900))
 	w.stop("ap-south")
 	op.From = ""
-	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
+	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
 		t.Errorf("no holder is left: %v", err)
 	}
 }
@@ -312,7 +312,7 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	for _, op.DryRun = range []bool{true, false} {
 		outcome, err := eu.Repair(ctx, op, ignoreSteps)
 		wantOutcome(t, 1)(outcome, err)

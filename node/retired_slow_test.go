@@ -7,9 +7,9 @@ import (
 	"errors"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -68,7 +68,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 		t.Error("an unconfigured log accepts publishes")
 	}
 	purge := func() error {
-		_, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
+		_, err := w.nodes[master].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: 11}, func(api.Step) {})
 		return err
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return purge() })
@@ -82,8 +82,8 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 		t.Errorf("I2: offset %d is used again", offset)
 	}
 
-	op := admin.RetireRequest{Log: "ORDERS", Region: "us-east"}
-	if _, err := w.nodes[master].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
+	op := api.RetireRequest{Log: "ORDERS", Region: "us-east"}
+	if _, err := w.nodes[master].Backend().RetireLog(t.Context(), op, func(api.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.stop(master)

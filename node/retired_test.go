@@ -8,9 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/testkit"
 )
 
@@ -40,7 +41,7 @@ func (w *deployment) awaitRetired(at geo.Region, stream string, entries uint64) 
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		all := w.nodes[at].Backend().Local().Retired
-		i := slices.IndexFunc(all, func(l admin.Log) bool { return l.Stream == stream })
+		i := slices.IndexFunc(all, func(l api.Log) bool { return l.Stream == stream })
 		if i < 0 || all[i].Entries != entries {
 			return fmt.Errorf("%s does not show %s with %d entries as retired: %+v", at, stream, entries, all)
 		}
@@ -48,9 +49,9 @@ func (w *deployment) awaitRetired(at geo.Region, stream string, entries uint64) 
 	})
 }
 
-func (w *deployment) removeLog(at geo.Region, op admin.RemoveLogRequest) (admin.Outcome, error) {
+func (w *deployment) removeLog(at geo.Region, op api.RemoveLogRequest) (api.Outcome, error) {
 	op.Region = w.cfgs[at].Region
-	return w.nodes[at].Backend().RemoveLog(w.t.Context(), op, func(admin.Step) {})
+	return w.nodes[at].Backend().RemoveLog(w.t.Context(), op, func(api.Step) {})
 }
 
 // A region without the log rejects publishes, but shows its copies and follows deletions. When the log is configured
@@ -81,12 +82,12 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	if _, err := w.delete(geo.Range{First: 1, Last: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.nodes["ap-south"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@ap-south", Before: 2}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["ap-south"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@ap-south", Before: 2}, func(api.Step) {}); err != nil {
 		t.Errorf("a retired log can't be purged: %v", err)
 	}
 	w.awaitRetired("ap-south", "ORDERS@us-east", 1)
 	w.awaitCount("ORDERS@ap-south", "orders.>", 1, "us-east")
-	if _, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.removeLog("eu-west", api.RemoveLogRequest{Log: "ORDERS@us-east"}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("a log that the configuration names is removed: %v", err)
 	}
 
@@ -101,7 +102,7 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	w.holds("ap-south", "ORDERS@us-east", 3)
 
 	w.restart(withLogs(two), "ap-south")
-	if _, err := w.removeLog("ap-south", admin.RemoveLogRequest{Log: "ORDERS"}); err != nil {
+	if _, err := w.removeLog("ap-south", api.RemoveLogRequest{Log: "ORDERS"}); err != nil {
 		t.Fatal(err)
 	}
 	if left := w.nodes["ap-south"].Backend().Local().Retired; len(left) > 0 {
@@ -130,17 +131,17 @@ func TestCorrectMisspeltLogName(t *testing.T) {
 	if offset := w.awaitAccepted(w.client("us-east")); offset != 1 {
 		t.Errorf("the first entry of the right log has offset %d", offset)
 	}
-	if _, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS@us-east", DryRun: true}); err != nil {
+	if _, err := w.removeLog("us-east", api.RemoveLogRequest{Log: "ODRERS@us-east", DryRun: true}); err != nil {
 		t.Errorf("eu-west has the entry, too: %v", err)
 	}
 	w.restart(withLogs(right), "eu-west")
-	if _, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ODRERS"}); err != nil {
+	if _, err := w.removeLog("eu-west", api.RemoveLogRequest{Log: "ODRERS"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.removeLog("us-east", api.RemoveLogRequest{Log: "ODRERS"}); !errors.Is(err, api.ErrRefused) {
 		t.Errorf("the last copy was removed without LastCopy: %v", err)
 	}
-	if out, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
+	if out, err := w.removeLog("us-east", api.RemoveLogRequest{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
@@ -152,8 +153,8 @@ func TestRetireLog(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	retire := func(undo bool) {
 		t.Helper()
-		op := admin.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}
-		if _, err := w.nodes["us-east"].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
+		op := api.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}
+		if _, err := w.nodes["us-east"].Backend().RetireLog(t.Context(), op, func(api.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -167,10 +168,10 @@ func TestRetireLog(t *testing.T) {
 	if w.tryPublish("us-east") == nil {
 		t.Error("a retired log accepts entries after a restart")
 	}
-	if state := w.log("us-east").State; state != admin.LogRetired {
+	if state := w.log("us-east").State; state != api.LogRetired {
 		t.Errorf("it is %s", state)
 	}
-	if assessment := admin.Assess(w.nodes["us-east"].Backend().Local()); assessment.Critical() {
+	if assessment := assess.Assess(w.nodes["us-east"].Backend().Local()); assessment.Critical() {
 		t.Errorf("a retired log is a critical problem: %+v", assessment.Troubles)
 	}
 	retire(true)
@@ -200,8 +201,8 @@ func TestRetireSingleRegionLog(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	var last admin.Step
-	_, err := w.nodes["us-east"].Backend().RetireLog(ctx, admin.RetireRequest{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
+	var last api.Step
+	_, err := w.nodes["us-east"].Backend().RetireLog(ctx, api.RetireRequest{Log: "EXTRA", Region: "us-east"}, func(s api.Step) { last = s })
 	if err != nil || !strings.Contains(last.Note, "stay only in us-east: the configurations of eu-west have no log EXTRA") {
 		t.Errorf("%+v, %v", last, err)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
@@ -17,6 +16,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq"
 	"geomq/internal/feature/settings"
 	"geomq/internal/service"
@@ -142,7 +142,7 @@ func (r rocketMQNode) FormerOrigins(log configs.Log) (origins []geo.Region) {
 	return slices.Compact(origins)
 }
 
-func (r rocketMQNode) Groups(ctx context.Context) ([]admin.Group, error) {
+func (r rocketMQNode) Groups(ctx context.Context) ([]api.Group, error) {
 	return r.components.groups.Groups(ctx)
 }
 

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/groups"
 	"geomq/internal/feature/logadmin"
@@ -26,10 +26,10 @@ type rocketMQAdmin struct {
 }
 
 func (r rocketMQAdmin) Version() string                       { return r.version }
-func (r rocketMQAdmin) Disk() admin.Disk                      { return r.shared.Disk.Now() }
+func (r rocketMQAdmin) Disk() api.Disk                        { return r.shared.Disk.Now() }
 func (r rocketMQAdmin) Parts(log geo.LogName) []geo.CommitLog { return r.catalog.Parts(log) }
 
-func (r rocketMQAdmin) Newest(ctx context.Context, q admin.TraceQuery) iter.Seq2[*entry.Entry, error] {
+func (r rocketMQAdmin) Newest(ctx context.Context, q api.TraceQuery) iter.Seq2[*entry.Entry, error] {
 	return r.logAdmin.Newest(ctx, q)
 }
 
@@ -46,13 +46,13 @@ func (r rocketMQAdmin) OffsetAt(ctx context.Context, id geo.CommitLog, at time.T
 	return older + 1, err
 }
 
-func (r rocketMQAdmin) ResetGroup(ctx context.Context, user string, op admin.ResetGroupRequest) error {
+func (r rocketMQAdmin) ResetGroup(ctx context.Context, user string, op api.ResetGroupRequest) error {
 	began := time.Now()
-	outcome, err := groups.Operations{Coordinator: r.groups}.ResetGroup(ctx, op, func(admin.Step) {})
+	outcome, err := groups.Operations{Coordinator: r.groups}.ResetGroup(ctx, op, func(api.Step) {})
 	if err != nil {
 		return err
 	}
-	r.audit.KeepOrder(admin.OperationRecord{
+	r.audit.KeepOrder(api.OperationRecord{
 		Verb: op.Verb(), Region: r.shared.Config.Region, Name: op.Name, User: user, Reason: "requested at the RocketMQ listener",
 		Began: began.UTC(), Seconds: time.Since(began).Seconds(), Done: true, Text: outcome.Text,
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -84,7 +84,7 @@ func TestBatchAcknowledgesExactlyItsMessagesWithinTheTeam(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, withTeams(t), "us-east")
 	w.send("us-east", numbers(1, 6))
-	must.Get(0, w.createGroup("us-east", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("us-east", api.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
 	all, shop := w.client("us-east"), w.login("us-east", "shop")
 	got := pullPacked(t, shop, "consume", 6)
 	for _, team := range []string{"audit", "hr"} {

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
@@ -33,7 +33,7 @@ func newRocketMQRegions(t *testing.T) *deployment {
 
 func (w *deployment) drainUSEast() {
 	w.t.Helper()
-	if _, err := w.nodes["us-east"].Backend().DrainRegion(w.t.Context(), admin.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(w.t.Context(), api.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
 		w.t.Fatal(err)
 	}
 	w.awaitState("us-east", states.Drained, "eu-west")
@@ -41,7 +41,7 @@ func (w *deployment) drainUSEast() {
 
 func (w *deployment) failBackUSEast() {
 	w.t.Helper()
-	w.mustExecute("us-east", admin.FailbackRequest{Region: "us-east"})
+	w.mustExecute("us-east", api.FailbackRequest{Region: "us-east"})
 	w.awaitState("us-east", states.Up, "us-east")
 }
 
@@ -225,7 +225,7 @@ func TestRocketMQRemovedRegionForwardsSends(t *testing.T) {
 	}
 	c := w.remoting("us-east")
 	c.send("before", "")
-	w.mustExecute("us-east", admin.RemoveRegionRequest{Region: "us-east", By: "us-east"})
+	w.mustExecute("us-east", api.RemoveRegionRequest{Region: "us-east", By: "us-east"})
 	w.awaitRegions("eu-west", "ap-south", "eu-west")
 	c.send("after", "")
 }

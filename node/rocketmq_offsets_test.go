@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -179,7 +179,7 @@ func TestRocketMQReadsTheQueuesOfAnAbsentRegion(t *testing.T) {
 	}
 	nameless.call(remoting.MaxOffset, nameless.fields(), "", remoting.Success)
 
-	w.mustExecute("eu-west", admin.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true})
+	w.mustExecute("eu-west", api.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true})
 	w.awaitRegions("ap-south", "ap-south", "eu-west")
 	w.stop("ap-south")
 	w.up("ap-south")
@@ -199,7 +199,7 @@ func TestRocketMQQueuesKeepTheirStreams(t *testing.T) {
 	job := &remotingQueue{remotingClient: w.remoting("us-east"), group: "job"}
 	job.commit()
 	resize := func(queues int) {
-		w.mustExecute("us-east", admin.QueuesRequest{Log: "ORDERS", Region: geo.Region("us-east"), Queues: queues})
+		w.mustExecute("us-east", api.QueuesRequest{Log: "ORDERS", Region: geo.Region("us-east"), Queues: queues})
 	}
 	send := func(queue string) {
 		c.call(remoting.SendMessageV2, remoting.Fields{"b": "orders", "e": queue}, "queue "+queue, remoting.Success)

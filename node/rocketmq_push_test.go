@@ -9,10 +9,10 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 )
@@ -118,7 +118,7 @@ func TestRocketMQDefaultConsumerStartsAtTheEndOfAnOldTopic(t *testing.T) {
 		c.send("expired", "")
 	}
 	c.send("before", "")
-	wantOutcome(t, expired)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: expired + 1}, ignoreSteps))
+	wantOutcome(t, expired)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: "ORDERS@us-east", Before: expired + 1}, ignoreSteps))
 	c.call(remoting.QueryOffset, remoting.Fields{"consumerGroup": "audit", "topic": "orders"}, "", remoting.NoOffset)
 	consumer := c.startPushConsumer("LAST", false)
 	c.send("after", "")

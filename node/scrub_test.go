@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -99,14 +99,14 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 		t.Error("the corrupt block was replicated")
 	}
 
-	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
+	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
 	wantOutcome(t, 1)(w.nodes["eu-west"].Backend().Repair(t.Context(), op, ignoreSteps))
 	w.holds("eu-west", "ORDERS@us-east", 2100)
 	testkit.Await(t, startTimeout, damaged(0))
 	if got := w.held("eu-west"); !reflect.DeepEqual(got, right) {
 		t.Error("the rebuilt replica differs from the origin")
 	}
-	if !slices.ContainsFunc(w.ledger("eu-west"), func(r admin.LedgerRecord) bool { return strings.HasSuffix(r.ID, "/1/700") }) {
+	if !slices.ContainsFunc(w.ledger("eu-west"), func(r api.LedgerRecord) bool { return strings.HasSuffix(r.ID, "/1/700") }) {
 		t.Error("the entries that only eu-west had are not in its ledger")
 	}
 }

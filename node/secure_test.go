@@ -10,10 +10,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
@@ -74,16 +75,16 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 	for _, c := range []struct {
 		who  *certs.Identity
 		want error
-	}{{known, nil}, {unknown, admin.ErrForbidden}} {
-		api, err := admin.NewSecureClient(west.Admin(), c.who.Client())
+	}{{known, nil}, {unknown, api.ErrForbidden}} {
+		adminClient, err := apiclient.NewSecureClient(west.Admin(), c.who.Client())
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer api.Close()
-		if err := api.Ready(t.Context()); err != nil {
+		defer adminClient.Close()
+		if err := adminClient.Ready(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if st, err := api.Status(t.Context(), admin.ScopeAll); !errors.Is(err, c.want) || err == nil && len(st.Regions) != 2 {
+		if st, err := adminClient.Status(t.Context(), api.ScopeAll); !errors.Is(err, c.want) || err == nil && len(st.Regions) != 2 {
 			t.Errorf("the node reports %d regions, %v; expected %v", len(st.Regions), err, c.want)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/broker/sequence"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -127,7 +127,7 @@ func TestSavedSequenceResumesInAnyRegion(t *testing.T) {
 	// Behind a paused link, eu-west delivers its own messages, and us-east's older ones are not skipped afterwards.
 	w.awaitOrder("eu-west", "us-east")
 	j.expect(west)
-	w.mustExecute("eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
+	w.mustExecute("eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
 	w.awaitLinkStopped("eu-west")
 	w.publishRange("us-east", "orders.a", 4, 5)
 	w.publishRange("eu-west", "orders.a", 3, 4)
@@ -144,7 +144,7 @@ func TestSavedSequenceResumesInAnyRegion(t *testing.T) {
 	if got[len(got)-1] != "eu-west 5" {
 		t.Errorf("received %q behind the paused link", got)
 	}
-	w.mustExecute("eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
+	w.mustExecute("eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
 	if got := bodiesOf(fetchN(t, c, 1)); got[0] != "us-east 5" {
 		t.Errorf("received %q after the pause", got)
 	}
@@ -166,10 +166,10 @@ func TestSavedSequenceOutlivesItsRegion(t *testing.T) {
 	for _, region := range []geo.Region{"us-east", "eu-west", "tokyo"} {
 		w.awaitState(region, states.Up, region)
 	}
-	w.mustExecute("tokyo", admin.DrainRegionRequest{Region: "tokyo"})
+	w.mustExecute("tokyo", api.DrainRegionRequest{Region: "tokyo"})
 	j.expect(w.client("tokyo"), "tokyo 2", "us-east 1")
 	w.awaitOrder("us-east", "tokyo")
-	w.mustExecute("tokyo", admin.RemoveRegionRequest{Region: "tokyo", By: "tokyo"})
+	w.mustExecute("tokyo", api.RemoveRegionRequest{Region: "tokyo", By: "tokyo"})
 	w.awaitRegions("us-east", "eu-west", "us-east")
 	w.stop("tokyo")
 	delete(w.nodes, "tokyo")
@@ -194,7 +194,7 @@ func TestLostOrderRepeatsButDoesNotSkip(t *testing.T) {
 	w.awaitLinkStarted("us-east", messages)
 
 	// us-east orders its own message first, and no other region learns of that.
-	for _, pause := range []admin.PauseLinksRequest{{From: "eu-west", To: "us-east"}, {From: "us-east", To: "eu-west"}} {
+	for _, pause := range []api.PauseLinksRequest{{From: "eu-west", To: "us-east"}, {From: "us-east", To: "eu-west"}} {
 		pause.Seconds = 3600
 		pause.Anyway = true
 		w.mustExecute(pause.To, pause)
@@ -214,7 +214,7 @@ func TestLostOrderRepeatsButDoesNotSkip(t *testing.T) {
 	must.Get(0, os.Rename(image, w.cfgs["us-east"].Data))(t)
 	w.start("us-east")
 	w.await("us-east")
-	w.mustExecute("us-east", admin.PauseLinksRequest{From: "eu-west", To: "us-east"})
+	w.mustExecute("us-east", api.PauseLinksRequest{From: "eu-west", To: "us-east"})
 	awaitMessages(t, w.client("us-east"), "ORDERS", 2)
 	(&job{t: t}).expect(w.client("us-east"), "eu-west 1", "eu-west 2")
 	j.expect(w.client("us-east"), "eu-west 2")
@@ -293,7 +293,7 @@ func TestSavedSumResumesWithoutASkip(t *testing.T) {
 	}
 
 	// The sum may count messages that this region does not have.
-	w.mustExecute("eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
+	w.mustExecute("eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
 	w.awaitLinkStopped("eu-west")
 	w.publishRange("us-east", "orders.a", 4, 6)
 	c = readerAfter(t, west, 6)
@@ -312,7 +312,7 @@ func TestSequencesContinueWhenALogGetsASecondPart(t *testing.T) {
 	if got := must.Get(fetchN(t, c, 2)[1].Metadata())(t).Sequence.Stream; got != 2 {
 		t.Errorf("the second message of the only part has the sequence %d", got)
 	}
-	w.mustExecute("us-east", admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2})
+	w.mustExecute("us-east", api.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: 2})
 	j := &job{t: t, saved: 2}
 	published := 2
 	testkit.Await(t, startTimeout, func(context.Context) error {

@@ -15,10 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -103,13 +104,13 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 	}
 	before := reconnects()
 
-	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
+	w.mustExecute(west, api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 3600, Anyway: true})
 	awaitStoredIn(t, moved, "orders.x", "ORDERS@eu-west")
-	api := must.Get(admin.NewClient(w.nodes[west].Admin()))(t)
-	defer api.Close()
+	adminClient := must.Get(apiclient.NewClient(w.nodes[west].Admin()))(t)
+	defer adminClient.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		st, err := api.Status(ctx, admin.ScopeAll)
-		shown := slices.ContainsFunc(st.Gateways, func(g admin.Gateway) bool {
+		st, err := adminClient.Status(ctx, api.ScopeAll)
+		shown := slices.ContainsFunc(st.Gateways, func(g api.Gateway) bool {
 			return g.Moved != nil && g.Moved.Connections["eu-west"] == 1 && strings.Contains(g.Moved.Why, "ORDERS refuses publishes")
 		})
 		if !shown || len(st.Refusals) != 1 || !st.Verdict.Critical() {
@@ -119,7 +120,7 @@ func checkSelectiveMoves(t *testing.T, w *deployment, east, west geo.Region) {
 	})
 	must.Get(both.Publish(t.Context(), "local.x", nil, jetstream.WithRetryAttempts(0)))(t)
 
-	w.mustExecute(west, admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
+	w.mustExecute(west, api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS"})
 	awaitStoredIn(t, moved, "orders.x", "ORDERS@us-east")
 	if after := reconnects(); after != before {
 		t.Errorf("the clients have reconnected %d times", after-before)
@@ -160,13 +161,13 @@ func TestSlowDrainAvoidsARegionThatRefusesALog(t *testing.T) {
 	refuseIn := func(origin geo.Region) {
 		for _, to := range regions {
 			if to != origin {
-				w.mustExecute(to, admin.PauseLinksRequest{From: origin, To: to, Log: "ORDERS", Seconds: 3600, Anyway: true})
+				w.mustExecute(to, api.PauseLinksRequest{From: origin, To: to, Log: "ORDERS", Seconds: 3600, Anyway: true})
 			}
 		}
 	}
 	awaitPlan := func(want string) {
 		testkit.Await(t, startTimeout, func(context.Context) error {
-			outcome, err := w.execute("us-east", admin.DrainRegionRequest{Region: "us-east", DryRun: true})
+			outcome, err := w.execute("us-east", api.DrainRegionRequest{Region: "us-east", DryRun: true})
 			if got := fmt.Sprint(outcome.Text, err); !strings.Contains(got, want) {
 				return fmt.Errorf("the plan should contain %q: %s", want, got)
 			}

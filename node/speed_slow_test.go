@@ -15,9 +15,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -202,7 +202,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 	testkit.Await(b, 5*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
 			for _, l := range n.Links() {
-				if l.State != admin.LinkStreaming {
+				if l.State != api.LinkStreaming {
 					return fmt.Errorf("in %s %s is %s: %s", region, l.Log, l.State, l.Reason)
 				}
 			}

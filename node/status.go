@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
@@ -28,7 +28,7 @@ type statusExtension struct {
 }
 
 // show adds the state of the other components to a status.
-func (s *statusExtension) show(to *admin.Status, held []broker.Held) {
+func (s *statusExtension) show(to *api.Status, held []broker.Held) {
 	cfg := s.shared.Config
 	to.ToleranceSeconds = s.settings.Running().Status.Tolerance.Seconds()
 	to.Retired = s.components.retired.Show(held)
@@ -36,9 +36,9 @@ func (s *statusExtension) show(to *admin.Status, held []broker.Held) {
 	to.Findings = s.findings()
 	to.LossAccepted = s.metadata.recent.Latest(control.LossAccepted)
 	to.Twins, to.Certificates = s.components.duplicates.Show(), s.credentials.Show()
-	to.Configurations = []admin.Configuration{s.users.AddTo(s.settings.Show())}
+	to.Configurations = []api.Configuration{s.users.AddTo(s.settings.Show())}
 	if since := s.components.balancer.Drained(); !since.IsZero() {
-		to.Drains = []admin.Drain{{Region: cfg.Region, Node: cfg.Node, Since: since}}
+		to.Drains = []api.Drain{{Region: cfg.Region, Node: cfg.Node, Since: since}}
 	}
 	to.Own = s.components.clientStreams.Show()
 	if s.users != nil {
@@ -49,33 +49,33 @@ func (s *statusExtension) show(to *admin.Status, held []broker.Held) {
 	defer cancel()
 	to.Buckets = s.components.buckets.Show(ctx)
 	if disk := s.shared.Disk.Now(); disk.State != "" {
-		if failing := s.shared.Broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
-			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
+		if failing := s.shared.Broker.Failing(); failing != nil && disk.State != api.DiskFull { // a full disk is reported as the cause instead
+			disk.State, disk.Problem = api.DiskFailing, failing.Error()
 		}
-		to.Disks = []admin.Disk{disk}
+		to.Disks = []api.Disk{disk}
 	}
 }
 
 // findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
 // configuration that is not applied, mismatched gossip keys, a failing alert webhook, stalled groups, and failing tasks.
-func (s *statusExtension) findings() (all []admin.Problem) {
+func (s *statusExtension) findings() (all []api.Problem) {
 	cfg := s.shared.Config
-	add := func(kind admin.ProblemKind, texts []string) {
+	add := func(kind api.ProblemKind, texts []string) {
 		for _, text := range texts {
-			all = append(all, admin.Problem{Kind: kind, Region: cfg.Region, Node: cfg.Node, Text: text})
+			all = append(all, api.Problem{Kind: kind, Region: cfg.Region, Node: cfg.Node, Text: text})
 		}
 	}
-	add(admin.ProblemLog, s.components.placement.Problems())
-	add(admin.ProblemLog, s.components.logAdmin.PurgeProblems(s.metadata.formerOrigins))
-	add(admin.ProblemRegion, s.shared.Role.Problems())
-	add(admin.ProblemRegion, s.components.placement.MemberProblems())
-	add(admin.ProblemConfiguration, s.settings.Problems(cfg.Node))
-	add(admin.ProblemConfiguration, s.users.Problems(cfg.Node))
-	add(admin.ProblemConfiguration, s.users.UnknownGroups(cfg.Node, s.metadata.groupNames()))
-	add(admin.ProblemConfiguration, peers.OtherKey(cfg.Node, s.shared.Gossip.Members))
-	add(admin.ProblemMemory, s.shared.Memory.Problems(s.settings.Current(), time.Now()))
+	add(api.ProblemLog, s.components.placement.Problems())
+	add(api.ProblemLog, s.components.logAdmin.PurgeProblems(s.metadata.formerOrigins))
+	add(api.ProblemRegion, s.shared.Role.Problems())
+	add(api.ProblemRegion, s.components.placement.MemberProblems())
+	add(api.ProblemConfiguration, s.settings.Problems(cfg.Node))
+	add(api.ProblemConfiguration, s.users.Problems(cfg.Node))
+	add(api.ProblemConfiguration, s.users.UnknownGroups(cfg.Node, s.metadata.groupNames()))
+	add(api.ProblemConfiguration, peers.OtherKey(cfg.Node, s.shared.Gossip.Members))
+	add(api.ProblemMemory, s.shared.Memory.Problems(s.settings.Current(), time.Now()))
 	for _, text := range s.components.alerts.Problems(cfg.Node) { // critical, because no other problem can raise an alert
-		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})
+		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})
 	}
 	tasks := status.TaskProblems(cfg.Region, cfg.Node, s.failures.Failures())
 	return slices.Concat(all, s.shared.Role.Copies(), s.components.groups.Problems(), tasks)

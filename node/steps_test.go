@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/testkit/parallel"
 )
@@ -22,12 +22,12 @@ func TestOperationWaitsForElection(t *testing.T) {
 	}{
 		"an election": {context.DeadlineExceeded, 9 * time.Second, false},
 		"no majority": {context.DeadlineExceeded, time.Hour, true},
-		"a refusal":   {admin.ErrRefused, time.Second, true},
+		"a refusal":   {api.ErrRefused, time.Second, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began, reports := time.Now(), 0
-				s := lifecycle.Steps{Report: func(admin.Step) { reports++ }}
+				s := lifecycle.Steps{Report: func(api.Step) { reports++ }}
 				err := s.Retry(t.Context(), "decide", func(context.Context) error {
 					if time.Since(began) < c.lasts {
 						return c.err

@@ -22,12 +22,13 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/confirm"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 	"geomq/internal/feature/rocketmq/remoting"
 	"geomq/internal/testkit"
@@ -197,13 +198,13 @@ func (w *teamDeployment) send(user, path, body string) (status int, response str
 	return answer.StatusCode, string(text)
 }
 
-func (w *teamDeployment) do(user string, op admin.Operation) error {
-	c, err := admin.Login{User: user, Password: "secret"}.Client(w.nodes["us-east"].Admin(), nil)
+func (w *teamDeployment) do(user string, op api.Operation) error {
+	c, err := apiclient.Login{User: user, Password: "secret"}.Client(w.nodes["us-east"].Admin(), nil)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	_, err = c.Do(w.t.Context(), op, func(admin.Step) {})
+	_, err = c.Do(w.t.Context(), op, func(api.Step) {})
 	return err
 }
 
@@ -254,21 +255,21 @@ var (
 		"entries/{stream}/{offset}":  {"entries/ORDERS@us-east/1", "entries/ORDERS-DLQ@us-east/1", "entries/ORDERS-LATER@us-east/1"},
 	}
 	// teamOperations have operations that shop may run. They are dry runs for shop, so that its objects stay as they are.
-	teamOperations = map[string]func(dry bool) admin.Operation{
-		"do/message/publish": func(dry bool) admin.Operation {
-			return admin.PublishRequest{Region: "us-east", Subject: "orders.forged", DryRun: dry}
+	teamOperations = map[string]func(dry bool) api.Operation{
+		"do/message/publish": func(dry bool) api.Operation {
+			return api.PublishRequest{Region: "us-east", Subject: "orders.forged", DryRun: dry}
 		},
-		"do/later/drop": func(dry bool) admin.Operation {
-			return admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: 1, DryRun: dry}
+		"do/later/drop": func(dry bool) api.Operation {
+			return api.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: 1, DryRun: dry}
 		},
-		"do/group/reset": func(dry bool) admin.Operation {
-			return admin.ResetGroupRequest{Name: "worker", Now: true, DryRun: dry}
+		"do/group/reset": func(dry bool) api.Operation {
+			return api.ResetGroupRequest{Name: "worker", Now: true, DryRun: dry}
 		},
-		"do/group/drop-dead": func(dry bool) admin.Operation {
-			return admin.DropDeadRequest{Name: "worker", Log: "ORDERS-DLQ@us-east", Offset: 1, DryRun: dry}
+		"do/group/drop-dead": func(dry bool) api.Operation {
+			return api.DropDeadRequest{Name: "worker", Log: "ORDERS-DLQ@us-east", Offset: 1, DryRun: dry}
 		},
-		"do/group/retry-dead": func(dry bool) admin.Operation {
-			return admin.RetryDeadRequest{Name: "worker", Region: "us-east", DryRun: dry}
+		"do/group/retry-dead": func(dry bool) api.Operation {
+			return api.RetryDeadRequest{Name: "worker", Region: "us-east", DryRun: dry}
 		},
 	}
 )
@@ -307,7 +308,7 @@ func probeRoutes(t *testing.T, w *teamDeployment) {
 			}
 			op := teamOperations[route](false)
 			err := w.do("bob", op)
-			refused := errors.Is(err, admin.ErrForbidden) || errors.Is(err, admin.ErrNotFound)
+			refused := errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNotFound)
 			if !refused || leak(fmt.Sprint(op), err.Error()) != "" {
 				t.Errorf("%s on shop's objects: %v", route, err)
 			}
@@ -609,7 +610,7 @@ func TestTeamsKeepTheSameDurableName(t *testing.T) {
 	// The name of pay's group has its log appended, because shop's group was created first.
 	const name = "worker-PAYMENTS"
 	w.deadLetter(w.bob, "PAYMENTS@us-east", name)
-	for _, op := range []admin.Operation{admin.RetryDeadRequest{Name: name, Region: "us-east"}, admin.ResetGroupRequest{Name: name, Beginning: true}} {
+	for _, op := range []api.Operation{api.RetryDeadRequest{Name: name, Region: "us-east"}, api.ResetGroupRequest{Name: name, Beginning: true}} {
 		w.eventually(func(context.Context) error { return w.do("bob", op) })
 		w.eventually(consume)
 	}
@@ -628,14 +629,14 @@ func TestTeamsKeepTheSameDurableName(t *testing.T) {
 func TestTeamRetriesOnlyTheDeadLettersOfItsOwnLogs(t *testing.T) {
 	t.Parallel()
 	w := newTeamDeployment(t)
-	w.mustExecute("us-east", admin.DeleteGroupRequest{Name: "worker"})
+	w.mustExecute("us-east", api.DeleteGroupRequest{Name: "worker"})
 	w.durable(w.bob, "PAYMENTS", "worker")
 	if _, err := w.bob.Publish(t.Context(), "payments.card", nil); err != nil {
 		t.Fatal(err)
 	}
 	w.deadLetter(w.bob, "PAYMENTS@us-east", "worker")
 	w.eventually(func(context.Context) error {
-		return w.do("bob", admin.RetryDeadRequest{Name: "worker", Region: "us-east"})
+		return w.do("bob", api.RetryDeadRequest{Name: "worker", Region: "us-east"})
 	})
 	letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "worker", 10)
 	if err != nil || len(letters) != 1 || letters[0].Log != "ORDERS-DLQ@us-east" {
@@ -652,8 +653,8 @@ users: [{name: bob, password: %s, team: pay}]`)
 		withTeam(c)
 		c.Logs = []configs.Log{{Name: "CARDS", Topics: []geo.Topic{"money.cards.>"}}, {Name: "LOANS", Topics: []geo.Topic{"money.loans.>"}}}
 	}, "us-east")}
-	w.mustExecute("us-east", admin.CreateGroupRequest{Name: "audit", Topic: "money.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10})
-	w.eventually(func(context.Context) error { return w.do("bob", admin.ResetGroupRequest{Name: "audit", Now: true}) })
+	w.mustExecute("us-east", api.CreateGroupRequest{Name: "audit", Topic: "money.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10})
+	w.eventually(func(context.Context) error { return w.do("bob", api.ResetGroupRequest{Name: "audit", Now: true}) })
 	g := w.nodes["us-east"].Definition("audit")
 	for part, want := range map[group.Part]bool{"CARDS@us-east": true, "CARDS@tokyo": true, "LOANS@us-east": false, "LOANS@tokyo": false} {
 		if reset := g.Start(part) != (group.Start{Life: g.Life}); reset != want {

@@ -9,16 +9,16 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
 
 // refunds allows so many deliveries that only a member's request produces a dead letter.
-var refunds = admin.CreateGroupRequest{Name: "REFUNDS", Topic: "orders.refunded.>", Scope: group.Once, MaxDeliver: 100}
+var refunds = api.CreateGroupRequest{Name: "REFUNDS", Topic: "orders.refunded.>", Scope: group.Once, MaxDeliver: 100}
 
 // teamUserDeadLetters checks that client.DeadLetter works for a user whose team has the group
 // refunds and may publish and read orders.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // wantTrace checks that a message is traced to exactly these positions and group states.
@@ -14,7 +14,7 @@ func (w *deployment) wantTrace(at geo.Region, id string, want ...string) {
 	w.t.Helper()
 	var found []string
 	for _, stream := range []string{"ORDERS@us-east", "ORDERS@eu-west", "ORDERS-DLQ@us-east"} {
-		q := admin.TraceQuery{Stream: stream, ID: id, Since: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
+		q := api.TraceQuery{Stream: stream, ID: id, Since: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
 		page, err := w.nodes[at].Backend().Trace(w.t.Context(), q)
 		if err != nil || page.Rest != nil {
 			w.t.Fatalf("%s in %s: %+v, %v", id, stream, page, err)

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -79,7 +79,7 @@ func TestTornReplicaConfiguration(t *testing.T) {
 	w.await("eu-west")
 	w.awaitUnloadable(func() string {
 		for _, l := range w.nodes["eu-west"].Links() {
-			if l.Log == "ORDERS" && l.Origin == "us-east" && l.State == admin.LinkHalted {
+			if l.Log == "ORDERS" && l.Origin == "us-east" && l.State == api.LinkHalted {
 				return l.Reason
 			}
 		}

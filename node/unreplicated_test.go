@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -49,17 +49,17 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 		t.Errorf("refused after %d entries, 50 are allowed", sent)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { // the fence takes effect before the status shows it
-		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "max_unreplicated allows 50") {
+		if l := w.log("us-east"); l.State != api.LogFenced || !strings.Contains(l.Fenced, "max_unreplicated allows 50") {
 			return fmt.Errorf("the log is shown as %+v", l)
 		}
 		return nil
 	})
 	us := w.nodes["us-east"].Backend()
-	if _, err := us.Admit(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
+	if _, err := us.Admit(t.Context(), api.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return publish() })
-	if _, err := us.Admit(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
+	if _, err := us.Admit(t.Context(), api.AdmitRequest{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/crypto/bcrypt"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -78,7 +78,7 @@ func TestUsersFileReload(t *testing.T) {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			st := east.Backend().Local()
 			for _, found := range st.Findings {
-				if text != "" && found.Kind == admin.ProblemConfiguration && strings.Contains(found.Text, text) {
+				if text != "" && found.Kind == api.ProblemConfiguration && strings.Contains(found.Text, text) {
 					return nil
 				}
 			}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -100,7 +100,7 @@ func TestViewHasEachKeyOnce(t *testing.T) {
 
 // checkViewDeletion checks that deleting an entry removes it from the views.
 func (w *deployment) checkViewDeletion(t *testing.T, regions []geo.Region) {
-	op := admin.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}} // "1us-east"
+	op := api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}} // "1us-east"
 	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Delete(t.Context(), op, ignoreSteps))
 	for _, region := range regions {
 		js := w.client(region)
@@ -123,13 +123,13 @@ func (w *deployment) checkViewDeletion(t *testing.T, regions []geo.Region) {
 // continues normally.
 func (w *deployment) checkViewPurge(t *testing.T, regions []geo.Region) {
 	last := w.log("us-east").Last
-	wantOutcome(t, uint64(last)-1)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: orders.Stream(), Before: last + 1}, ignoreSteps))
+	wantOutcome(t, uint64(last)-1)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: orders.Stream(), Before: last + 1}, ignoreSteps))
 	w.awaitViewCount(regions, "orders.0", 0)
 	if _, err := w.client("us-east").Publish(t.Context(), "orders.0", []byte("newest")); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitViewCount(regions, "orders.0", 1)
-	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: orders.Stream(), Subject: "orders.0"}, ignoreSteps))
+	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Purge(t.Context(), api.PurgeRequest{Log: orders.Stream(), Subject: "orders.0"}, ignoreSteps))
 	w.awaitViewCount(regions, "orders.0", 0)
 	others := map[geo.Region]uint64{}
 	for _, region := range regions {

@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -60,7 +60,7 @@ func TestTeamUsesTheJetStreamAPI(t *testing.T) {
 	if !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a direct get by a team that may not read the log: %v", err)
 	}
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: "audited", Topic: "orders.>", Scope: group.Once}))(t)
 	_, err = w.login("eu-west", "audit").PauseConsumer(t.Context(), "ORDERS", "audited", time.Now().Add(time.Hour))
 	wantError(t, err, "create_groups: true")
 	_, err = w.login("eu-west", "audit").ResetConsumer(t.Context(), "ORDERS", "audited")
@@ -233,7 +233,7 @@ func TestPauseAppliesToAllRegions(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	groups := must.Get(w.nodes["eu-west"].Backend().Groups(t.Context()))(t)
-	if !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.PausedUntil.Equal(until) }) {
+	if !slices.ContainsFunc(groups, func(g api.Group) bool { return g.PausedUntil.Equal(until) }) {
 		t.Errorf("after a restart, the groups are %+v", groups)
 	}
 	must.Get(w.client("eu-west").ResumeConsumer(t.Context(), "ORDERS", "billing"))(t)

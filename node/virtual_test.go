@@ -15,10 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -410,7 +410,7 @@ func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream
 		t.Errorf("the ack wait is %s after an update", got)
 	}
 	fetchN(t, must.Get(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
 	c := must.Get(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if got := c.CachedInfo().Config.AckWait; got != time.Hour {
 		t.Errorf("the application changed the operator's ack wait to %s", got)
@@ -420,7 +420,7 @@ func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream
 	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
 	wantError(t, err, "an operator has configured")
 
-	must.Get(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
+	must.Get(0, w.createGroup("eu-west", api.CreateGroupRequest{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
 	must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
 	_, err = js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", HeadersOnly: true})
 	wantError(t, err, "headers_only false")
@@ -453,7 +453,7 @@ func virtualPushCreatedInTwoRegions(t *testing.T, w *deployment, js jetstream.Je
 	in.expect(t, 8)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		groups, _ := w.nodes["eu-west"].Backend().Groups(ctx)
-		for _, part := range groups[slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == "raced" })].Parts {
+		for _, part := range groups[slices.IndexFunc(groups, func(g api.Group) bool { return g.Name == "raced" })].Parts {
 			if len(part.Members) != 2 {
 				return fmt.Errorf("%s has members in %v", part.Log, part.Members)
 			}
@@ -560,7 +560,7 @@ func virtualDeadLetters(t *testing.T, w *deployment, js jetstream.JetStream) {
 	retried := make(chan jetstream.Msg, 9)
 	defer must.Get(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
 	awaitMessages(t, js, "ORDERS-DLQ", 1)
-	must.Get(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadRequest{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
+	must.Get(w.nodes["eu-west"].Backend().RetryDead(t.Context(), api.RetryDeadRequest{Name: "failing", Region: "eu-west"}, func(api.Step) {}))(t)
 	select {
 	case m := <-retried:
 		if m.Subject() != "orders.paid" || string(m.Data()) != "us-east 4" {

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/groups/deadletters"
@@ -68,11 +68,11 @@ func (w *worker) StuckWork() string {
 	return cmp.Or(w.components.groups.RefusedDeadLetters(w.Log), w.components.delayed.Problem(w.Log))
 }
 
-func (w *worker) Advice() string          { return w.components.queues.Outdated(w.Config) }
-func (w *worker) Delayed() *admin.Waiting { return w.components.delayed.Show(w.Log) }
-func (w *worker) AddedAtRuntime() bool    { return w.origin.AddedAtRuntime.Load() }
+func (w *worker) Advice() string        { return w.components.queues.Outdated(w.Config) }
+func (w *worker) Delayed() *api.Waiting { return w.components.delayed.Show(w.Log) }
+func (w *worker) AddedAtRuntime() bool  { return w.origin.AddedAtRuntime.Load() }
 
-func (w *worker) Confirmation() *admin.Confirmation { return w.components.confirmations.Show(w.Log) }
+func (w *worker) Confirmation() *api.Confirmation { return w.components.confirmations.Show(w.Log) }
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
 func (w *worker) run(ctx context.Context) {

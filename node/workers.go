@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/feature/queues"
 	"geomq/internal/feature/recovery"
@@ -100,7 +100,7 @@ func (s *workerSet) stop() {
 const droppedReason = "its regions have changed, or its bucket was deleted or moved"
 
 func errDropped(id geo.CommitLog) error {
-	return fmt.Errorf("%w: %s no longer runs on this node: %s", admin.ErrNotFound, id, droppedReason)
+	return fmt.Errorf("%w: %s no longer runs on this node: %s", api.ErrNotFound, id, droppedReason)
 }
 
 // collect returns one component of each worker.
@@ -180,7 +180,7 @@ func (s *workerSet) LinkPaused(log *logs.Log) bool {
 		return false
 	}
 	_, cause, _ := w.copy.WaitReason()
-	return cause == admin.LinkPaused
+	return cause == api.LinkPaused
 }
 
 // TailOf returns the tail state of a log that this region writes, or nil.

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
@@ -39,7 +39,40 @@ type Config struct {
 }
 
 // Group describes a consumer group. Name and Topic are required.
-type Group = admin.CreateGroupRequest
+type Group struct {
+	Name  string
+	Topic geo.Topic
+	// Scope says in how many regions a message is processed. It defaults to group.Once.
+	Scope group.Scope
+	// New starts the group at the end of the log instead of the beginning.
+	New bool
+	// AckWait, Backoff, MaxDeliver and MaxAckPending have the same meaning as for a JetStream consumer.
+	AckWait       time.Duration
+	Backoff       []time.Duration
+	MaxDeliver    int
+	MaxAckPending int
+	// Ordered processes each key's messages in order.
+	Ordered bool
+}
+
+// request returns the request that creates the group.
+func (g Group) request() api.CreateGroupRequest {
+	defaultAckPending := group.DefaultAckPending
+	if g.Ordered {
+		defaultAckPending = 1
+	}
+	return api.CreateGroupRequest{
+		Name:          g.Name,
+		Topic:         g.Topic,
+		Scope:         cmp.Or(g.Scope, group.Once),
+		New:           g.New,
+		AckWait:       cmp.Or(g.AckWait, group.DefaultAckWait),
+		Backoff:       g.Backoff,
+		MaxDeliver:    g.MaxDeliver,
+		MaxAckPending: cmp.Or(g.MaxAckPending, defaultAckPending),
+		Ordered:       g.Ordered,
+	}
+}
 
 // Deployment is a set of single-node regions.
 type Deployment struct {
@@ -100,18 +133,11 @@ func (d *Deployment) open(cfg Config) (err error) {
 }
 
 func (d *Deployment) create(g Group) error {
-	g.Scope, g.AckWait = cmp.Or(g.Scope, group.Once), cmp.Or(g.AckWait, group.DefaultAckWait)
-	if g.MaxAckPending == 0 {
-		g.MaxAckPending = group.DefaultAckPending
-		if g.Ordered {
-			g.MaxAckPending = 1
-		}
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var err error
 	for _, r := range d.regions { // not every region holds the group's log
-		if _, err = r.admin.Do(ctx, g, func(admin.Step) {}); !errors.Is(err, admin.ErrBadRequest) {
+		if _, err = r.admin.Do(ctx, g.request(), func(api.Step) {}); !errors.Is(err, api.ErrBadRequest) {
 			break
 		}
 	}
@@ -158,9 +184,8 @@ func (d *Deployment) URL(regions ...geo.Region) string {
 	return strings.Join(all, ",")
 }
 
-// Admin returns a client for the admin API of a region's node. Its URL is valid for GEOMQ_ADMIN and serves the
-// dashboard.
-func (d *Deployment) Admin(region geo.Region) *admin.Client { return d.region(region).admin }
+// AdminURL returns the address of a region's HTTP API. It is valid for GEOMQ_ADMIN, and serves the dashboard.
+func (d *Deployment) AdminURL(region geo.Region) string { return d.region(region).admin.URL() }
 
 // Lose stops a region and returns when it is down. The other regions detect the failure on their own.
 func (d *Deployment) Lose(region geo.Region) {

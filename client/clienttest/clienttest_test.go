@@ -12,6 +12,7 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -78,7 +79,7 @@ func TestGroupOnALogThatTheFirstRegionDoesNotHold(t *testing.T) {
 		Logs:   []configs.Log{{Name: "VAT", Topics: []geo.Topic{"vat.>"}, Regions: []geo.Region{"eu-west"}}},
 		Groups: []clienttest.Group{{Name: "TAXES", Topic: "vat.>"}},
 	})
-	if groups, err := d.Admin("eu-west").Groups(t.Context()); err != nil || len(groups) != 1 || len(groups[0].Parts) != 1 {
+	if groups, err := adminClient(t, d, "eu-west").Groups(t.Context()); err != nil || len(groups) != 1 || len(groups[0].Parts) != 1 {
 		t.Errorf("%+v, %v", groups, err)
 	}
 }
@@ -91,4 +92,14 @@ func BenchmarkStart(b *testing.B) {
 		d.Close()
 		b.StartTimer()
 	}
+}
+
+// adminClient returns a client of a region's HTTP API.
+func adminClient(t testing.TB, d *clienttest.Deployment, region geo.Region) *apiclient.Client {
+	c, err := apiclient.NewClient(d.AdminURL(region))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
 }

@@ -9,20 +9,20 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
 // awaitGroup waits until region knows the named group, and it satisfies the condition.
-func awaitGroup(t *testing.T, d *clienttest.Deployment, region geo.Region, name string, condition func(admin.Group) bool) {
+func awaitGroup(t *testing.T, d *clienttest.Deployment, region geo.Region, name string, condition func(api.Group) bool) {
 	t.Helper()
 	testkit.Await(t, waitTimeout/2, func(ctx context.Context) error {
-		groups, err := d.Admin(region).Groups(ctx)
-		if slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name && condition(g) }) {
+		groups, err := adminClient(t, d, region).Groups(ctx)
+		if slices.ContainsFunc(groups, func(g api.Group) bool { return g.Name == name && condition(g) }) {
 			return nil
 		}
 		return errors.Join(err, fmt.Errorf("the group %s is missing or differs in %s: %+v", name, region, groups))
@@ -56,7 +56,7 @@ func TestWorkCreatesItsGroupInAllRegions(t *testing.T) {
 		startMember(t, client.WorkConfig{URL: d.URL(region), Group: "billing", Create: create}, sendTo(received))
 	}
 	expectSubjects(t, received, "orders.paid", "orders.refunded")
-	awaitGroup(t, d, "eu-west", "billing", func(g admin.Group) bool {
+	awaitGroup(t, d, "eu-west", "billing", func(g api.Group) bool {
 		return g.MaxDeliver == 4 && g.MaxAckPending == 7 && slices.Equal(g.BackoffSeconds, []float64{2, 60})
 	})
 }
@@ -71,7 +71,7 @@ func TestStartAppliesOnlyToANewGroup(t *testing.T) {
 		received = make(chan client.Received, 10)
 		create := &client.GroupConfig{Topics: []string{"orders.>"}, From: from, AckWait: ackWait}
 		stop = startMember(t, client.WorkConfig{URL: d.URL(), Group: name, Create: create}, sendTo(received))
-		awaitGroup(t, d, "us-east", name, func(g admin.Group) bool { return g.AckWaitSeconds == ackWait.Seconds() })
+		awaitGroup(t, d, "us-east", name, func(g api.Group) bool { return g.AckWaitSeconds == ackWait.Seconds() })
 		return received, stop
 	}
 	fromNew, _ := start("new", client.FromNew(), time.Minute)
@@ -100,8 +100,8 @@ func TestCreateRespectsExistingGroups(t *testing.T) {
 	expectSubjects(t, orders, "shop.orders.paid")
 	startMember(t, config("shop.vat.>"), sendTo(vat))
 	expectSubjects(t, vat, "shop.vat.due")
-	awaitGroup(t, d, "us-east", "billing-ORDERS", func(g admin.Group) bool { return g.AckWaitSeconds == time.Minute.Seconds() })
-	awaitGroup(t, d, "us-east", "billing", func(g admin.Group) bool { return g.AckWaitSeconds == time.Hour.Seconds() })
+	awaitGroup(t, d, "us-east", "billing-ORDERS", func(g api.Group) bool { return g.AckWaitSeconds == time.Minute.Seconds() })
+	awaitGroup(t, d, "us-east", "billing", func(g api.Group) bool { return g.AckWaitSeconds == time.Hour.Seconds() })
 
 	for topic, want := range map[string]string{
 		"shop.vat.due": "an operator has configured", "shop.>": "several logs (ORDERS, VAT)", "unknown.>": "no log in this region",

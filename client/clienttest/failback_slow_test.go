@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 )
 
 // groupPart returns eu-west's view of the only group's work on stream.
-func groupPart(ctx context.Context, d *clienttest.Deployment, stream string) admin.GroupPart {
-	groups, _ := d.Admin("eu-west").Groups(ctx) // callers poll
+func groupPart(ctx context.Context, t *testing.T, d *clienttest.Deployment, stream string) api.GroupPart {
+	groups, _ := adminClient(t, d, "eu-west").Groups(ctx) // callers poll
 	for _, g := range groups {
 		for _, p := range g.Parts {
 			if p.Log == stream {
@@ -28,13 +28,13 @@ func groupPart(ctx context.Context, d *clienttest.Deployment, stream string) adm
 			}
 		}
 	}
-	return admin.GroupPart{}
+	return api.GroupPart{}
 }
 
 func awaitActiveRegion(t *testing.T, d *clienttest.Deployment, stream string, want geo.Region) {
 	t.Helper()
 	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
-		if got := groupPart(ctx, d, stream).Region; got != want {
+		if got := groupPart(ctx, t, d, stream).Region; got != want {
 			return fmt.Errorf("%s is consumed in %q, want %s", stream, got, want)
 		}
 		return nil
@@ -113,7 +113,7 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	awaitActiveRegion(t, d, home, "us-east")
 	returned := time.Now()
 	for time.Since(returned) < observation && sys.Sleep(ctx, 200*time.Millisecond) {
-		if region := groupPart(ctx, d, home).Region; region != "us-east" && region != "" {
+		if region := groupPart(ctx, t, d, home).Region; region != "us-east" && region != "" {
 			t.Errorf("the work moved to %s %s after it had returned", region, time.Since(returned).Round(100*time.Millisecond))
 			break
 		}

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/filter"
 	"geomq/internal/testkit"
 )
@@ -59,7 +59,7 @@ func produceAll(t *testing.T, url string, messages ...client.Message) {
 func awaitCommitted(t *testing.T, d *clienttest.Deployment, region geo.Region, name, stream string, offset geo.Offset) {
 	t.Helper()
 	testkit.Await(t, waitTimeout/2, func(ctx context.Context) error {
-		groups, err := d.Admin(region).Groups(ctx)
+		groups, err := adminClient(t, d, region).Groups(ctx)
 		for _, g := range groups {
 			for _, p := range g.Parts {
 				if g.Name == name && p.Log == stream && p.Floor >= offset {
@@ -166,10 +166,10 @@ func TestRetriedDeadLetterKeepsItsKeyAndPassesTheFilter(t *testing.T) {
 		return nil
 	})
 	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
-		if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 1); len(letters) == 0 {
+		if letters, err := adminClient(t, d, "us-east").DeadLetters(ctx, "BILLING", 1); len(letters) == 0 {
 			return errors.Join(errors.New("there is no dead letter"), err)
 		}
-		_, err := d.Admin("us-east").Do(ctx, admin.RetryDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+		_, err := adminClient(t, d, "us-east").Do(ctx, api.RetryDeadRequest{Name: "BILLING", Region: "us-east"}, func(api.Step) {})
 		return err
 	})
 	if r := next(t, retried, "the retry"); r.Key != "42" {

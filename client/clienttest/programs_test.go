@@ -14,12 +14,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/client/clienttest"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -159,8 +159,8 @@ func TestDeadLetterFromAMember(t *testing.T) {
 		}
 	}
 	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
-		groups, err := d.Admin("us-east").Groups(ctx)
-		if err == nil && slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == "BILLING" && g.Parts[0].Floor < 1 }) {
+		groups, err := adminClient(t, d, "us-east").Groups(ctx)
+		if err == nil && slices.ContainsFunc(groups, func(g api.Group) bool { return g.Name == "BILLING" && g.Parts[0].Floor < 1 }) {
 			err = fmt.Errorf("the message was not acknowledged: %+v", groups)
 		}
 		return err
@@ -181,7 +181,7 @@ func TestDeadLetterFromAMember(t *testing.T) {
 			t.Errorf("%s: %q", request, got)
 		}
 	}
-	if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 1 {
+	if letters, err := adminClient(t, d, "us-east").DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 1 {
 		t.Errorf("after dead-lettering twice: %+v, %v", letters, err)
 	}
 }

@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
 	"geomq/node"
@@ -20,7 +21,7 @@ import (
 type region struct {
 	cfg    *configs.Config
 	logger *slog.Logger
-	admin  *admin.Client
+	admin  *apiclient.Client
 
 	mu     sync.Mutex  // guards runner
 	runner *dev.Runner // nil while the region is stopped
@@ -41,7 +42,7 @@ func (d *Deployment) configure(cfg Config) (err error) {
 		if problems := c.Validate(); len(problems) > 0 {
 			return problems
 		}
-		adminClient, err := admin.NewClient(c.Listen.Admin)
+		adminClient, err := apiclient.NewClient(c.Listen.Admin)
 		if err != nil {
 			return err
 		}
@@ -94,9 +95,9 @@ func (r *region) joined(ctx context.Context) error {
 	if err := r.ready(ctx); err != nil {
 		return err
 	}
-	status, err := r.admin.Status(ctx, admin.ScopeLocal)
+	status, err := r.admin.Status(ctx, api.ScopeLocal)
 	for _, l := range status.Links {
-		if l.State != admin.LinkStreaming {
+		if l.State != api.LinkStreaming {
 			return fmt.Errorf("the link of %s to %s is %s", l.Stream, r.cfg.Region, l.State)
 		}
 	}
@@ -110,7 +111,7 @@ func (r *region) joined(ctx context.Context) error {
 
 func (r *region) hasGroup(ctx context.Context, name string) error {
 	groups, err := r.admin.Groups(ctx)
-	if err == nil && !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name }) {
+	if err == nil && !slices.ContainsFunc(groups, func(g api.Group) bool { return g.Name == name }) {
 		err = fmt.Errorf("%s does not have the group yet", r.cfg.Region)
 	}
 	return err

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/backup"
 	"geomq/backup/store"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 const addressHelp = `
@@ -135,8 +135,8 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 		return err
 	}
 	if len(report.Damage) == 0 {
-		_, err := d.node.Do(ctx, admin.BackupDoneRequest{Region: index.Region.Region, ID: index.ID}, func(admin.Step) {})
-		if err != nil && !errors.Is(err, admin.ErrNotFound) { // older nodes do not record backups
+		_, err := d.node.Do(ctx, api.BackupDoneRequest{Region: index.Region.Region, ID: index.ID}, func(api.Step) {})
+		if err != nil && !errors.Is(err, api.ErrNotFound) { // older nodes do not record backups
 			a.notice("the backup is complete, but monitoring does not show it: %s", term.Clean(err.Error()))
 		}
 	}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -36,10 +36,10 @@ of those are out of sync.`,
 		Example: `  geomq broker ls
   geomq broker ls --json | jq '.brokers[] | select(.state == "drained")'`,
 	}, view{
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			return append(brokerTable(brokerRows(st)).Lines(out), problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
 				Brokers  []brokerRow `json:"brokers"`
 				Problems []string    `json:"problems,omitempty"`
@@ -62,12 +62,12 @@ type brokerRow struct {
 	Behind int `json:"behind"`
 }
 
-func brokerRows(st *admin.Status) []brokerRow {
+func brokerRows(st *api.Status) []brokerRow {
 	var rows []brokerRow
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			row := brokerRow{Region: r.Name, Node: n.Name, State: "up", Master: []string{}}
-			if slices.ContainsFunc(st.Drains, func(d admin.Drain) bool { return d.Region == r.Name && d.Node == n.Name }) {
+			if slices.ContainsFunc(st.Drains, func(d api.Drain) bool { return d.Region == r.Name && d.Node == n.Name }) {
 				row.State = "drained"
 			}
 			if !n.Answering {
@@ -90,7 +90,7 @@ func brokerRows(st *admin.Status) []brokerRow {
 	return rows
 }
 
-func (r *brokerRow) count(l *admin.Log) {
+func (r *brokerRow) count(l *api.Log) {
 	for _, c := range l.Copies {
 		switch {
 		case l.Region != r.Region || c.Node != r.Node:
@@ -145,8 +145,8 @@ Only the brokers of a cluster can be drained.` + operationHelp,
   geomq broker drain us-east-2 --undo --yes`,
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "return a drained broker to service")
-	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) admin.Operation {
-		return admin.DrainRequest{Region: region, Node: node, Undo: undo}
+	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) api.Operation {
+		return api.DrainRequest{Region: region, Node: node, Undo: undo}
 	})
 }
 
@@ -162,8 +162,8 @@ Afterwards, stop the node and run "geomq broker remove".` + operationHelp,
 		Example: `  geomq broker evacuate us-east-4 --dry-run
   geomq broker evacuate us-east-4 --yes`,
 	}
-	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) admin.Operation {
-		return admin.EvacuateRequest{Region: region, Node: node}
+	return a.asBrokerOperation(cmd, regionOfBroker, func(region geo.Region, node string) api.Operation {
+		return api.EvacuateRequest{Region: region, Node: node}
 	})
 }
 
@@ -180,7 +180,7 @@ that "geomq status" reports.` + operationHelp,
 		Example: `  geomq broker remove us-east-4 --dry-run
   geomq broker remove us-east-4 --region us-east --yes`,
 	}
-	locate := func(st *admin.Status, name string, region geo.Region) (geo.Region, error) {
+	locate := func(st *api.Status, name string, region geo.Region) (geo.Region, error) {
 		if region != "" {
 			return region, nil
 		}
@@ -189,16 +189,16 @@ that "geomq status" reports.` + operationHelp,
 		}
 		return regionOfBroker(st, name, "")
 	}
-	return a.asBrokerOperation(cmd, locate, func(region geo.Region, node string) admin.Operation {
-		return admin.RemoveBrokerRequest{Region: region, Node: node}
+	return a.asBrokerOperation(cmd, locate, func(region geo.Region, node string) api.Operation {
+		return api.RemoveBrokerRequest{Region: region, Node: node}
 	})
 }
 
 // brokerLocator has the signature of regionOfBroker.
-type brokerLocator func(st *admin.Status, name string, region geo.Region) (geo.Region, error)
+type brokerLocator func(st *api.Status, name string, region geo.Region) (geo.Region, error)
 
 // asBrokerOperation makes cmd run an operation on the broker that its argument names.
-func (a *app) asBrokerOperation(cmd *cobra.Command, locate brokerLocator, operation func(geo.Region, string) admin.Operation) *cobra.Command {
+func (a *app) asBrokerOperation(cmd *cobra.Command, locate brokerLocator, operation func(geo.Region, string) api.Operation) *cobra.Command {
 	var f operationFlags
 	var region string
 	cmd.Args = arguments("NODE")
@@ -207,7 +207,7 @@ func (a *app) asBrokerOperation(cmd *cobra.Command, locate brokerLocator, operat
 		if err != nil {
 			return err
 		}
-		st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
+		st, err := fetchStatus(cmd.Context(), d, api.ScopeAll, requestTimeout)
 		if err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (a *app) asBrokerOperation(cmd *cobra.Command, locate brokerLocator, operat
 	return cmd
 }
 
-func brokerNames(st *admin.Status) []string {
+func brokerNames(st *api.Status) []string {
 	var names []string
 	for _, r := range brokerRows(st) {
 		names = append(names, r.Node)
@@ -234,7 +234,7 @@ func brokerNames(st *admin.Status) []string {
 }
 
 // regionOfBroker returns the region of the named broker. If region is not empty, only that region is searched.
-func regionOfBroker(st *admin.Status, name string, region geo.Region) (geo.Region, error) {
+func regionOfBroker(st *api.Status, name string, region geo.Region) (geo.Region, error) {
 	var found []geo.Region
 	for _, r := range brokerRows(st) {
 		if r.Node == name && (region == "" || region == r.Region) {

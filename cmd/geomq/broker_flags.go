@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 )
 
 // brokerFlags select the brokers to connect to, by URL or by region.
@@ -61,7 +61,7 @@ func (f *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
 	if err != nil {
 		return brokers{}, err
 	}
-	st, err := fetchLogs(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchLogs(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return brokers{}, err
 	}
@@ -73,7 +73,7 @@ func (f *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
 }
 
 // brokers returns the addresses of a region's brokers, and the credentials for them.
-func (d *deployment) brokers(st *admin.Status, name geo.Region) (brokers, error) {
+func (d *deployment) brokers(st *api.Status, name geo.Region) (brokers, error) {
 	found, err := brokersOf(st, name)
 	found.credentials = d.credentials
 	if found.plaintext && strings.HasPrefix(d.node.URL(), "http:") {
@@ -106,7 +106,7 @@ func (f *brokerFlags) resolveAgain(ctx context.Context, a *app, before brokers) 
 
 // brokersOf returns the addresses of a region's brokers, preferring reachable ones. With a master and slaves, it
 // returns only the master's.
-func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
+func brokersOf(st *api.Status, name geo.Region) (brokers, error) {
 	region, err := regionOf(st, name)
 	if err != nil {
 		return brokers{}, err
@@ -135,8 +135,8 @@ func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
 
 // isPlaintext reports whether a node has no certificate. The URL is not enough: a node with optional TLS also
 // advertises http.
-func isPlaintext(st *admin.Status, n admin.Node) bool {
-	return strings.HasPrefix(n.Admin, "http:") && !slices.ContainsFunc(st.Certificates, func(c admin.Certificate) bool { return c.Region == n.Region && c.Node == n.Name })
+func isPlaintext(st *api.Status, n api.Node) bool {
+	return strings.HasPrefix(n.Admin, "http:") && !slices.ContainsFunc(st.Certificates, func(c api.Certificate) bool { return c.Region == n.Region && c.Node == n.Name })
 }
 
 // drainedError returns an error with advice if the region is draining or drained.
@@ -148,14 +148,14 @@ func (b brokers) drainedError() error {
 }
 
 // unreachableError suggests alternatives to a region that has no known broker.
-func unreachableError(st *admin.Status, region *admin.Region) error {
+func unreachableError(st *api.Status, region *api.Region) error {
 	failover := ""
 	if by := region.Standing.StandIn; by != "" && by != region.Name {
 		failover = fmt.Sprintf(", %s has taken over", by)
 	}
 	var others []string
 	for _, r := range st.Regions {
-		if r.State == admin.RegionUp {
+		if r.State == api.RegionUp {
 			others = append(others, string(r.Name))
 		}
 	}
@@ -163,7 +163,7 @@ func unreachableError(st *admin.Status, region *admin.Region) error {
 }
 
 // masterOf returns the master of a region with mode async, or "" if there is no single known master.
-func masterOf(st *admin.Status, region geo.Region) string {
+func masterOf(st *api.Status, region geo.Region) string {
 	for _, l := range st.Logs {
 		if l.Region != region || l.Mode != string(configs.ModeAsync) {
 			continue
@@ -177,11 +177,11 @@ func masterOf(st *admin.Status, region geo.Region) string {
 	return ""
 }
 
-func regionOf(st *admin.Status, name geo.Region) (admin.Region, error) {
+func regionOf(st *api.Status, name geo.Region) (api.Region, error) {
 	for _, r := range st.Regions {
 		if r.Name == name {
 			return r, nil
 		}
 	}
-	return admin.Region{}, fmt.Errorf("%w: %q; there are %s", errNoRegion, name, strings.Join(regionNames(st), ", "))
+	return api.Region{}, fmt.Errorf("%w: %q; there are %s", errNoRegion, name, strings.Join(regionNames(st), ", "))
 }

@@ -4,17 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 )
 
 // A slave accepts no messages. In a cluster, any broker may be used.
 func TestCommandsConnectToTheMaster(t *testing.T) {
-	st := &admin.Status{
-		Regions: []admin.Region{{Name: "us-east", Nodes: []admin.Node{
+	st := &api.Status{
+		Regions: []api.Region{{Name: "us-east", Nodes: []api.Node{
 			{Name: "us-east-1", NATS: "nats://a", Answering: true}, {Name: "us-east-2", NATS: "nats://b", Answering: true},
 		}}},
-		Logs: []admin.Log{{Region: "us-east", Mode: "async", Copies: []admin.Copy{{Node: "us-east-2", Master: true}, {Node: "us-east-1"}}}},
+		Logs: []api.Log{{Region: "us-east", Mode: "async", Copies: []api.Copy{{Node: "us-east-2", Master: true}, {Node: "us-east-1"}}}},
 	}
 	for mode, want := range map[string]string{"async": "nats://b", "sync": "nats://a,nats://b"} {
 		st.Logs[0].Mode = mode
@@ -27,8 +27,8 @@ func TestCommandsConnectToTheMaster(t *testing.T) {
 // The brokers themselves cannot tell a publisher that the region is drained.
 func TestDrainedRegionIsExplained(t *testing.T) {
 	for state, want := range map[states.State]string{states.Up: "", states.Returning: "", states.Drained: "geomq failback us-east"} {
-		st := &admin.Status{Regions: []admin.Region{{
-			Name: "us-east", Nodes: []admin.Node{{Name: "us-east-1", NATS: "nats://a", Answering: true}},
+		st := &api.Status{Regions: []api.Region{{
+			Name: "us-east", Nodes: []api.Node{{Name: "us-east-1", NATS: "nats://a", Answering: true}},
 			Standing: states.Decision{Region: "us-east", State: state, StandIn: "eu-west"},
 		}}}
 		to, err := brokersOf(st, "us-east")

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newBucket(a *app) *cobra.Command {
@@ -28,7 +28,7 @@ forwarded to the bucket's home region. A key has the same revisions everywhere.`
 
 func newBucketCreate(a *app) *cobra.Command {
 	var f operationFlags
-	op := admin.CreateBucketRequest{}
+	op := api.CreateBucketRequest{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --home REGION",
 		Short: "Create a KV bucket in all regions",
@@ -56,7 +56,7 @@ down, the bucket is read-only.` + operationHelp,
 
 func newBucketMove(a *app) *cobra.Command {
 	var f operationFlags
-	op := admin.MoveBucketRequest{}
+	op := api.MoveBucketRequest{}
 	cmd := &cobra.Command{
 		Use:   "move NAME --home REGION",
 		Short: "Change a bucket's home region",
@@ -97,7 +97,7 @@ is down deletes it when it returns.` + operationHelp,
 		Example: "  geomq bucket delete conf --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DeleteBucketRequest{Bucket: geo.Bucket(args[0]), Reason: f.reason}
+			op := api.DeleteBucketRequest{Bucket: geo.Bucket(args[0]), Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -107,7 +107,7 @@ is down deletes it when it returns.` + operationHelp,
 	return cmd
 }
 
-func bucketNames(st *admin.Status) (names []string) {
+func bucketNames(st *api.Status) (names []string) {
 	for _, b := range st.Buckets {
 		names = append(names, string(b.Name))
 	}
@@ -122,29 +122,29 @@ func newBucketList(a *app) *cobra.Command {
 create themselves exist in one region only; use "nats kv ls" there.`,
 		Example: "  geomq bucket ls\n  geomq bucket ls --json | jq -r '.buckets[].name'",
 	}, view{
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			if len(st.Buckets) == 0 {
 				return append([]string{"there are no buckets; create one with: geomq bucket create NAME --home REGION"}, problemLines(out, st)...)
 			}
 			return append(bucketTable(st).Lines(out), problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Buckets  []admin.Bucket `json:"buckets"`
-				Problems []string       `json:"problems,omitempty"`
+				Buckets  []api.Bucket `json:"buckets"`
+				Problems []string     `json:"problems,omitempty"`
 			}{orEmpty(st.Buckets), st.Problems}
 		},
 	})
 }
 
-func bucketTable(st *admin.Status) *term.Table {
+func bucketTable(st *api.Status) *term.Table {
 	t := term.NewTable(term.Column{Title: "BUCKET"}, term.Column{Title: "HOME"}, term.Column{Title: "HISTORY", Right: true, DropPriority: 1},
 		term.Column{Title: "REVISION", Right: true}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "STATE"})
 	for i := range st.Buckets {
 		b := &st.Buckets[i]
-		newest := admin.BucketCopy{State: admin.BucketWaiting}
+		newest := api.BucketCopy{State: api.BucketWaiting}
 		for _, c := range b.Copies {
-			if c.Revision >= newest.Revision && newest.State != admin.BucketOpen {
+			if c.Revision >= newest.Revision && newest.State != api.BucketOpen {
 				newest = c
 			}
 		}
@@ -154,9 +154,9 @@ func bucketTable(st *admin.Status) *term.Table {
 	return t
 }
 
-func bucketState(s admin.BucketState) term.Cell {
+func bucketState(s api.BucketState) term.Cell {
 	style := term.Good
-	if s != admin.BucketOpen {
+	if s != api.BucketOpen {
 		style = term.Warn
 	}
 	return term.Cell{Text: string(s), Style: style}
@@ -173,35 +173,35 @@ its latest revision there.`,
 		Args:    arguments("NAME"),
 	}
 	newViewOf(a, cmd, &f, func(args []string) (view, error) {
-		of := func(st *admin.Status) *admin.Bucket {
-			at := slices.IndexFunc(st.Buckets, func(b admin.Bucket) bool { return string(b.Name) == args[0] })
+		of := func(st *api.Status) *api.Bucket {
+			at := slices.IndexFunc(st.Buckets, func(b api.Bucket) bool { return string(b.Name) == args[0] })
 			if at < 0 {
 				return nil
 			}
 			return &st.Buckets[at]
 		}
 		return view{
-			check: func(st *admin.Status) error {
+			check: func(st *api.Status) error {
 				if of(st) == nil {
 					return fmt.Errorf("there is no replicated bucket %q; see geomq bucket ls", args[0])
 				}
 				return nil
 			},
-			lines: func(out term.Output, st *admin.Status) []string {
+			lines: func(out term.Output, st *api.Status) []string {
 				return append(bucketLines(out, of(st)), problemLines(out, st)...)
 			},
-			document: func(st *admin.Status) any { return of(st) },
+			document: func(st *api.Status) any { return of(st) },
 		}, nil
 	})
 	a.completeFirst(cmd, &f.connectionFlags, bucketNames)
 	return cmd
 }
 
-func bucketLines(out term.Output, b *admin.Bucket) []string {
+func bucketLines(out term.Output, b *api.Bucket) []string {
 	lines := []string{out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s, home %s, history %d, log %s", b.Name, b.Home, b.History, b.Log)))}
 	t := term.NewTable(term.Column{Title: "  REGION"}, term.Column{Title: "STATE"}, term.Column{Title: "REVISION", Right: true},
 		term.Column{Title: "REVISIONS", Right: true, DropPriority: 1}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "PROBLEM"})
-	copies := slices.SortedFunc(slices.Values(b.Copies), func(x, y admin.BucketCopy) int { return cmp.Compare(x.Region, y.Region) })
+	copies := slices.SortedFunc(slices.Values(b.Copies), func(x, y api.BucketCopy) int { return cmp.Compare(x.Region, y.Region) })
 	for _, c := range copies {
 		t.Row(term.Text("  "+string(c.Region)), bucketState(c.State), term.Text(term.Count(c.Revision)), term.Text(term.Count(c.Revisions)),
 			term.Text(term.Bytes(c.Bytes)), term.Text(cmp.Or(c.Problem, term.None)))

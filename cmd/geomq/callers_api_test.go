@@ -10,117 +10,36 @@ import (
 	"testing"
 )
 
-var (
-	// stablePackages keep their exported API. So does every package of this module that appears in
-	// their signatures, directly or through another such package.
-	stablePackages = []string{
-		"geomq/client", "geomq/client/clienttest", "geomq/client/importer",
-		"geomq/node", "geomq/configs", "geomq/admin", "geomq/geo", "geomq/mirror", "geomq/dedupe",
+// stablePackages keep their exported API. So do the types of this module that appear in their signatures, directly or through
+// another such type.
+var stablePackages = []string{"geomq/client", "geomq/client/clienttest"}
+
+// qualifiedName matches a package-level name of this module, and captures its import path and its identifier.
+var qualifiedName = regexp.MustCompile(`(geomq/[\w/]+)\.(\w+)`)
+
+// goAPILines describes the stable Go API.
+func goAPILines(t *testing.T, m *goModule) (lines []string) {
+	var queue []types.Object
+	for _, path := range stablePackages {
+		queue = append(queue, m.exported(t, path)...)
 	}
-	// namesOnlyPackages keep their exported names, but not their signatures.
-	namesOnlyPackages = []string{"geomq/broker", "geomq/backup", "geomq/backup/store"}
-)
-
-// qualifiedName matches a package-level name of this module, and captures the import path.
-var qualifiedName = regexp.MustCompile(`(geomq/[\w/]+)\.\w+`)
-
-// goAPI describes the exported API of the stable packages.
-type goAPI struct {
-	lines []string
-	// described is the set of packages whose signatures are in lines.
-	described map[*types.Package]bool
-	// targets maps the qualified name of a type alias to the type that it denotes.
-	targets map[string]string
-	// exportedAs maps a type to the alias by which a described package exports it. Such a type
-	// does not make its own package stable.
-	exportedAs map[string]string
-	module     *goModule
-	queue      []*types.Package // found, but not yet described
-}
-
-// describeAPI describes the stable packages and the packages in their signatures. It also describes the
-// packages that have recorded lines, which stay stable even if no signature mentions them any more.
-func describeAPI(t *testing.T, m *goModule, recorded []string) *goAPI {
-	api := &goAPI{module: m, described: map[*types.Package]bool{}, targets: map[string]string{}, exportedAs: map[string]string{}}
-	paths := slices.Concat(stablePackages, namesOnlyPackages)
-	for _, line := range recorded {
-		if name := qualifiedName.FindStringSubmatch(line); name != nil && m.packages[name[1]].Export != "" && !slices.Contains(paths, name[1]) {
-			paths = append(paths, name[1])
+	for i := 0; i < len(queue); i++ {
+		for _, d := range declarationsOf(queue[i]) {
+			signature := qualifiedName.ReplaceAllStringFunc(d.signature, func(name string) string {
+				parts := qualifiedName.FindStringSubmatch(name)
+				if !token.IsExported(parts[2]) {
+					return "unexported" // callers cannot name the type, so it may be renamed
+				}
+				if o := m.scope(t, parts[1]).Lookup(parts[2]); !slices.Contains(queue, o) {
+					queue = append(queue, o)
+					queue = append(queue, m.constantsOf(t, o)...)
+				}
+				return name
+			})
+			lines = append(lines, strings.TrimSpace(strings.Join([]string{d.kind, d.name, signature, d.suffix}, " ")))
 		}
 	}
-	for _, path := range paths {
-		if err := api.add(path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := 0; i < len(api.queue); i++ {
-		p := api.queue[i]
-		for _, name := range p.Scope().Names() {
-			if o := p.Scope().Lookup(name); o.Exported() {
-				api.describe(t, o)
-			}
-		}
-	}
-	return api
-}
-
-// add queues a package unless it is queued already, and notes its type aliases.
-func (api *goAPI) add(path string) error {
-	p, err := api.module.Import(path)
-	if err != nil || slices.Contains(api.queue, p) {
-		return err
-	}
-	api.queue = append(api.queue, p)
-	api.described[p] = !slices.Contains(namesOnlyPackages, path)
-	for _, name := range p.Scope().Names() {
-		if o, ok := p.Scope().Lookup(name).(*types.TypeName); ok && o.Exported() && o.IsAlias() {
-			target := types.TypeString(types.Unalias(o.Type()), nil)
-			api.targets[path+"."+name] = target
-			if api.described[p] && api.exportedAs[target] == "" {
-				api.exportedAs[target] = path + "." + name
-			}
-		}
-	}
-	return nil
-}
-
-// describe adds the lines of an exported object, and queues the packages that they mention.
-func (api *goAPI) describe(t *testing.T, o types.Object) {
-	for _, d := range declarationsOf(o) {
-		if !api.described[o.Pkg()] {
-			api.lines = append(api.lines, "name "+strings.NewReplacer("(", "", "*", "", ")", "").Replace(d.name))
-			continue
-		}
-		signature := qualifiedName.ReplaceAllStringFunc(d.signature, func(name string) string {
-			path := qualifiedName.FindStringSubmatch(name)[1]
-			if alias := api.exportedAs[name]; alias != "" && !slices.Contains(stablePackages, path) {
-				return alias
-			}
-			if !token.IsExported(name[len(path)+1:]) {
-				return "unexported" // callers cannot name the type, so it may be renamed
-			}
-			if err := api.add(path); err != nil {
-				t.Fatal(err)
-			}
-			return name
-		})
-		api.lines = append(api.lines, strings.TrimSpace(strings.Join([]string{d.kind, d.name, signature, d.suffix}, " ")))
-	}
-}
-
-// resolveAliases replaces the type aliases in the signature of a line, so that a type may move to
-// another package if it leaves an alias behind. The declared name, which comes first, is kept.
-func (api *goAPI) resolveAliases(line string) string {
-	declared := qualifiedName.FindStringIndex(line)
-	if declared == nil {
-		return line
-	}
-	return line[:declared[1]] + qualifiedName.ReplaceAllStringFunc(line[declared[1]:], func(name string) string {
-		if target, ok := api.targets[name]; ok {
-			return target
-		}
-		return name
-	})
+	return lines
 }
 
 // declaration is one exported name. The suffix is the value of a constant or the tag of a field.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/gatewayhttp"
 )
 
@@ -93,16 +93,16 @@ func metricLines(t *testing.T) (lines []string) {
 // nodeWithAllMetrics returns the URL of a fake node whose status enables every optional metric.
 func nodeWithAllMetrics(t *testing.T) string {
 	d := newDeployment(t, 1)
-	d.regions["eu-west"].change = func(st *admin.Status) {
-		st.Logs[0].Ledger, st.Logs[0].Scrub, st.Logs[0].Waiting = &admin.LedgerCount{}, &admin.Scrub{}, &admin.Waiting{}
-		st.Logs[0].Confirm = &admin.Confirmation{}
+	d.regions["eu-west"].change = func(st *api.Status) {
+		st.Logs[0].Ledger, st.Logs[0].Scrub, st.Logs[0].Waiting = &api.LedgerCount{}, &api.Scrub{}, &api.Waiting{}
+		st.Logs[0].Confirm = &api.Confirmation{}
 		st.Links[0].RTTSeconds, st.Links[0].LastHeartbeat = ptr(1.0), noon
 		st.Links[0].Refused = map[string]uint64{"lost": 1}
 		st.Links[0].MaxRate, st.Links[0].HeldBack = 1, "nothing"
-		st.Links[0].Path = &admin.LinkPath{Congestion: "bbr", MTU: 1400}
-		st.Certificates = []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: noon}}
-		st.Unlisted = []admin.Unlisted{{Region: "eu-west", Node: "eu-west-1"}}
-		st.Disks = []admin.Disk{{Region: "eu-west", Node: "eu-west-1", State: admin.DiskOK, Free: 1, Total: 2}}
+		st.Links[0].Path = &api.Path{Congestion: "bbr", MTU: 1400}
+		st.Certificates = []api.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: noon}}
+		st.Unlisted = []api.Unlisted{{Region: "eu-west", Node: "eu-west-1"}}
+		st.Disks = []api.Disk{{Region: "eu-west", Node: "eu-west-1", State: api.DiskOK, Free: 1, Total: 2}}
 	}
 	return d.url("eu-west")
 }

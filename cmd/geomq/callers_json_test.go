@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"go/ast"
+	"go/constant"
 	"go/types"
 	"reflect"
 	"slices"
@@ -14,10 +15,23 @@ import (
 // type, which is private and may be renamed.
 const jsonPrefix = "json "
 
-// jsonLines describes the JSON objects that this command declares or prints, and the objects nested in
-// them. It skips the types of the Go API, whose lines include their struct tags.
-func jsonLines(t *testing.T, m *goModule, api *goAPI) []string {
-	w := &jsonWalker{api: api, seen: map[types.Type]bool{}}
+// jsonPackages declare the JSON that the HTTP API serves, that nodes exchange, and that they store.
+var jsonPackages = []string{
+	"geomq/internal/admin/api", "geomq/geo", "geomq/geo/confirm", "geomq/geo/control", "geomq/geo/gateway", "geomq/geo/gossip",
+	"geomq/geo/group", "geomq/geo/saved", "geomq/geo/states", "geomq/mirror/verify",
+}
+
+// jsonLines describes the JSON objects of jsonPackages, those that this command declares or prints, the objects nested in
+// them, and the values of their enumerations.
+func jsonLines(t *testing.T, m *goModule) []string {
+	w := &jsonWalker{seen: map[types.Type]bool{}}
+	for _, path := range jsonPackages {
+		for _, o := range m.exported(t, path) {
+			if s, ok := o.Type().Underlying().(*types.Struct); ok && strings.Contains(s.String(), "json:") {
+				w.walk(o.Type())
+			}
+		}
+	}
 	m.inspect(t, "geomq/cmd/geomq", func(node ast.Node, info *types.Info) {
 		switch node := node.(type) {
 		case *ast.StructType:
@@ -30,12 +44,19 @@ func jsonLines(t *testing.T, m *goModule, api *goAPI) []string {
 			}
 		}
 	})
+	for _, enumeration := range w.named {
+		for _, o := range m.constantsOf(t, enumeration) {
+			if value := o.(*types.Const).Val(); value.Kind() == constant.String {
+				w.lines = append(w.lines, "json-value "+value.ExactString())
+			}
+		}
+	}
 	return w.lines
 }
 
 type jsonWalker struct {
-	api   *goAPI
 	seen  map[types.Type]bool
+	named []types.Object // the named types of this module among them
 	lines []string
 }
 
@@ -44,8 +65,11 @@ func (w *jsonWalker) walk(t types.Type) {
 		return
 	}
 	w.seen[t] = true
-	if named, ok := types.Unalias(t).(*types.Named); ok && (!inModule(named.Obj().Pkg()) || w.api.described[named.Obj().Pkg()]) {
-		return
+	if named, ok := types.Unalias(t).(*types.Named); ok {
+		if !inModule(named.Obj().Pkg()) {
+			return
+		}
+		w.named = append(w.named, named.Obj())
 	}
 	switch t := t.Underlying().(type) {
 	case interface{ Elem() types.Type }:

@@ -12,7 +12,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"geomq/internal/testkit/must"
 )
 
 // goModule provides type information about this command and the packages that it depends on.
@@ -47,6 +50,32 @@ func loadModule(t *testing.T) *goModule {
 	}
 	m.Importer = importer.ForCompiler(m.files, "gc", func(path string) (io.ReadCloser, error) { return os.Open(m.packages[path].Export) })
 	return m
+}
+
+func (m *goModule) scope(t *testing.T, path string) *types.Scope {
+	t.Helper()
+	return must.Get(m.Import(path))(t).Scope()
+}
+
+// exported returns the exported package-level objects of a package.
+func (m *goModule) exported(t *testing.T, path string) (all []types.Object) {
+	t.Helper()
+	scope := m.scope(t, path)
+	for _, name := range scope.Names() {
+		if o := scope.Lookup(name); o.Exported() {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// constantsOf returns the exported constants of a named type.
+func (m *goModule) constantsOf(t *testing.T, named types.Object) []types.Object {
+	t.Helper()
+	return slices.DeleteFunc(m.exported(t, named.Pkg().Path()), func(o types.Object) bool {
+		_, isConstant := o.(*types.Const)
+		return !isConstant || !types.Identical(o.Type(), named.Type())
+	})
 }
 
 // parse returns the source files of a package, without its tests.

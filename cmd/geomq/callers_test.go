@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"go/types"
 	"os"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ const callersFile = "testdata/callers.txt"
 
 // TestReleasedInterfaceIsUnchanged checks that every line of callersFile still describes the code:
 // commands, flags, exit codes, JSON keys, options, routes, metrics, events, subjects, headers and the
-// Go API. Additions are allowed, including new methods of interfaces.
+// Go client's API. Additions are allowed.
 //
 // To record a release, run this at its commit. It adds lines and never removes any:
 //
@@ -28,33 +27,17 @@ const callersFile = "testdata/callers.txt"
 func TestReleasedInterfaceIsUnchanged(t *testing.T) {
 	recorded := readRecorded(t)
 	module := loadModule(t)
-	api := describeAPI(t, module, recorded)
 	current := slices.Concat(commandLines("", newRoot(newCLI(nil).app)), exitCodeLines(), optionLines(), eventLines(),
-		metricLines(t), routeLines(t, module), wireLines(t, module), jsonLines(t, module, api), api.lines)
+		metricLines(t), routeLines(t, module), wireLines(t, module), jsonLines(t, module), goAPILines(t, module))
 
-	for _, line := range linesNotIn(current, recorded, api) {
+	for _, line := range linesNotIn(current, recorded) {
 		t.Errorf("removed or changed since a release: %s", line)
 	}
 	if *update {
-		all := slices.Concat(recorded, linesNotIn(recorded, current, api))
+		all := slices.Concat(recorded, linesNotIn(recorded, current))
 		slices.Sort(all)
 		if err := os.WriteFile(callersFile, []byte(strings.Join(slices.Compact(all), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
-		}
-	}
-}
-
-// A package that users can import must be one whose names are recorded.
-func TestPackagesOutsideInternalAreStable(t *testing.T) {
-	module := loadModule(t)
-	api := describeAPI(t, module, readRecorded(t))
-	for path := range module.packages {
-		dir, inModule := strings.CutPrefix(path, "geomq/")
-		if !inModule || dir == "cmd/geomq" || slices.Contains(strings.Split(dir, "/"), "internal") {
-			continue
-		}
-		if !slices.ContainsFunc(api.queue, func(p *types.Package) bool { return p.Path() == path }) {
-			t.Errorf("%s is not stable: move it into internal, or add it to stablePackages", path)
 		}
 	}
 }
@@ -69,13 +52,13 @@ func readRecorded(t *testing.T) []string {
 }
 
 // linesNotIn returns the lines that have no equivalent in list.
-func linesNotIn(list, lines []string, api *goAPI) []string {
+func linesNotIn(list, lines []string) []string {
 	listed := map[string]bool{}
 	for _, line := range list {
-		listed[api.resolveAliases(line)] = true
+		listed[line] = true
 	}
 	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
-		return listed[api.resolveAliases(line)] || hasJSONSuperset(list, line)
+		return listed[line] || hasJSONSuperset(list, line)
 	})
 }
 

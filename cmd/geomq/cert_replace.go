@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/carotation"
 )
 
@@ -59,12 +59,12 @@ func (r *caReplacement) open() (*certs.Replacement, error) {
 	return certs.OpenReplacement(r.ca, append(files, issued...))
 }
 
-func (r *caReplacement) status(ctx context.Context) (admin.Status, error) {
+func (r *caReplacement) status(ctx context.Context) (api.Status, error) {
 	d, err := r.app.find(ctx, r.connection)
 	if err != nil {
-		return admin.Status{}, err
+		return api.Status{}, err
 	}
-	return fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	return fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 }
 
 func (r *caReplacement) command(step string) string {

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // names extracts shell completion candidates from a status.
-type names func(*admin.Status) []string
+type names func(*api.Status) []string
 
 // completeFlag completes the values of a flag by querying the deployment.
 func (a *app) completeFlag(cmd *cobra.Command, flag string, w *connectionFlags, pick names) {
@@ -42,14 +42,14 @@ func (a *app) complete(ctx context.Context, w connectionFlags, pick names, typed
 	if err != nil {
 		return nil
 	}
-	st, err := d.node.Status(ctx, admin.ScopeLocal)
+	st, err := d.node.Status(ctx, api.ScopeLocal)
 	if err != nil {
 		return nil
 	}
 	return slices.DeleteFunc(pick(&st), func(name string) bool { return !strings.HasPrefix(name, typed) })
 }
 
-func regionNames(st *admin.Status) []string {
+func regionNames(st *api.Status) []string {
 	var all []string
 	for _, r := range st.Regions {
 		all = append(all, string(r.Name))
@@ -58,7 +58,7 @@ func regionNames(st *admin.Status) []string {
 }
 
 // logNames lists the logs of st by name and by CommitLog.
-func logNames(st *admin.Status) []string {
+func logNames(st *api.Status) []string {
 	var all []string
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		all = append(all, string(l.Log), l.Stream)
@@ -67,7 +67,7 @@ func logNames(st *admin.Status) []string {
 }
 
 // streamNames lists the CommitLogs of st.
-func streamNames(st *admin.Status) []string {
+func streamNames(st *api.Status) []string {
 	var all []string
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		all = append(all, l.Stream)
@@ -76,7 +76,7 @@ func streamNames(st *admin.Status) []string {
 }
 
 // topicNames lists the topics of st without their wildcards.
-func topicNames(st *admin.Status) []string {
+func topicNames(st *api.Status) []string {
 	var all []string
 	for _, l := range st.Logs {
 		for _, t := range l.Topics {

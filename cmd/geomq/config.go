@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/alerts"
 	"geomq/internal/tool/plan"
 )
@@ -142,7 +142,7 @@ func sendTestAlert(ctx context.Context, cfg *configs.Config) error {
 	if cfg.Alerts.Webhook == "" {
 		return usagef("--alert: the file has no alerts.webhook")
 	}
-	nothing := admin.Problem{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
+	nothing := api.Problem{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
 	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Resolved: true, Problem: nothing}}}
 	if err := alerts.Send(ctx, cfg.Alerts, m); err != nil {
 		return fmt.Errorf("alerts.webhook: %w", err)

@@ -7,24 +7,24 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func TestStatusAndLogShowReportConfirmation(t *testing.T) {
-	deploy := func(state admin.Confirmation) *fakeDeployment {
+	deploy := func(state api.Confirmation) *fakeDeployment {
 		d := newDeployment(t, 9)
-		d.regions["us-east"].change = func(st *admin.Status) { st.Logs[0].Confirm = &state }
+		d.regions["us-east"].change = func(st *api.Status) { st.Logs[0].Confirm = &state }
 		return d
 	}
-	d := deploy(admin.Confirmation{
-		Regions: 1, Fallback: "refuse", State: admin.ConfirmSynchronous, RPOZero: true, Confirming: []geo.Region{"eu-west"}, Waiting: 3,
+	d := deploy(api.Confirmation{
+		Regions: 1, Fallback: "refuse", State: api.ConfirmSynchronous, RPOZero: true, Confirming: []geo.Region{"eu-west"}, Waiting: 3,
 	})
 	contains(t, runAgainst(t, d, "status").out, "SAFE to lose us-east: yes, RPO 0 for ORDERS")
 	contains(t, runAgainst(t, d, "log", "show", "ORDERS").out, "1 other region, fallback refuse", "synchronous, RPO 0", "3 waiting")
 
-	d = deploy(admin.Confirmation{
-		Regions: 1, Fallback: "async", State: admin.ConfirmAsynchronous, Why: "its replicas are still catching up", Unconfirmed: geo.Range{First: 6, Last: 9},
+	d = deploy(api.Confirmation{
+		Regions: 1, Fallback: "async", State: api.ConfirmAsynchronous, Why: "its replicas are still catching up", Unconfirmed: geo.Range{First: 6, Last: 9},
 	})
 	status := runAgainst(t, d, "status")
 	contains(t, status.out, "! ORDERS acknowledges messages without a confirmation in us-east")

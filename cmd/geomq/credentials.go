@@ -3,9 +3,9 @@ package main
 import (
 	"crypto/tls"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo/certs"
+	"geomq/internal/admin/apiclient"
 )
 
 // Environment variables for the TLS files and the login that commands use.
@@ -20,7 +20,7 @@ const (
 // credentials authenticate a command to nodes and brokers.
 type credentials struct {
 	secure *tls.Config // nil if no TLS variable is set
-	login  admin.Login
+	login  apiclient.Login
 }
 
 // options returns the options for broker connections.
@@ -38,16 +38,16 @@ func (a *app) credentials() (credentials, error) {
 	return credentials{secure, login}, err
 }
 
-func (a *app) login() (admin.Login, error) {
+func (a *app) login() (apiclient.Login, error) {
 	user, _ := a.lookup(userEnv)
 	password, _ := a.lookup(passwordEnv)
 	if (user == "") != (password == "") {
-		return admin.Login{}, usagef("%s requires %s; set both or neither", userEnv, passwordEnv)
+		return apiclient.Login{}, usagef("%s requires %s; set both or neither", userEnv, passwordEnv)
 	}
 	if user == "" && a.nodeLogin {
-		return admin.Login{Now: a.nodeSecret()}, nil
+		return apiclient.Login{Now: a.nodeSecret()}, nil
 	}
-	return admin.Login{User: user, Password: password}, nil
+	return apiclient.Login{User: user, Password: password}, nil
 }
 
 // trust returns the TLS files named in the environment, or else those of the local node.

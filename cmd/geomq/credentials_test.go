@@ -13,9 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -51,8 +52,8 @@ func variables(files certs.Files) map[string]string {
 // withNodes is a region that reports its nodes to a gateway.
 type withNodes struct{ *fakeRegion }
 
-func (w withNodes) Regions() []admin.Region {
-	return []admin.Region{{Name: w.name, Configured: true, Nodes: w.Peers()}}
+func (w withNodes) Regions() []api.Region {
+	return []api.Region{{Name: w.name, Configured: true, Nodes: w.Peers()}}
 }
 
 // startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.
@@ -62,14 +63,14 @@ func startTLSAdmin(t *testing.T, dir string) (url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startAdmin(t, admin.Config{Identity: id, Verify: true})
+	return startAdmin(t, apiserver.Config{Identity: id, Verify: true})
 }
 
 // startAdmin starts an admin API with the given configuration.
-func startAdmin(t *testing.T, cfg admin.Config) (url string) {
+func startAdmin(t *testing.T, cfg apiserver.Config) (url string) {
 	t.Helper()
 	cfg.Listen, cfg.Backend, cfg.Log = "127.0.0.1:0", withNodes{newDeployment(t, 1).regions["us-east"]}, slog.New(slog.DiscardHandler)
-	server, err := admin.New(cfg)
+	server, err := apiserver.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +173,7 @@ func TestCommandsLogIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	url := startAdmin(t, admin.Config{Users: func() *users.Directory { return listed }})
+	url := startAdmin(t, apiserver.Config{Users: func() *users.Directory { return listed }})
 	as := func(user, password string) map[string]string {
 		return map[string]string{userEnv: user, passwordEnv: password}
 	}

@@ -11,16 +11,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 func newDashboard(a *app) *cobra.Command {
 	var f connectionFlags
 	var listen string
 	cmd := &cobra.Command{
-		Use:     "dashboard",
-		Aliases: []string{"desk"},
-		Short:   "Serve the dashboard locally, using this command's credentials",
+		Use:   "dashboard",
+		Short: "Serve the dashboard locally, using this command's credentials",
 		Long: `dashboard runs a local proxy for the dashboard that nodes serve at their admin
 addresses, until Ctrl-C. It connects to the nodes with the certificate in
 GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA and the login in GEOMQ_USER and
@@ -46,7 +45,7 @@ func (a *app) serveDashboard(ctx context.Context, w connectionFlags, listen stri
 	if err != nil {
 		return err
 	}
-	if _, err := fetchLogs(ctx, d, admin.ScopeLocal, requestTimeout); err != nil {
+	if _, err := fetchLogs(ctx, d, api.ScopeLocal, requestTimeout); err != nil {
 		return err
 	}
 	listener, err := net.Listen("tcp", listen)

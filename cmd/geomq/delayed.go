@@ -10,17 +10,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 )
 
 func newDelayed(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "delayed",
-		Aliases: []string{"later"},
-		Short:   "List and cancel delayed and transactional messages",
+		Use:   "delayed",
+		Short: "List and cancel delayed and transactional messages",
 		Long: `delayed manages messages that enter their log at a set time, or when their
 producer commits them. If the log ORDERS has the option "later", they are held
 in the log ORDERS-LATER, which is replicated to the same regions. "geomq pub
@@ -50,7 +50,7 @@ If a log has no leader, ls names it and exits with 1.`,
 			if err != nil {
 				return err
 			}
-			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.DelayedList, error) {
+			list, err := queryAny(cmd.Context(), d, func(n *apiclient.Client) (api.DelayedList, error) {
 				return n.Delayed(cmd.Context(), strings.Join(args, ""), limit)
 			})
 			if err != nil {
@@ -72,7 +72,7 @@ If a log has no leader, ls names it and exits with 1.`,
 	return cmd
 }
 
-func delayedListLines(out term.Output, list admin.DelayedList) (lines []string) {
+func delayedListLines(out term.Output, list api.DelayedList) (lines []string) {
 	switch {
 	case len(list.Messages) > 0:
 		lines = delayedTable(list.Messages).Lines(out)
@@ -89,7 +89,7 @@ func delayedListLines(out term.Output, list admin.DelayedList) (lines []string) 
 	return lines
 }
 
-func delayedTable(messages []admin.DelayedMessage) *term.Table {
+func delayedTable(messages []api.DelayedMessage) *term.Table {
 	t := term.NewTable(term.Column{Title: "MESSAGE"}, term.Column{Title: "SUBJECT", DropPriority: 1}, term.Column{Title: "DUE"})
 	for _, m := range messages {
 		due := formatTime(m.Due)
@@ -123,7 +123,7 @@ type delayedState struct {
 }
 
 func fetchDelayedState(ctx context.Context, d *deployment, stream string, offset geo.Offset) delayedState {
-	list, err := queryAny(ctx, d, func(n *admin.Client) (admin.DelayedList, error) {
+	list, err := queryAny(ctx, d, func(n *apiclient.Client) (api.DelayedList, error) {
 		return n.Delayed(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
 	})
 	switch {
@@ -171,19 +171,19 @@ MESSAGE is an ID from "geomq delayed ls".`,
 			if err != nil {
 				return err
 			}
-			e, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.EntryView, error) { return n.Entry(cmd.Context(), stream, offset) })
+			e, err := queryAny(cmd.Context(), d, func(n *apiclient.Client) (api.EntryView, error) { return n.Entry(cmd.Context(), stream, offset) })
 			if err != nil {
 				return err
 			}
 			subject, ok := schedule.Subject(e.Subject)
 			if !ok {
-				return fmt.Errorf("%w: %s is not a delayed message", admin.ErrNotFound, args[0])
+				return fmt.Errorf("%w: %s is not a delayed message", api.ErrNotFound, args[0])
 			}
 			state := fetchDelayedState(cmd.Context(), d, stream, offset)
 			e.Subject = subject
 			if f.json {
 				return a.printJSON(struct {
-					admin.EntryView
+					api.EntryView
 					delayedState
 				}{e, state})
 			}
@@ -215,7 +215,7 @@ has the message's log, and reports if the message has already been sent.` + oper
 			if err != nil {
 				return err
 			}
-			op := admin.DropDelayedRequest{Log: stream, Offset: offset}
+			op := api.DropDelayedRequest{Log: stream, Offset: offset}
 			return a.runOperation(cmd, &f, op)
 		},
 	}

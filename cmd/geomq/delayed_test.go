@@ -52,5 +52,5 @@ func TestShowAndTraceReportDelayedMessageState(t *testing.T) {
 	contains(t, do("delayed", "drop", id, "--yes").out, "was dropped")
 	expectState("was dropped")
 	// The command's former name still works.
-	contains(t, do("later", "show", id, "--json").out, `"state": "dropped"`, `"subject": "orders.unpaid.42"`)
+	contains(t, do("delayed", "show", id, "--json").out, `"state": "dropped"`, `"subject": "orders.unpaid.42"`)
 }

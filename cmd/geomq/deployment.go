@@ -10,9 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/tool/dev"
 )
 
@@ -52,7 +53,7 @@ type endpoint struct {
 // deployment is a connection to one node of a deployment.
 type deployment struct {
 	credentials
-	node *admin.Client
+	node *apiclient.Client
 	// next are the addresses to fail over to.
 	next []endpoint
 }
@@ -82,7 +83,7 @@ func (a *app) find(ctx context.Context, w connectionFlags) (*deployment, error) 
 			found.next = endpoints[i+1:]
 			return found, nil
 		}
-		if certs.Refused(err) || errors.Is(err, admin.ErrForbidden) {
+		if certs.Refused(err) || errors.Is(err, api.ErrForbidden) {
 			refused = append(refused, err)
 		}
 		tried = append(tried, d.url)
@@ -110,7 +111,7 @@ func open(url string, creds credentials) (*deployment, error) {
 // probe reports whether a node of the given region responds. An empty region matches any. The region is checked because
 // dev.json may be stale, and another deployment may be using its addresses.
 func (d *deployment) probe(ctx context.Context, region geo.Region) (bool, error) {
-	st, err := fetchLogs(ctx, d, admin.ScopeLocal, probeTimeout)
+	st, err := fetchLogs(ctx, d, api.ScopeLocal, probeTimeout)
 	return err == nil && (region == "" || st.Region == region), err
 }
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/feature/settings"
 	"geomq/internal/tool/doctor"
 )
@@ -102,7 +102,7 @@ func (a *app) examine(ctx context.Context, p doctorFlags) ([]doctor.Finding, err
 			peers = append(peers, e.url)
 		}
 	}
-	own := admin.Configuration{Settings: settings.Agreed(cfg)}
+	own := api.Configuration{Settings: settings.Agreed(cfg)}
 	if listed, err := settings.OpenUsers(cfg.UsersFile, nil); err == nil { // else CheckUsers has reported it
 		own = listed.AddTo(own)
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 	"geomq/internal/tool/drill"
 	"geomq/mirror/verify"
@@ -85,15 +85,15 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err != nil {
 		return err
 	}
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
 	if err := drill.CheckHealth(&st); err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
-	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
-	plans, err := a.send(ctx, d, true, []admin.Operation{op})
+	op := api.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
+	plans, err := a.send(ctx, d, true, []api.Operation{op})
 	if err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	}
 	defer probes.Close()
 
-	send := func(op admin.Operation, observe admin.Report) error {
-		_, err := a.send(ctx, d, false, []admin.Operation{op}, observe)
+	send := func(op api.Operation, observe api.Report) error {
+		_, err := a.send(ctx, d, false, []api.Operation{op}, observe)
 		return err
 	}
 	began := time.Now()
@@ -143,7 +143,7 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return fmt.Errorf("%s has failed back, but the probes could not be checked: %w", region, err)
 	}
-	st, err = fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err = fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 	if err == nil {
 		report.RPOZeroLogs = orEmpty(st.Verdict.RPOZeroLogs(region))
 		report.Unequal, err = a.unequalLogs(ctx, d, &st)
@@ -175,7 +175,7 @@ func (f *drillFlags) check() error {
 }
 
 // drillAccess returns the addresses and credentials of the probes.
-func (a *app) drillAccess(d *deployment, st *admin.Status, f *drillFlags, region geo.Region) (drill.Access, error) {
+func (a *app) drillAccess(d *deployment, st *api.Status, f *drillFlags, region geo.Region) (drill.Access, error) {
 	home, err := d.brokers(st, region)
 	if err != nil {
 		return drill.Access{}, err
@@ -204,7 +204,7 @@ func (a *app) drillAccess(d *deployment, st *admin.Status, f *drillFlags, region
 }
 
 // unequalLogs compares the copies of all logs, as `geomq verify --quick` does.
-func (a *app) unequalLogs(ctx context.Context, d *deployment, st *admin.Status) ([]string, error) {
+func (a *app) unequalLogs(ctx context.Context, d *deployment, st *api.Status) ([]string, error) {
 	held, err := chooseLogs(st, nil, d.credentials)
 	unequal := []string{}
 	for _, h := range held {

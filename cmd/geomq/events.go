@@ -10,10 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 )
 
@@ -76,8 +77,8 @@ resume after that event.`,
 	return cmd
 }
 
-func (f *eventFlags) query() (admin.EventQuery, error) {
-	q := admin.EventQuery{Kinds: f.kinds, Log: f.log, Region: geo.Region(f.region), Limit: eventPage}
+func (f *eventFlags) query() (api.EventQuery, error) {
+	q := api.EventQuery{Kinds: f.kinds, Log: f.log, Region: geo.Region(f.region), Limit: eventPage}
 	if f.log != "" {
 		if err := checkLogName(f.log); err != nil {
 			return q, err
@@ -89,7 +90,7 @@ func (f *eventFlags) query() (admin.EventQuery, error) {
 		}
 	}
 	var err error
-	if q.After, err = admin.ParseEventCursor(f.after); err != nil {
+	if q.After, err = api.ParseEventCursor(f.after); err != nil {
 		return q, usagef("--after: %w", err)
 	}
 	if f.tail < -1 {
@@ -110,7 +111,7 @@ func kindNames() (names []string) {
 	return names
 }
 
-func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery) error {
+func (a *app) showEvents(ctx context.Context, f *eventFlags, q api.EventQuery) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
@@ -119,7 +120,7 @@ func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery)
 		return err
 	}
 	if _, known := q.After[q.Region]; q.Region != "" && !known { // a removed region may still have events
-		st, err := fetchStatus(ctx, d, admin.ScopeLocal, requestTimeout)
+		st, err := fetchStatus(ctx, d, api.ScopeLocal, requestTimeout)
 		if err != nil {
 			return err
 		}
@@ -135,10 +136,10 @@ func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery)
 }
 
 // pastEvents prints the existing events and returns the cursor after them.
-func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) (admin.EventCursor, error) {
+func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q api.EventQuery) (api.EventCursor, error) {
 	var last []shownEvent
 	for {
-		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.EventPage, error) { return n.Events(ctx, q) })
+		page, err := queryAny(ctx, d, func(n *apiclient.Client) (api.EventPage, error) { return n.Events(ctx, q) })
 		if err != nil {
 			return nil, err
 		}
@@ -161,13 +162,13 @@ func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q ad
 
 // followEvents prints new events until ctx is cancelled. Offsets are the same everywhere, so it can resume on another
 // node.
-func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) error {
+func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q api.EventQuery) error {
 	for unreachable := false; ; {
 		page, err := d.node.Events(ctx, q)
 		switch {
 		case ctx.Err() != nil:
 			return nil // the normal way to stop following
-		case errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrNotReady):
+		case errors.Is(err, api.ErrNoAnswer) || errors.Is(err, api.ErrNotReady):
 			if !unreachable {
 				a.notice("geomq: %s", explain(err))
 			}
@@ -188,13 +189,13 @@ func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q 
 
 // shownEvent is an event and the cursor after it.
 type shownEvent struct {
-	admin.Event
+	api.Event
 	Cursor string `json:"cursor"`
 }
 
 // withCursors computes the cursor after each event of a page.
-func withCursors(after admin.EventCursor, page admin.EventPage) []shownEvent {
-	at := admin.EventCursor{}
+func withCursors(after api.EventCursor, page api.EventPage) []shownEvent {
+	at := api.EventCursor{}
 	for region, offset := range after {
 		at[region] = offset
 	}

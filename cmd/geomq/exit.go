@@ -6,7 +6,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/tool/carotation"
 )
 
@@ -72,8 +73,8 @@ var errDeclined = errors.New("nothing was changed")
 
 // nothingChanged reports whether err means that an operation was refused before it made any change.
 func nothingChanged(err error) bool {
-	var reported *admin.Error
-	refused := errors.As(err, &reported) && (errors.Is(err, admin.ErrRefused) || errors.Is(err, admin.ErrForbidden))
+	var reported *apiclient.Error
+	refused := errors.As(err, &reported) && (errors.Is(err, api.ErrRefused) || errors.Is(err, api.ErrForbidden))
 	return refused || errors.Is(err, errDeclined) || errors.Is(err, errNothingDone) || errors.Is(err, carotation.ErrTooEarly)
 }
 

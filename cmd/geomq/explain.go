@@ -8,11 +8,11 @@ import (
 	"strings"
 	"syscall"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/gatewayhttp"
 )
 
@@ -29,7 +29,7 @@ func explain(err error) string {
 
 // plain returns the sanitized text of err, without the technical prefixes of package net.
 func plain(err error) string {
-	requestCancelled := errors.Is(err, context.Canceled) && errors.Is(err, admin.ErrNoAnswer)
+	requestCancelled := errors.Is(err, context.Canceled) && errors.Is(err, api.ErrNoAnswer)
 	if err == context.Canceled || requestCancelled {
 		return "interrupted"
 	}
@@ -72,9 +72,9 @@ func hintFor(err error) string {
 		return "" // the error names the files and their problems
 	case certs.Refused(err):
 		return hintTrust
-	case errors.Is(err, admin.ErrForeign):
+	case errors.Is(err, api.ErrForeign):
 		return hintVersion
-	case errors.Is(err, admin.ErrNoAnswer) && strings.Contains(err.Error(), "?"):
+	case errors.Is(err, api.ErrNoAnswer) && strings.Contains(err.Error(), "?"):
 		return "" // the error has its own hint
 	case client.Refused(err):
 		return hintLogin
@@ -86,7 +86,7 @@ func hintFor(err error) string {
 		return hintLookup
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return hintTimeout
-	case errors.Is(err, admin.ErrNoAnswer), errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, api.ErrNoAnswer), errors.Is(err, syscall.ECONNREFUSED):
 		return hintStart
 	case errors.Is(err, syscall.EADDRINUSE):
 		return hintPort

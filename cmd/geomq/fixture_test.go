@@ -13,11 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiserver"
 	"geomq/internal/base/membudget"
 	"geomq/internal/testkit"
@@ -37,13 +37,13 @@ type fakeRegion struct {
 	name    geo.Region
 	entries map[geo.Offset]entry.Entry
 	last    geo.Offset
-	server  *admin.Server
+	server  *apiserver.Server
 	all     *fakeDeployment
 	stop    func()
 	// slave is true for the second node of a region.
 	slave bool
 	// change, if set, modifies the region's status.
-	change func(*admin.Status)
+	change func(*api.Status)
 	fakeOperator
 }
 
@@ -65,9 +65,9 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 		}
 		d.regions[name] = r
 		var err error
-		latency := admin.NewPublishLatency()
+		latency := apiserver.NewPublishLatency()
 		latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
-		r.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: append([]prometheus.Collector{latency}, apiserver.MemoryCollectors(membudget.New(1<<30))...), Log: slog.New(slog.DiscardHandler)})
+		r.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: append([]prometheus.Collector{latency}, apiserver.MemoryCollectors(membudget.New(1<<30))...), Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,9 +85,9 @@ func (d *fakeDeployment) addSlave(t *testing.T) (slave *fakeRegion) {
 	slave = &fakeRegion{name: master.name, entries: master.entries, last: master.last, all: d, slave: true}
 	master.ledgerOwner, slave.ledgerOwner = "us-east-1", "us-east-2"
 	master.peer = &slave.fakeOperator
-	slave.refuse = fmt.Errorf("%w: us-east-2 is a slave", admin.ErrElsewhere)
+	slave.refuse = fmt.Errorf("%w: us-east-2 is a slave", api.ErrElsewhere)
 	var err error
-	slave.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: slave, Log: slog.New(slog.DiscardHandler)})
+	slave.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: slave, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,24 +127,24 @@ func (r *fakeRegion) serve(t *testing.T) {
 
 func (d *fakeDeployment) url(region geo.Region) string { return d.regions[region].server.URL() }
 
-func (r *fakeRegion) Local() admin.Status {
-	st := admin.Status{Region: r.name, Node: r.node(), At: noon}
+func (r *fakeRegion) Local() api.Status {
+	st := api.Status{Region: r.name, Node: r.node(), At: noon}
 	for _, name := range threeRegions {
-		st.Regions = append(st.Regions, admin.Region{Name: name, Configured: true})
+		st.Regions = append(st.Regions, api.Region{Name: name, Configured: true})
 	}
-	role := admin.RoleReplica
+	role := api.RoleReplica
 	if r.name == "us-east" {
-		role = admin.RoleOrigin
+		role = api.RoleOrigin
 	}
-	st.Logs = []admin.Log{{
+	st.Logs = []api.Log{{
 		Log: "ORDERS", Queue: "0", Origin: "us-east", Region: r.name, Role: role, Stream: "ORDERS@us-east",
 		Topics: []geo.Topic{"orders.>"}, Regions: threeRegions, First: 1, Last: r.last, Entries: uint64(len(r.entries)),
-		Bytes: 100 * uint64(len(r.entries)), LastTime: noon, Epoch: 1, Mode: "single", Flush: "async", Replicas: 1, State: admin.LogOpen,
+		Bytes: 100 * uint64(len(r.entries)), LastTime: noon, Epoch: 1, Mode: "single", Flush: "async", Replicas: 1, State: api.LogOpen,
 	}}
-	if role == admin.RoleReplica {
-		st.Links = []admin.Link{{
+	if role == api.RoleReplica {
+		st.Links = []api.Link{{
 			Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: r.name, Node: st.Node,
-			State: admin.LinkStreaming, Applied: r.last, Head: r.last, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
+			State: api.LinkStreaming, Applied: r.last, Head: r.last, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
 		}}
 	}
 	if r.change != nil {
@@ -153,30 +153,30 @@ func (r *fakeRegion) Local() admin.Status {
 	return st
 }
 
-func (r *fakeRegion) Regions() []admin.Region { return r.Local().Regions }
-func (r *fakeRegion) Links() []admin.Link     { return r.Local().Links }
+func (r *fakeRegion) Regions() []api.Region { return r.Local().Regions }
+func (r *fakeRegion) Links() []api.Link     { return r.Local().Links }
 
 func (r *fakeRegion) Brakes() []gateway.Throttle { return nil }
 
 func (r *fakeRegion) Lease() (time.Duration, bool) { return 0, false }
 
-func (r *fakeRegion) Peers() []admin.Node {
-	var nodes []admin.Node
+func (r *fakeRegion) Peers() []api.Node {
+	var nodes []api.Node
 	for _, name := range threeRegions {
-		nodes = append(nodes, admin.Node{
+		nodes = append(nodes, api.Node{
 			Region: name, Name: string(name) + "-1", NATS: "nats://" + string(name) + ".example:4222",
 			Admin: r.all.url(name), Self: name == r.name && !r.slave, Answering: true,
 		})
 	}
 	if s := r.all.slave; s != nil {
-		nodes = append(nodes, admin.Node{Region: s.name, Name: s.node(), Admin: s.server.URL(), Self: r == s, Answering: true})
+		nodes = append(nodes, api.Node{Region: s.name, Name: s.node(), Admin: s.server.URL(), Self: r == s, Answering: true})
 	}
 	return nodes
 }
 
 func (r *fakeRegion) Ready() error { return nil }
 
-func (r *fakeRegion) Digests(_ context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
+func (r *fakeRegion) Digests(_ context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
 	return verify.Digest(verify.DigesterConfig{Range: q.Range, Step: q.Step, Yield: yield}, r.stored(q.Range))
 }
 
@@ -190,12 +190,12 @@ func (r *fakeRegion) stored(within geo.Range) iter.Seq2[*entry.Entry, error] {
 	}
 }
 
-func (r *fakeRegion) Entry(_ context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
+func (r *fakeRegion) Entry(_ context.Context, stream string, offset geo.Offset) (api.EntryView, error) {
 	e, ok := r.entries[offset]
 	if !ok || stream != "ORDERS@us-east" {
-		return admin.EntryView{}, fmt.Errorf("%w: %s has nothing at %d", admin.ErrNotFound, stream, offset)
+		return api.EntryView{}, fmt.Errorf("%w: %s has nothing at %d", api.ErrNotFound, stream, offset)
 	}
-	return admin.ViewEntry(stream, &e), nil
+	return api.ViewEntry(stream, &e), nil
 }
 
 // result is the exit code and output of a command.

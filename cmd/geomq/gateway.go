@@ -12,11 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/base/logwriter"
 	"geomq/internal/base/sys"
@@ -167,10 +168,10 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 
 // gatewayEnv holds the inputs of a gateway that are not in its configuration.
 type gatewayEnv struct {
-	dir   string               // base of relative paths
-	login admin.Login          // for nodes
-	self  func() admin.Gateway // valid once the gateway listens
-	node  *configs.Config      // the local node, if the gateway has its certificate
+	dir   string             // base of relative paths
+	login apiclient.Login    // for nodes
+	self  func() api.Gateway // valid once the gateway listens
+	node  *configs.Config    // the local node, if the gateway has its certificate
 }
 
 // gatewayEnv returns the inputs of the gateway with the configuration cfg. One that has the certificate of the local node
@@ -187,9 +188,9 @@ func (a *app) gatewayEnv(cfg *configs.Gateway, dir string) (gatewayEnv, error) {
 
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
 func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reload func() (*configs.Gateway, error), log *slog.Logger) error {
-	self := admin.Gateway{Region: cfg.Region, Passthrough: cfg.TLS.Cert == ""}
+	self := api.Gateway{Region: cfg.Region, Passthrough: cfg.TLS.Cert == ""}
 	var g *gateway.Gateway
-	env.self = func() admin.Gateway {
+	env.self = func() api.Gateway {
 		current := self
 		current.Moved = gatewayhttp.MovedClients(g.Status())
 		return current
@@ -247,7 +248,7 @@ func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gate
 		return gateway.Config{}, err
 	}
 	if self := env.self; self != nil && backend != nil {
-		env.self = func() admin.Gateway {
+		env.self = func() api.Gateway {
 			g := self()
 			g.Authorities = backend.Authorities()
 			return g
@@ -267,7 +268,7 @@ func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gate
 // gatewayDirectory returns the gateway's source of brokers.
 func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, env gatewayEnv, log *slog.Logger) (gateway.Directory, error) {
 	if len(cfg.Join) > 0 {
-		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: env.login, Log: log, Self: env.self}, nil
+		return &apiclient.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: env.login, Log: log, Self: env.self}, nil
 	}
 	backends := make(gateway.Static, len(cfg.Backends))
 	for i, b := range cfg.Backends {

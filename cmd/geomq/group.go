@@ -9,10 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 func newGroup(a *app) *cobra.Command {
@@ -34,7 +35,7 @@ messages of all regions, and acknowledges the messages that it has processed.`,
 func newGroupCreate(a *app) *cobra.Command {
 	var f operationFlags
 	var topic, scope, from string
-	op := admin.CreateGroupRequest{}
+	op := api.CreateGroupRequest{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --topic TOPIC",
 		Short: "Create a group, or change its settings",
@@ -101,7 +102,7 @@ them when it returns.` + operationHelp,
 		Example: "  geomq group delete BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DeleteGroupRequest{Name: args[0]}
+			op := api.DeleteGroupRequest{Name: args[0]}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -121,7 +122,7 @@ block file. The group keeps its position, and a later loss is reported again.` +
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.AcceptGroupLossRequest{Name: args[0]}
+			op := api.AcceptGroupLossRequest{Name: args[0]}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -144,7 +145,7 @@ To undo it, restart the node that it names with this release.` + operationHelp,
 		Example: "  geomq group downgrade us-east --dry-run",
 		Args:    arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runOperation(cmd, &f, admin.DowngradeGroupsRequest{Region: geo.Region(args[0])})
+			return a.runOperation(cmd, &f, api.DowngradeGroupsRequest{Region: geo.Region(args[0])})
 		},
 	}
 	f.flags(cmd)
@@ -202,7 +203,7 @@ have connected members.`,
 				return a.printLines([]string{"there are no groups; create one with: geomq group create NAME --topic TOPIC"})
 			}
 			lines := groupTable(groups).Lines(a.out)
-			if slices.ContainsFunc(groups, func(g admin.Group) bool { return strings.HasSuffix(lagCell(g.Parts...).Text, "?") }) {
+			if slices.ContainsFunc(groups, func(g api.Group) bool { return strings.HasSuffix(lagCell(g.Parts...).Text, "?") }) {
 				lines = append(lines, "?: the lag may be higher; see geomq group show NAME")
 			}
 			return a.printLines(lines)
@@ -212,15 +213,15 @@ have connected members.`,
 	return cmd
 }
 
-func (a *app) groups(ctx context.Context, f *groupFlags) ([]admin.Group, error) {
+func (a *app) groups(ctx context.Context, f *groupFlags) ([]api.Group, error) {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return nil, err
 	}
-	return queryAny(ctx, d, func(n *admin.Client) ([]admin.Group, error) { return n.Groups(ctx) })
+	return queryAny(ctx, d, func(n *apiclient.Client) ([]api.Group, error) { return n.Groups(ctx) })
 }
 
-func groupTable(groups []admin.Group) *term.Table {
+func groupTable(groups []api.Group) *term.Table {
 	t := term.NewTable(term.Column{Title: "GROUP"}, term.Column{Title: "TOPIC"}, term.Column{Title: "SCOPE"},
 		term.Column{Title: "LOGS", Right: true, DropPriority: 2}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "MEMBERS"})
 	for i := range groups {
@@ -237,7 +238,7 @@ func groupTable(groups []admin.Group) *term.Table {
 }
 
 // lagCell shows the backlog of parts, with a question mark if it may be larger.
-func lagCell(parts ...admin.GroupPart) term.Cell {
+func lagCell(parts ...api.GroupPart) term.Cell {
 	left, known := uint64(0), len(parts) > 0
 	for _, p := range parts {
 		left, known = left+p.Left, known && p.LeftUnknown == ""
@@ -288,7 +289,7 @@ twice.`,
 			if err != nil {
 				return err
 			}
-			at := slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == args[0] })
+			at := slices.IndexFunc(groups, func(g api.Group) bool { return g.Name == args[0] })
 			if at < 0 {
 				return fmt.Errorf("there is no group %q; see geomq group ls", args[0])
 			}
@@ -303,7 +304,7 @@ twice.`,
 	return cmd
 }
 
-func groupLines(out term.Output, g *admin.Group) []string {
+func groupLines(out term.Output, g *api.Group) []string {
 	lines := []string{
 		out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s consumes %s, scope %s", g.Name, g.Topic, g.Scope))),
 		term.Clean("  " + groupSettings(g)),
@@ -345,7 +346,7 @@ func groupLines(out term.Output, g *admin.Group) []string {
 	return lines
 }
 
-func groupSettings(g *admin.Group) string {
+func groupSettings(g *api.Group) string {
 	text := fmt.Sprintf("redelivered after %gs", g.AckWaitSeconds)
 	if len(g.BackoffSeconds) > 0 {
 		var waits []string

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // maxAdoptHints is the number of consumers for which status suggests geomq group adopt.
@@ -43,7 +43,7 @@ limit cannot be converted.` + operationHelp,
 			if from != "beginning" && from != "now" {
 				return usagef("--from must be beginning or now, not %q", from)
 			}
-			op := admin.AdoptGroupRequest{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
+			op := api.AdoptGroupRequest{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -57,7 +57,7 @@ limit cannot be converted.` + operationHelp,
 }
 
 // adoptLines suggest geomq group adopt for the consumers that miss other regions' messages.
-func adoptLines(st *admin.Status) (lines []string) {
+func adoptLines(st *api.Status) (lines []string) {
 	regions, names := map[string][]string{}, map[string]string{} // keyed by command
 	for _, d := range st.SingleOriginDurables() {
 		command := d.AdoptCommand()

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
-// AdoptGroup implements admin.GroupAdopter.
-func (r *fakeRegion) AdoptGroup(_ context.Context, o admin.AdoptGroupRequest, report admin.Report) (admin.Outcome, error) {
+// AdoptGroup implements api.GroupAdopter.
+func (r *fakeRegion) AdoptGroup(_ context.Context, o api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// Durables implements admin.GroupAdopter.
-func (r *fakeRegion) Durables(context.Context, admin.DurableQuery) ([]admin.Durable, error) {
+// Durables implements api.GroupAdopter.
+func (r *fakeRegion) Durables(context.Context, api.DurableQuery) ([]api.Durable, error) {
 	return nil, nil
 }
 
@@ -30,17 +30,17 @@ func TestGroupAdoptCommand(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s%s", flag, r.code, r.out, r.err)
 		}
 	}
-	var got []admin.Operation
+	var got []api.Operation
 	for _, region := range d.regions {
 		got = append(got, region.changed()...)
 	}
-	if want := (admin.AdoptGroupRequest{Name: "billing", Log: "ORDERS", Team: "shop", New: true}); len(got) != 1 || got[0] != want {
+	if want := (api.AdoptGroupRequest{Name: "billing", Log: "ORDERS", Team: "shop", New: true}); len(got) != 1 || got[0] != want {
 		t.Errorf("the regions executed %+v, want %+v", got, want)
 	}
 }
 
 func TestStatusSuggestsAdoptForSingleOriginConsumers(t *testing.T) {
-	st := &admin.Status{Durables: []admin.DurableName{
+	st := &api.Status{Durables: []api.DurableName{
 		{Region: "us-east", Node: "a", Log: "ORDERS", Name: "billing"},
 		{Region: "us-east", Node: "b", Log: "ORDERS", Name: "billing"},
 		{Region: "eu-west", Node: "c", Log: "ORDERS", Name: "billing"},

@@ -9,9 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 // deadPage is the maximum number of dead letters fetched.
@@ -64,7 +65,7 @@ position of each, its source, and the region in which it failed.`, deadPage),
 	return cmd
 }
 
-func deadTable(letters []admin.DeadLetter) *term.Table {
+func deadTable(letters []api.DeadLetter) *term.Table {
 	t := term.NewTable(term.Column{Title: "DEAD LETTER"}, term.Column{Title: "FROM"}, term.Column{Title: "SUBJECT", DropPriority: 1},
 		term.Column{Title: "FAILED IN"}, term.Column{Title: "TIME", DropPriority: 3}, term.Column{Title: "DELIVERIES", Right: true, DropPriority: 2},
 		term.Column{Title: "REASON", DropPriority: 1})
@@ -88,8 +89,8 @@ Dead-Letter-Subject. Consumers on ORDERS, client.Work and geomq.fetch read these
 streams already. Members on ORDERS@us-east must fetch from them too.` + operationHelp,
 		Example: "  geomq group dead-letters retry BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region) admin.Operation {
-		return admin.RetryDeadRequest{Name: name, Region: region}
+	return resendCommand(a, cmd, func(name string, region geo.Region) api.Operation {
+		return api.RetryDeadRequest{Name: name, Region: region}
 	})
 }
 
@@ -103,8 +104,8 @@ dead-letter log. They become new messages, so every group on that topic receives
 them. To reach one group only, use geomq group dead-letters retry.` + operationHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region) admin.Operation {
-		return admin.RepublishDeadRequest{Name: name, Region: region}
+	return resendCommand(a, cmd, func(name string, region geo.Region) api.Operation {
+		return api.RepublishDeadRequest{Name: name, Region: region}
 	})
 }
 
@@ -123,7 +124,7 @@ is its position, from "geomq group dead-letters ls".` + operationHelp,
 			if err != nil || offset == 0 {
 				return usagef("%q is not the position of a dead letter, such as ORDERS-DLQ@us-east/3", args[1])
 			}
-			op := admin.DropDeadRequest{Name: args[0], Log: stream, Offset: geo.Offset(offset)}
+			op := api.DropDeadRequest{Name: args[0], Log: stream, Offset: geo.Offset(offset)}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -133,7 +134,7 @@ is its position, from "geomq group dead-letters ls".` + operationHelp,
 }
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.
-func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region) admin.Operation) *cobra.Command {
+func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region) api.Operation) *cobra.Command {
 	var f operationFlags
 	cmd.Args = arguments("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -145,7 +146,7 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 		if err != nil {
 			return err
 		}
-		var ops []admin.Operation
+		var ops []api.Operation
 		known := map[geo.Region]bool{}
 		for _, l := range letters {
 			log, err := geo.ParseCommitLog(l.Log)
@@ -169,6 +170,6 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 	return cmd
 }
 
-func deadLetters(ctx context.Context, d *deployment, group string) ([]admin.DeadLetter, error) {
-	return queryAny(ctx, d, func(n *admin.Client) ([]admin.DeadLetter, error) { return n.DeadLetters(ctx, group, deadPage) })
+func deadLetters(ctx context.Context, d *deployment, group string) ([]api.DeadLetter, error) {
+	return queryAny(ctx, d, func(n *apiclient.Client) ([]api.DeadLetter, error) { return n.DeadLetters(ctx, group, deadPage) })
 }

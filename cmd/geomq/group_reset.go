@@ -7,14 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newGroupReset(a *app) *cobra.Command {
 	var f operationFlags
 	var to, region string
-	op := admin.ResetGroupRequest{}
+	op := api.ResetGroupRequest{}
 	cmd := &cobra.Command{
 		Use:   "reset NAME --to POSITION",
 		Short: "Move a group to another position",
@@ -53,7 +53,7 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 }
 
 // parseResetTarget parses the value of --to into op.
-func parseResetTarget(op *admin.ResetGroupRequest, position string, now time.Time) error {
+func parseResetTarget(op *api.ResetGroupRequest, position string, now time.Time) error {
 	switch position {
 	case "beginning":
 		op.Beginning = true

@@ -9,56 +9,56 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
 )
 
-// Groups implements admin.GroupService.
-func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
-	return []admin.Group{{
+// Groups implements api.GroupService.
+func (r *fakeRegion) Groups(context.Context) ([]api.Group, error) {
+	return []api.Group{{
 		Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWaitSeconds: 30, BackoffSeconds: []float64{1, 60}, MaxDeliver: 5, MaxAckPending: 1000,
-		Parts: []admin.GroupPart{
+		Parts: []api.GroupPart{
 			{Log: "ORDERS@eu-west", Region: "eu-west", Floor: 1200, Left: 3, LagSeconds: 2, Members: []geo.Region{"eu-west"}},
 			{Log: "ORDERS@us-east", Region: "eu-west", Turn: 1, Floor: 40_000, Above: 12, Left: 4000, Members: []geo.Region{"eu-west", "us-east"}, Problem: "out of order"},
 		},
 	}}, nil
 }
 
-// LastBackup implements admin.BackupHistory.
+// LastBackup implements api.BackupHistory.
 func (r *fakeRegion) LastBackup() time.Time { return noon }
 
-// CreateGroup implements admin.GroupService.
-func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupRequest, report admin.Report) (admin.Outcome, error) {
+// CreateGroup implements api.GroupService.
+func (r *fakeRegion) CreateGroup(_ context.Context, o api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// DeleteGroup implements admin.GroupService.
-func (r *fakeRegion) DeleteGroup(_ context.Context, o admin.DeleteGroupRequest, report admin.Report) (admin.Outcome, error) {
+// DeleteGroup implements api.GroupService.
+func (r *fakeRegion) DeleteGroup(_ context.Context, o api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// ResetGroup implements admin.GroupService.
-func (r *fakeRegion) ResetGroup(_ context.Context, o admin.ResetGroupRequest, report admin.Report) (admin.Outcome, error) {
+// ResetGroup implements api.GroupService.
+func (r *fakeRegion) ResetGroup(_ context.Context, o api.ResetGroupRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// RepublishDead implements admin.GroupService.
-func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadRequest, report admin.Report) (admin.Outcome, error) {
+// RepublishDead implements api.GroupService.
+func (r *fakeRegion) RepublishDead(_ context.Context, o api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// DeadLetters implements admin.GroupService.
-func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]admin.DeadLetter, error) {
-	letter := admin.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
+// DeadLetters implements api.GroupService.
+func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]api.DeadLetter, error) {
+	letter := api.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
 	if name == "FLOODED" {
-		return slices.Repeat([]admin.DeadLetter{letter}, limit), nil
+		return slices.Repeat([]api.DeadLetter{letter}, limit), nil
 	}
-	return []admin.DeadLetter{letter}, nil
+	return []api.DeadLetter{letter}, nil
 }
 
 func TestGroupShowCountsDuplicates(t *testing.T) {
-	g := admin.Group{Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Repeats: 1, Twice: 1}, {Log: "ORDERS@eu-west", Repeats: 2, Twice: 3}}}
+	g := api.Group{Parts: []api.GroupPart{{Log: "ORDERS@us-east", Repeats: 1, Twice: 1}, {Log: "ORDERS@eu-west", Repeats: 2, Twice: 3}}}
 	contains(t, strings.Join(groupLines(newCLI(nil).app.out, &g), "\n"),
 		"skipped 1 duplicate message of ORDERS@us-east", "processed 1 message of ORDERS@us-east twice",
 		"skipped 2 duplicate messages of ORDERS@eu-west", "processed 3 messages of ORDERS@eu-west twice")
@@ -77,22 +77,22 @@ func TestDeadLetters(t *testing.T) {
 func TestGroupResetPositions(t *testing.T) {
 	for _, c := range []struct {
 		to   string
-		want admin.ResetGroupRequest
+		want api.ResetGroupRequest
 	}{
-		{"beginning", admin.ResetGroupRequest{Beginning: true}},
-		{"now", admin.ResetGroupRequest{Now: true}},
-		{"12,000", admin.ResetGroupRequest{Offset: 12_000}},
-		{"90m", admin.ResetGroupRequest{Time: ptr(noon.Add(-90 * time.Minute))}},
-		{"2026-02-28T09:30:00Z", admin.ResetGroupRequest{Time: ptr(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
-		{"eu-west", admin.ResetGroupRequest{Like: "eu-west"}},
+		{"beginning", api.ResetGroupRequest{Beginning: true}},
+		{"now", api.ResetGroupRequest{Now: true}},
+		{"12,000", api.ResetGroupRequest{Offset: 12_000}},
+		{"90m", api.ResetGroupRequest{Time: ptr(noon.Add(-90 * time.Minute))}},
+		{"2026-02-28T09:30:00Z", api.ResetGroupRequest{Time: ptr(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
+		{"eu-west", api.ResetGroupRequest{Like: "eu-west"}},
 	} {
-		var got admin.ResetGroupRequest
+		var got api.ResetGroupRequest
 		if err := parseResetTarget(&got, c.to, noon); err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, %v", c.to, got, err)
 		}
 	}
 	for _, to := range []string{"", "0", "Yesterday", "-5m"} {
-		if err := parseResetTarget(&admin.ResetGroupRequest{}, to, noon); err == nil {
+		if err := parseResetTarget(&api.ResetGroupRequest{}, to, noon); err == nil {
 			t.Errorf("%q was accepted as a position", to)
 		}
 	}
@@ -110,7 +110,7 @@ func TestGroupsAreListedAndShown(t *testing.T) {
 	contains(t, r.out, "GROUP", "BILLING", "orders.created.*", "once", "4,003", "eu-west us-east")
 	r = runAgainst(t, d, "group", "show", "BILLING")
 	contains(t, r.out, "redelivered after 1s, 60s, delivery limit 5", "ORDERS@us-east", "40,000", "4,000", "! ORDERS@us-east: out of order")
-	var g admin.Group
+	var g api.Group
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "group", "show", "BILLING", "--json").out), &g); err != nil || len(g.Parts) != 2 {
 		t.Errorf("%v %+v", err, g)
 	}
@@ -134,13 +134,13 @@ func TestGroupCreateAndDelete(t *testing.T) {
 	}
 }
 
-// RetryDead implements admin.GroupRecoverer.
-func (r *fakeRegion) RetryDead(_ context.Context, o admin.RetryDeadRequest, report admin.Report) (admin.Outcome, error) {
+// RetryDead implements api.GroupRecoverer.
+func (r *fakeRegion) RetryDead(_ context.Context, o api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// AcceptGroupLoss implements admin.GroupRecoverer.
-func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o admin.AcceptGroupLossRequest, report admin.Report) (admin.Outcome, error) {
+// AcceptGroupLoss implements api.GroupRecoverer.
+func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
 	return r.execute(o, report)
 }
 
@@ -158,8 +158,8 @@ func TestGroupRecoveryCommands(t *testing.T) {
 }
 
 func TestUnknownGroupBacklogIsNotShownAsZero(t *testing.T) {
-	unknown := admin.GroupPart{LeftUnknown: "us-east is unavailable"}
-	for want, parts := range map[string][]admin.GroupPart{"0": {{}}, "?": {{}, unknown}, "7+?": {{Left: 7}, unknown}} {
+	unknown := api.GroupPart{LeftUnknown: "us-east is unavailable"}
+	for want, parts := range map[string][]api.GroupPart{"0": {{}}, "?": {{}, unknown}, "7+?": {{Left: 7}, unknown}} {
 		if got := lagCell(parts...).Text; got != want {
 			t.Errorf("LAG is %q, want %q", got, want)
 		}

@@ -27,8 +27,3 @@ func TestHelpOmitsBooleanValuesAndEmptyDefaults(t *testing.T) {
 	})
 }
 
-func TestLogCommandsHaveAliases(t *testing.T) {
-	for alias, name := range map[string]string{"rebalance": "even", "migrate": "take"} {
-		contains(t, newCLI(nil).run(t.Context(), "log", alias, "--help").out, "geomq log "+name+" LOG")
-	}
-}

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 func TestInterruptedOperationMessages(t *testing.T) {
 	for _, c := range []struct {
-		op   admin.Operation
+		op   api.Operation
 		want string
 	}{
-		{admin.DrainRegionRequest{Region: "us-east"}, "the logs of us-east are reopened"},
-		{admin.FailbackRequest{Region: "us-east"}, "completed steps remain in effect"},
+		{api.DrainRegionRequest{Region: "us-east"}, "the logs of us-east are reopened"},
+		{api.FailbackRequest{Region: "us-east"}, "completed steps remain in effect"},
 	} {
 		if got := interruptedError(c.op).Error(); !strings.Contains(got, c.want) {
 			t.Errorf("%T: %q", c.op, got)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/rollout"
 )
 
@@ -122,10 +122,10 @@ func (a *app) isUp(ctx context.Context, region geo.Region) bool {
 		return false
 	}
 	defer d.node.Close()
-	st, err := d.node.Status(ctx, admin.ScopeLocal)
+	st, err := d.node.Status(ctx, api.ScopeLocal)
 	if err != nil {
 		return false
 	}
-	witness := slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == region })
-	return witness || slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == region && r.Standing.State == states.Up })
+	witness := slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == region })
+	return witness || slices.ContainsFunc(st.Regions, func(r api.Region) bool { return r.Name == region && r.Standing.State == states.Up })
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/ledgers"
 )
 
@@ -85,7 +85,7 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	if err != nil {
 		return err
 	}
-	all, err := set.Read(ctx, admin.LedgerQuery{Stream: stream, Open: f.open}, f.limit)
+	all, err := set.Read(ctx, api.LedgerQuery{Stream: stream, Open: f.open}, f.limit)
 	if err != nil {
 		return err
 	}
@@ -102,12 +102,12 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	default:
 		lines = []string{"the ledger is empty: there are no orphaned messages"}
 	}
-	return a.printLines(append(lines, problemLines(a.out, &admin.Status{Problems: all.Problems})...))
+	return a.printLines(append(lines, problemLines(a.out, &api.Status{Problems: all.Problems})...))
 }
 
 // locateLedgers returns the ledgers of region, or of all regions if it is empty.
 func locateLedgers(ctx context.Context, d *deployment, region string) (*ledgers.Set, error) {
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func locateLedgers(ctx context.Context, d *deployment, region string) (*ledgers.
 	return ledgers.Locate(d, &st, &only), nil
 }
 
-func ledgerTable(records []admin.LedgerRecord) *term.Table {
+func ledgerTable(records []api.LedgerRecord) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "ID"}, term.Column{Title: "LEDGER OF"}, term.Column{Title: "WRITTEN", DropPriority: 2}, term.Column{Title: "FOUND", DropPriority: 5},
 		term.Column{Title: "SUBJECT"}, term.Column{Title: "SIZE", Right: true, DropPriority: 4}, term.Column{Title: "KEY", DropPriority: 6},
@@ -135,7 +135,7 @@ func ledgerTable(records []admin.LedgerRecord) *term.Table {
 }
 
 // republishedCell shows where a record was republished, e.g. "ORDERS@eu-west/1/1204".
-func republishedCell(again *admin.Republished) term.Cell {
+func republishedCell(again *api.Republished) term.Cell {
 	if again == nil {
 		return term.Cell{Text: "no", Style: term.Warn}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/ledgers"
 )
 
@@ -65,7 +65,7 @@ func (a *app) republish(ctx context.Context, f *operationFlags, region, log stri
 	if err != nil {
 		return err
 	}
-	found, err := set.Read(ctx, admin.LedgerQuery{Stream: log}, maxRepublish)
+	found, err := set.Read(ctx, api.LedgerQuery{Stream: log}, maxRepublish)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (a *app) republish(ctx context.Context, f *operationFlags, region, log stri
 }
 
 // executeAny is like execute but accepts an empty list.
-func (a *app) executeAny(ctx context.Context, d *deployment, f *operationFlags, ops []admin.Operation) ([]admin.Outcome, error) {
+func (a *app) executeAny(ctx context.Context, d *deployment, f *operationFlags, ops []api.Operation) ([]api.Outcome, error) {
 	switch {
 	case len(ops) > 0:
 		return a.execute(ctx, d, f, ops...)

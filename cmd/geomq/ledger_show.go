@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/ledgers"
 )
 
@@ -57,7 +57,7 @@ base64-encoded.`,
 	return cmd
 }
 
-func ledgerDetails(out term.Output, e *admin.LedgerEntry) []string {
+func ledgerDetails(out term.Output, e *api.LedgerEntry) []string {
 	s := newDetailView(out)
 	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgers.RefOf(e.LedgerRecord))
 	s.pair("position", "offset %s of %s, epoch %d", term.Count(e.Offset), e.Log, e.Epoch)

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/ledgers"
 )
 
@@ -22,8 +22,8 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 // some or all of them in their ledgers.
 func deploymentWithOrphans(t *testing.T) *fakeDeployment {
 	d := newDeployment(t, 5)
-	d.regions["eu-west"].ledger = []admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b"), lost("eu-west", 8, "c")}
-	d.regions["ap-south"].ledger = []admin.LedgerRecord{lost("ap-south", 6, "a"), lost("ap-south", 7, "b")}
+	d.regions["eu-west"].ledger = []api.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b"), lost("eu-west", 8, "c")}
+	d.regions["ap-south"].ledger = []api.LedgerRecord{lost("ap-south", 6, "a"), lost("ap-south", 7, "b")}
 	return d
 }
 
@@ -34,7 +34,7 @@ func TestLedgersAreListed(t *testing.T) {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
 	}
 	contains(t, r.out, "LEDGER OF", "ORDERS@us-east/1/8", "eu-west", "orders.created", "K8", "the origin lost its tail")
-	d.regions["eu-west"].mark(admin.Republished{ID: "ORDERS@us-east/1/8", As: "ORDERS@eu-west/1/100"})
+	d.regions["eu-west"].mark(api.Republished{ID: "ORDERS@us-east/1/8", As: "ORDERS@eu-west/1/100"})
 	for args, want := range map[string]int{
 		"": 5, "--open": 4, "--region ap-south": 2, "ORDERS@us-east": 5, "ORDERS@eu-west": 0, "--limit 1": 2, "--region eu-west --open": 2,
 	} {
@@ -57,7 +57,7 @@ func TestLedgerShowPrintsEntry(t *testing.T) {
 	r := runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/8")
 	contains(t, r.out, "ORDERS@us-east/1/8 in the ledger of eu-west", "offset 8 of ORDERS@us-east, epoch 1", "NATS/1.0", `"total":"12.50"`,
 		"no; use: geomq ledger republish ORDERS@us-east/1/8")
-	var e admin.LedgerEntry
+	var e api.LedgerEntry
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/6", "--json").out), &e); err != nil || e.Entry.Offset != 6 {
 		t.Errorf("%v %+v", err, e)
 	}
@@ -74,13 +74,13 @@ func TestEachNodesLedgerIsQueried(t *testing.T) {
 	slave := d.addSlave(t)
 	record := lost("us-east", 6, "a")
 	record.Node = slave.node()
-	slave.ledger = []admin.LedgerRecord{record}
+	slave.ledger = []api.LedgerRecord{record}
 	for _, region := range []string{"", "us-east"} {
 		contains(t, runAgainst(t, d, "ledger", "ls", "--region="+region).out, "ORDERS@us-east/1/6", "us-east/us-east-2")
 		contains(t, runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/6", "--region="+region).out, "in the ledger of us-east/us-east-2")
 	}
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--region", "us-east", "--yes")
-	if orders := d.regions["us-east"].changed(); r.code != exitOK || len(orders) != 1 || orders[0].(admin.RepublishRequest).Node != "us-east-2" || slave.ledger[0].Again == nil {
+	if orders := d.regions["us-east"].changed(); r.code != exitOK || len(orders) != 1 || orders[0].(api.RepublishRequest).Node != "us-east-2" || slave.ledger[0].Again == nil {
 		t.Errorf("exit code %d, operations %+v, ledger %+v\n%s%s", r.code, orders, slave.ledger, r.out, r.err)
 	}
 	slave.stop()
@@ -101,7 +101,7 @@ func TestEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 	published := map[string]int{}
 	for _, region := range threeRegions {
 		for _, o := range d.regions[region].changed() {
-			for _, id := range o.(admin.RepublishRequest).IDs {
+			for _, id := range o.(api.RepublishRequest).IDs {
 				published[id]++
 			}
 		}
@@ -133,8 +133,8 @@ func TestLedgerRepublishDryRunAndApply(t *testing.T) {
 	}
 }
 
-func event(region geo.Region, offset geo.Offset, text string) admin.Event {
-	return admin.Event{Region: region, Offset: offset, Time: noon, Kind: "log.epoch", Key: "log.epoch/ORDERS", Log: "ORDERS@" + string(region), Text: text}
+func event(region geo.Region, offset geo.Offset, text string) api.Event {
+	return api.Event{Region: region, Offset: offset, Time: noon, Kind: "log.epoch", Key: "log.epoch/ORDERS", Log: "ORDERS@" + string(region), Text: text}
 }
 
 func TestEventsAreListed(t *testing.T) {
@@ -191,8 +191,8 @@ func TestEventsFollowFailsOver(t *testing.T) {
 
 func TestHealthyControlLogsAreHidden(t *testing.T) {
 	d := newDeployment(t, 5)
-	state := admin.LinkStreaming
-	d.regions["ap-south"].change = func(st *admin.Status) {
+	state := api.LinkStreaming
+	d.regions["ap-south"].change = func(st *api.Status) {
 		l, k := st.Logs[0], st.Links[0]
 		l.Log, l.Stream, k.Log, k.State = "GEOMQ", "GEOMQ@us-east", "GEOMQ", state
 		st.Logs, st.Links = append(st.Logs, l), append(st.Links, k)
@@ -205,7 +205,7 @@ func TestHealthyControlLogsAreHidden(t *testing.T) {
 	for _, line := range []string{"log ls --json", "link ls --json", "log show GEOMQ@us-east", "link show GEOMQ@us-east"} {
 		contains(t, runAgainst(t, d, strings.Fields(line)...).out, "GEOMQ")
 	}
-	state = admin.LinkHalted
+	state = api.LinkHalted
 	if r := runAgainst(t, d, "status"); r.code != exitProblem || strings.Count(r.out, "GEOMQ@us-east") < 2 {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
 	}
@@ -213,9 +213,9 @@ func TestHealthyControlLogsAreHidden(t *testing.T) {
 
 func TestStatusFailsWhereAReplicaHasStopped(t *testing.T) {
 	d := newDeployment(t, 5)
-	d.regions["ap-south"].change = func(st *admin.Status) {
-		st.Links[0].State, st.Links[0].Cause, st.Links[0].Missing = admin.LinkHalted, "trimmed", geo.Ranges{{First: 1, Last: 3}}
-		st.Logs[0].State = admin.LogHalted
+	d.regions["ap-south"].change = func(st *api.Status) {
+		st.Links[0].State, st.Links[0].Cause, st.Links[0].Missing = api.LinkHalted, "trimmed", geo.Ranges{{First: 1, Last: 3}}
+		st.Logs[0].State = api.LogHalted
 	}
 	r := runAgainst(t, d, "status")
 	if r.code != exitProblem {
@@ -233,7 +233,7 @@ func TestStatusFailsWhereAReplicaHasStopped(t *testing.T) {
 	if got := runAgainst(t, d, "log", "show", "ORDERS@us-east", "--json").out; strings.Count(got, `"region"`) != 3 {
 		t.Errorf("%s", got)
 	}
-	if !slices.Contains(streamNames(&admin.Status{Logs: d.regions["us-east"].Local().Logs}), "ORDERS@us-east") {
+	if !slices.Contains(streamNames(&api.Status{Logs: d.regions["us-east"].Local().Logs}), "ORDERS@us-east") {
 		t.Error("the shell is not offered the log's name")
 	}
 }

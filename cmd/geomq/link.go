@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 func newLink(a *app) *cobra.Command {
@@ -33,22 +33,22 @@ except with --json.`,
   geomq link ls --watch
   geomq link ls --json | jq '.links[] | {log, from, to, lag_entries}'`,
 	}, view{
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			st = withoutControl(st)
 			lines := append(linkTable(st).Lines(out), linkNotes(out, st)...)
 			return append(lines, problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Links    []admin.Link `json:"links"`
-				Problems []string     `json:"problems,omitempty"`
+				Links    []api.Link `json:"links"`
+				Problems []string   `json:"problems,omitempty"`
 			}{orEmpty(st.Links), st.Problems}
 		},
 	}), newLinkShow(a), newLinkExplain(a), newLinkSet(a), newLinkUnset(a), newPause(a), newResume(a), newAcceptGap(a))
 	return link
 }
 
-func linkTable(st *admin.Status) *term.Table {
+func linkTable(st *api.Status) *term.Table {
 	columns := []term.Column{
 		{Title: "LOG"}, {Title: "FROM"}, {Title: "TO"}, {Title: "STATE"},
 		{Title: "LAG", Right: true}, {Title: "AGE", Right: true, DropPriority: 1}, {Title: "BYTES", Right: true, DropPriority: 5},
@@ -58,7 +58,7 @@ func linkTable(st *admin.Status) *term.Table {
 		{Title: "RESENT", Right: true, DropPriority: 10}, {Title: "RECONNECTS", Right: true, DropPriority: 7},
 	}
 	const missingAt = 4
-	anyMissing := slices.ContainsFunc(st.Links, func(l admin.Link) bool { return len(l.Missing) > 0 })
+	anyMissing := slices.ContainsFunc(st.Links, func(l api.Link) bool { return len(l.Missing) > 0 })
 	if anyMissing {
 		columns = slices.Insert(columns, missingAt, term.Column{Title: "MISSING"})
 	}
@@ -79,7 +79,7 @@ func linkTable(st *admin.Status) *term.Table {
 }
 
 // linkSummary is the table of links within `geomq status`.
-func linkSummary(st *admin.Status) *term.Table {
+func linkSummary(st *api.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "LINK"}, term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "STATE"},
 		term.Column{Title: "LAG", Right: true}, term.Column{Title: "AGE", Right: true, DropPriority: 2},
@@ -92,9 +92,9 @@ func linkSummary(st *admin.Status) *term.Table {
 	return t
 }
 
-func sortedLinks(links []admin.Link) []admin.Link {
+func sortedLinks(links []api.Link) []api.Link {
 	sorted := slices.Clone(links)
-	slices.SortStableFunc(sorted, func(x, y admin.Link) int {
+	slices.SortStableFunc(sorted, func(x, y api.Link) int {
 		return cmp.Or(
 			cmp.Compare(x.Log, y.Log), cmp.Compare(x.Origin, y.Origin), cmp.Compare(x.Queue, y.Queue),
 			cmp.Compare(x.From, y.From), cmp.Compare(x.To, y.To))
@@ -102,12 +102,12 @@ func sortedLinks(links []admin.Link) []admin.Link {
 	return sorted
 }
 
-func linkState(l admin.Link) term.Cell {
+func linkState(l api.Link) term.Cell {
 	style := term.Warn
 	switch l.State {
-	case admin.LinkStreaming:
+	case api.LinkStreaming:
 		style = term.Good
-	case admin.LinkHalted:
+	case api.LinkHalted:
 		style = term.Bad
 	}
 	return term.Cell{Text: string(l.State), Style: style}
@@ -122,14 +122,14 @@ func lag(text string) term.Cell {
 }
 
 // missing shows the offsets that a halted link cannot get from any region.
-func missing(l admin.Link) term.Cell {
+func missing(l api.Link) term.Cell {
 	if len(l.Missing) == 0 {
 		return term.Text(term.None)
 	}
 	return term.Cell{Text: rangesText(l.Missing), Style: term.Bad}
 }
 
-func rtt(l admin.Link) string {
+func rtt(l api.Link) string {
 	if l.RTTSeconds == nil {
 		return term.None
 	}
@@ -137,7 +137,7 @@ func rtt(l admin.Link) string {
 }
 
 // ratio is e.g. "7.4×".
-func ratio(l admin.Link) string {
+func ratio(l api.Link) string {
 	if l.WireBytes == 0 || l.RawBytes == 0 {
 		return term.None
 	}
@@ -148,8 +148,8 @@ func ratio(l admin.Link) string {
 const maxNotesPerReason = 5
 
 // linkNotes explains why links are not streaming, or not streaming from the origin.
-func linkNotes(out term.Output, st *admin.Status) []string {
-	reason := func(l *admin.Link) [6]string {
+func linkNotes(out term.Output, st *api.Status) []string {
+	reason := func(l *api.Link) [6]string {
 		return [...]string{string(l.Origin), string(l.From), string(l.To), string(l.State), l.NotOrigin, l.Reason}
 	}
 	sharing := map[[6]string]int{}
@@ -170,18 +170,18 @@ func linkNotes(out term.Output, st *admin.Status) []string {
 	return lines
 }
 
-func linkNote(st *admin.Status, l admin.Link) string {
+func linkNote(st *api.Status, l api.Link) string {
 	switch {
-	case l.State == admin.LinkStreaming && l.From != l.Origin && l.NotOrigin != "":
+	case l.State == api.LinkStreaming && l.From != l.Origin && l.NotOrigin != "":
 		return fmt.Sprintf("%s into %s is replicated from %s instead of its origin: %s", st.StreamOf(l), l.To, l.From, l.NotOrigin)
-	case l.State == admin.LinkStreaming || l.Reason == "":
+	case l.State == api.LinkStreaming || l.Reason == "":
 		return ""
 	}
 	return fmt.Sprintf("%s from %s into %s is %s: %s", st.StreamOf(l), l.From, l.To, stateFor(st, &l), l.Reason)
 }
 
-func linkNoteStyle(l admin.Link) term.Style {
-	if l.State == admin.LinkStreaming {
+func linkNoteStyle(l api.Link) term.Style {
+	if l.State == api.LinkStreaming {
 		return term.Warn
 	}
 	return linkState(l).Style

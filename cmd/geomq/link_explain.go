@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 func newLinkExplain(a *app) *cobra.Command {
@@ -24,26 +24,26 @@ lag. Percentages cover roughly the last ten seconds.`,
 	return newViewOf(a, cmd, &f, func(args []string) (view, error) {
 		from, to, err := fromTo(args[0])
 		return view{
-			check: func(st *admin.Status) error {
+			check: func(st *api.Status) error {
 				if st.Explain(from, to) == nil {
 					return fmt.Errorf("%w: no link replicates logs of %s into %s; see geomq link ls", errNoSuchLog, from, to)
 				}
 				return nil
 			},
-			lines: func(out term.Output, st *admin.Status) []string {
+			lines: func(out term.Output, st *api.Status) []string {
 				return append(explanationLines(out, st.Explain(from, to)), problemLines(out, st)...)
 			},
-			document: func(st *admin.Status) any { return st.Explain(from, to) },
+			document: func(st *api.Status) any { return st.Explain(from, to) },
 		}, err
 	})
 }
 
-func explanationLines(out term.Output, e *admin.Explanation) []string {
+func explanationLines(out term.Output, e *api.Explanation) []string {
 	if e == nil {
 		return nil
 	}
 	style := term.Warn
-	if e.By == admin.HeldByNothing {
+	if e.By == api.HeldByNothing {
 		style = term.Good
 	}
 	lines := []string{out.Paint(style, term.Clean(e.Text))}

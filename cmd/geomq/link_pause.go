@@ -5,12 +5,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 func newPause(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.PauseLinksRequest
+	var op api.PauseLinksRequest
 	period := time.Hour
 	cmd := &cobra.Command{
 		Use:   "pause FROM:TO",
@@ -42,7 +42,7 @@ be lost with FROM. --anyway overrides this.` + operationHelp,
 
 func newResume(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.PauseLinksRequest
+	var op api.PauseLinksRequest
 	cmd := &cobra.Command{
 		Use:   "resume FROM:TO",
 		Short: "Resume paused links",
@@ -56,14 +56,14 @@ With --log it ends only the pause of that log.` + operationHelp,
 	return cmd
 }
 
-func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, op *admin.PauseLinksRequest) {
+func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, op *api.PauseLinksRequest) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 }
 
-func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLinksRequest, path string) (err error) {
+func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op api.PauseLinksRequest, path string) (err error) {
 	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}

@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newLinkSet(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.SetLinksRequest
+	var op api.SetLinksRequest
 	var period time.Duration
 	cmd := &cobra.Command{
 		Use:   "set FROM:TO",
@@ -66,7 +66,7 @@ Control messages are never rate-limited.` + operationHelp,
 
 func newLinkUnset(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.SetLinksRequest
+	var op api.SetLinksRequest
 	cmd := &cobra.Command{
 		Use:   "unset FROM:TO",
 		Short: "Remove the overrides made with link set",
@@ -83,7 +83,7 @@ only the overrides of that log.` + operationHelp,
 	return cmd
 }
 
-func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinksRequest) {
+func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *api.SetLinksRequest) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
@@ -91,7 +91,7 @@ func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinks
 	cmd.Flags().BoolVar(&op.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
 }
 
-func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksRequest, path string) (err error) {
+func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op api.SetLinksRequest, path string) (err error) {
 	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}

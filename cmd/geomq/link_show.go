@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newLinkShow(a *app) *cobra.Command {
@@ -41,29 +41,29 @@ func linkView(name, region string) (view, error) {
 		return view{}, err
 	}
 	return view{
-		check: func(st *admin.Status) error {
+		check: func(st *api.Status) error {
 			if len(linksNamed(st, name, region)) == 0 {
-				if r, err := regionOf(st, geo.Region(region)); err == nil && r.State != admin.RegionUp {
+				if r, err := regionOf(st, geo.Region(region)); err == nil && r.State != api.RegionUp {
 					return unreachableError(st, &r)
 				}
 				return fmt.Errorf("%w: no link replicates %q into %s; see geomq link ls", errNoSuchLog, name, firstOf(region, "any region"))
 			}
 			return nil
 		},
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			return append(linkDetails(out, st, linksNamed(st, name, region)), problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Links    []admin.Link `json:"links"`
-				Problems []string     `json:"problems,omitempty"`
+				Links    []api.Link `json:"links"`
+				Problems []string   `json:"problems,omitempty"`
 			}{orEmpty(linksNamed(st, name, region)), st.Problems}
 		},
 	}, nil
 }
 
 // stateFor is e.g. "waiting for 12 s".
-func stateFor(st *admin.Status, l *admin.Link) string {
+func stateFor(st *api.Status, l *api.Link) string {
 	if l.Since.IsZero() {
 		return string(l.State)
 	}
@@ -77,8 +77,8 @@ func firstOf(text, otherwise string) string {
 	return otherwise
 }
 
-func linksNamed(st *admin.Status, name, region string) []admin.Link {
-	return slices.DeleteFunc(sortedLinks(st.Links), func(l admin.Link) bool {
+func linksNamed(st *api.Status, name, region string) []api.Link {
+	return slices.DeleteFunc(sortedLinks(st.Links), func(l api.Link) bool {
 		allQueues := fmt.Sprintf("%s@%s", l.Log, l.Origin)
 		otherLog := name != string(l.Log) && name != allQueues && name != st.StreamOf(l)
 		otherRegion := region != "" && string(l.To) != region
@@ -86,7 +86,7 @@ func linksNamed(st *admin.Status, name, region string) []admin.Link {
 	})
 }
 
-func linkDetails(out term.Output, st *admin.Status, links []admin.Link) []string {
+func linkDetails(out term.Output, st *api.Status, links []api.Link) []string {
 	s := newDetailView(out)
 	for i := range links {
 		l := &links[i]
@@ -113,7 +113,7 @@ func linkDetails(out term.Output, st *admin.Status, links []admin.Link) []string
 }
 
 // settingText is e.g. "5MB/s (set 2026-01-02 01:00, until 2026-01-02 06:00: backup window)".
-func settingText(s admin.LinkSetting) string {
+func settingText(s api.LinkSetting) string {
 	if s.Source != "order" {
 		return fmt.Sprintf("%s (%s)", s.Value, s.Source)
 	}
@@ -131,7 +131,7 @@ func settingText(s admin.LinkSetting) string {
 }
 
 // lagText formats the lag of l, or returns Unknown.
-func lagText(l *admin.Link) string {
+func lagText(l *api.Link) string {
 	if l.LagEntries == nil && l.LagSeconds == nil {
 		return term.Unknown
 	}
@@ -142,7 +142,7 @@ func lagText(l *admin.Link) string {
 const caughtUpSeconds = 2
 
 // lagAge formats an upper bound on the age of the oldest unreplicated entry.
-func lagAge(l *admin.Link) string {
+func lagAge(l *api.Link) string {
 	if l.LagEntries != nil && *l.LagEntries == 0 && l.LagSeconds != nil && *l.LagSeconds < caughtUpSeconds {
 		return term.Duration(0)
 	}
@@ -152,7 +152,7 @@ func lagAge(l *admin.Link) string {
 func times(n uint64) string { return plural(int(n), "time") }
 
 // linkSource shows the link's source, and why it is not streaming.
-func linkSource(s *detailView, l *admin.Link) {
+func linkSource(s *detailView, l *api.Link) {
 	from := string(l.From)
 	if l.From != l.Origin && l.NotOrigin != "" {
 		from += ", not the origin: " + l.NotOrigin
@@ -165,7 +165,7 @@ func linkSource(s *detailView, l *admin.Link) {
 	if l.OriginPath != nil {
 		s.pair("origin's path", "%s", l.OriginPath)
 	}
-	if l.State != admin.LinkStreaming && l.Reason != "" {
+	if l.State != api.LinkStreaming && l.Reason != "" {
 		s.pair("reason", "%s", l.Reason)
 		s.pair("cause", "%s", l.Cause)
 	}
@@ -175,7 +175,7 @@ func linkSource(s *detailView, l *admin.Link) {
 }
 
 // refusals is e.g. "damaged 2, lost 1".
-func refusals(l *admin.Link) string {
+func refusals(l *api.Link) string {
 	var parts []string
 	for cause, n := range l.Refused {
 		parts = append(parts, fmt.Sprintf("%s %s", cause, term.Count(n)))
@@ -184,7 +184,7 @@ func refusals(l *admin.Link) string {
 	return strings.Join(parts, ", ")
 }
 
-func holderTable(st *admin.Status, l *admin.Link) *term.Table {
+func holderTable(st *api.Status, l *api.Link) *term.Table {
 	t := term.NewTable(term.Column{Title: "HOLDER"}, term.Column{Title: "END", Right: true}, term.Column{Title: "RTT", Right: true},
 		term.Column{Title: "POLLED", Right: true, DropPriority: 1}, term.Column{Title: "NOTE"})
 	for _, h := range l.Holders {

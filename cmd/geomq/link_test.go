@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
-	var st admin.Status
+	var st api.Status
 	for i := range 82 {
-		l := admin.Link{Log: geo.LogName(fmt.Sprint("L", i)), Origin: "c", From: "c", To: "a", State: admin.LinkWaiting, Reason: "c does not answer"}
+		l := api.Link{Log: geo.LogName(fmt.Sprint("L", i)), Origin: "c", From: "c", To: "a", State: api.LinkWaiting, Reason: "c does not answer"}
 		if i >= 80 {
-			l.State, l.Reason = admin.LinkHalted, "entries are missing"
+			l.State, l.Reason = api.LinkHalted, "entries are missing"
 		}
 		st.Links = append(st.Links, l)
 	}
@@ -25,7 +25,7 @@ func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
 }
 
 func TestLinksOfAllQueuesAreSelectedByOrigin(t *testing.T) {
-	st := &admin.Status{Links: []admin.Link{
+	st := &api.Status{Links: []api.Link{
 		{Log: "WIKI", Queue: "0", Origin: "us-east", To: "ap-south", Stream: "WIKI-0@us-east"},
 		{Log: "WIKI", Queue: "1", Origin: "us-east", To: "ap-south", Stream: "WIKI-1@us-east"},
 		{Log: "WIKI", Queue: "0", Origin: "eu-west", To: "ap-south", Stream: "WIKI-0@eu-west"},

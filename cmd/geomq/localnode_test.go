@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/admin/apiserver"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -46,7 +46,7 @@ func TestHealthCheckLogsInAsLocalNodeButOperationsDoNot(t *testing.T) {
 	if err := errors.Join(certErr, usersErr, keyErr); err != nil {
 		t.Fatal(err)
 	}
-	url := startAdmin(t, admin.Config{Identity: id, Verify: true, Secret: secret, Users: func() *users.Directory { return listed }})
+	url := startAdmin(t, apiserver.Config{Identity: id, Verify: true, Secret: secret, Users: func() *users.Directory { return listed }})
 	env := writeLocalNode(t, dir, strings.TrimPrefix(url, "https://"), firstKey)
 	if r := newCLI(env).run(t.Context(), "region", "ls"); r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -39,16 +39,16 @@ are hidden while they are healthy, except with --json.`,
   geomq log ls --json | jq '.logs[] | select(.state != "open")'`,
 	}, view{
 		onlyLogs: true,
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			st = withoutControl(st)
 			lines := append(logTable(st).Lines(out), logNotes(out, st)...)
 			return append(lines, problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Logs     []admin.Log `json:"logs"`
-				Retired  []admin.Log `json:"retired,omitempty"`
-				Problems []string    `json:"problems,omitempty"`
+				Logs     []api.Log `json:"logs"`
+				Retired  []api.Log `json:"retired,omitempty"`
+				Problems []string  `json:"problems,omitempty"`
 			}{orEmpty(st.Logs), st.Retired, st.Problems}
 		},
 	}), newLogShow(a))
@@ -57,7 +57,7 @@ are hidden while they are healthy, except with --json.`,
 	return log
 }
 
-func logTable(st *admin.Status) *term.Table {
+func logTable(st *api.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "LOG"}, term.Column{Title: "REGION"}, term.Column{Title: "ROLE"},
 		term.Column{Title: "STATE"},
@@ -84,18 +84,18 @@ func logTable(st *admin.Status) *term.Table {
 	return t
 }
 
-func logStyle(s admin.LogState) term.Style {
+func logStyle(s api.LogState) term.Style {
 	switch s {
-	case admin.LogOpen, admin.LogClosed, admin.LogRetired, admin.LogMigrating:
+	case api.LogOpen, api.LogClosed, api.LogRetired, api.LogMigrating:
 		return term.Good
-	case admin.LogWaiting, admin.LogOpening:
+	case api.LogWaiting, api.LogOpening:
 		return term.Warn
 	}
 	return term.Bad
 }
 
 // logNotes lists the problems of logs.
-func logNotes(out term.Output, st *admin.Status) []string {
+func logNotes(out term.Output, st *api.Status) []string {
 	var lines []string
 	for _, l := range copies.Sorted(st.Logs) {
 		if l.Problem != "" {

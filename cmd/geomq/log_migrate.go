@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // passwordVariable holds the password for the source server of a migration.
@@ -17,13 +17,12 @@ const passwordVariable = "GEOMQ_FROM_PASSWORD"
 
 func newMigrate(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.MigrateRequest
+	var op api.MigrateRequest
 	var region string
 	var access accessFlags
 	cmd := &cobra.Command{
-		Use:     "take LOG",
-		Aliases: []string{"migrate"},
-		Short:   "Migrate a stream from another NATS server, with its offsets and consumers",
+		Use:   "take LOG",
+		Short: "Migrate a stream from another NATS server, with its offsets and consumers",
 		Long: `take copies a stream from a running NATS server into LOG at the same offsets,
 and keeps following it. LOG must be new, and is closed to producers during the
 migration. The stream and its clients are not affected. The stream's
@@ -67,7 +66,7 @@ LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` +
 	return cmd
 }
 
-func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.MigrateRequest, log, region string) error {
+func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op api.MigrateRequest, log, region string) error {
 	op.Log, op.Region = geo.LogName(log), geo.Region(region)
 	if id, err := geo.ParseCommitLog(log); err == nil {
 		op.Log, op.Region = id.Log, id.Origin
@@ -77,7 +76,7 @@ func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.MigrateReq
 		if err != nil {
 			return err
 		}
-		st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
+		st, err := fetchStatus(cmd.Context(), d, api.ScopeAll, requestTimeout)
 		if err != nil {
 			return err
 		}
@@ -88,9 +87,9 @@ func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.MigrateReq
 
 // migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only
 // origin, or else the region that reported st.
-func migrationRegion(st *admin.Status, log geo.LogName) geo.Region {
+func migrationRegion(st *api.Status, log geo.LogName) geo.Region {
 	for _, l := range st.Logs {
-		if l.Log == log && l.State == admin.LogMigrating {
+		if l.Log == log && l.State == api.LogMigrating {
 			return l.Region
 		}
 	}
@@ -116,8 +115,8 @@ func (f *accessFlags) flags(cmd *cobra.Command) {
 
 // read loads the credential files, and moves any credentials out of the URL, which is shown to other users. It returns
 // nil if there are no credentials.
-func (f *accessFlags) read(from *string) (*admin.Access, error) {
-	access := admin.Access{User: f.user, Password: os.Getenv(passwordVariable)}
+func (f *accessFlags) read(from *string) (*api.Access, error) {
+	access := api.Access{User: f.user, Password: os.Getenv(passwordVariable)}
 	for _, part := range []struct {
 		file string
 		to   *string
@@ -154,7 +153,7 @@ func (f *accessFlags) read(from *string) (*admin.Access, error) {
 	if (access.Certificate == "") != (access.Key == "") {
 		return nil, usagef("--from-cert and --from-key must be used together")
 	}
-	if access == (admin.Access{}) {
+	if access == (api.Access{}) {
 		return nil, nil
 	}
 	return &access, nil

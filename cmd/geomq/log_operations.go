@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newPurge(a *app) *cobra.Command {
@@ -32,13 +32,13 @@ cannot compare clocks then, this assumes that they differ by less than a second.
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if log, err := geo.ParseLogName(args[0]); err == nil && subject != "" {
-				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeRequest{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
+				return a.purgeEverywhere(cmd.Context(), &f, api.PurgeRequest{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
 			}
 			log, err := parseCommitLogArg(args[0])
 			if err != nil {
 				return err
 			}
-			op := admin.PurgeRequest{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			op := api.PurgeRequest{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			if cmd.Flags().Changed("keep") {
 				op.Keep = &keep
 			}
@@ -56,16 +56,16 @@ cannot compare clocks then, this assumes that they differ by less than a second.
 }
 
 // purgeEverywhere applies a purge to every origin of log.
-func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.PurgeRequest, log geo.LogName) error {
+func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op api.PurgeRequest, log geo.LogName) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
-	var ops []admin.Operation
+	var ops []api.Operation
 	for _, origin := range originsOf(&st, log) {
 		op.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
 		ops = append(ops, op)
@@ -98,7 +98,7 @@ first, so that the rest of the log can still be verified.` + operationHelp,
 			if err != nil {
 				return &usageError{err}
 			}
-			op := admin.DeleteRequest{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			op := api.DeleteRequest{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -130,7 +130,7 @@ ledger ls". LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
 			}
-			op := admin.RepairRequest{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
+			op := api.RepairRequest{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -166,7 +166,7 @@ applies to one queue, and ends after --for or when the node restarts.` + operati
 			if err != nil {
 				return err
 			}
-			op := admin.AdmitRequest{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
+			op := api.AdmitRequest{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -181,9 +181,8 @@ func newRebalance(a *app) *cobra.Command {
 	var f operationFlags
 	var region string
 	cmd := &cobra.Command{
-		Use:     "even LOG",
-		Aliases: []string{"rebalance"},
-		Short:   "Rebalance the queues of a log across the brokers of a region",
+		Use:   "even LOG",
+		Short: "Rebalance the queues of a log across the brokers of a region",
 		Long: `even moves queues of LOG between the brokers of a region until all have the same
 number. Use it after adding a broker. With mode: sync, each queue has three or
 five copies, which move one at a time; with multi-master it has one. Queues on
@@ -196,7 +195,7 @@ is a log name (ORDERS).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log even needs --region REGION: the region to rebalance")
 			}
-			op := admin.RebalanceRequest{Log: geo.LogName(args[0]), Region: geo.Region(region)}
+			op := api.RebalanceRequest{Log: geo.LogName(args[0]), Region: geo.Region(region)}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
@@ -232,7 +231,7 @@ configured number.` + operationHelp,
 			if region == "" {
 				return usagef("geomq log queues needs --region REGION: the region whose queues to change")
 			}
-			op := admin.QueuesRequest{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
+			op := api.QueuesRequest{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
 			if cmd.Flags().Changed("key-token") {
 				op.KeyToken = &token
 			}
@@ -279,7 +278,7 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 			if err != nil {
 				return usagef("--offsets: %w", err)
 			}
-			op := admin.AcceptGapRequest{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
+			op := api.AcceptGapRequest{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newRetire(a *app) *cobra.Command {
@@ -29,7 +29,7 @@ is a log name (ORDERS).` + operationHelp,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			log := geo.LogName(args[0])
-			if _, err := (admin.RetireRequest{Log: log, Region: "any"}).In(); err != nil {
+			if _, err := (api.RetireRequest{Log: log, Region: "any"}).In(); err != nil {
 				return &usageError{err}
 			}
 			d, err := a.find(cmd.Context(), f.connectionFlags)
@@ -38,7 +38,7 @@ is a log name (ORDERS).` + operationHelp,
 			}
 			regions := []geo.Region{geo.Region(region)}
 			if region == "" {
-				st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
+				st, err := fetchStatus(cmd.Context(), d, api.ScopeAll, requestTimeout)
 				if err != nil {
 					return err
 				}
@@ -46,9 +46,9 @@ is a log name (ORDERS).` + operationHelp,
 					return noSuchLog(&st, log)
 				}
 			}
-			var ops []admin.Operation
+			var ops []api.Operation
 			for _, r := range regions {
-				ops = append(ops, admin.RetireRequest{Log: log, Region: r, Undo: undo, Reason: f.reason})
+				ops = append(ops, api.RetireRequest{Log: log, Region: r, Undo: undo, Reason: f.reason})
 			}
 			_, err = a.execute(cmd.Context(), d, &f, ops...)
 			return err
@@ -64,7 +64,7 @@ is a log name (ORDERS).` + operationHelp,
 }
 
 // writersOf returns the reachable regions that write a log or used to.
-func writersOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
+func writersOf(st *api.Status, log geo.LogName) (regions []geo.Region) {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		if l.Log == log && l.Region == l.Origin {
 			regions = append(regions, l.Region)
@@ -75,7 +75,7 @@ func writersOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 }
 
 // originsOf returns all origins of a log, including unreachable ones.
-func originsOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
+func originsOf(st *api.Status, log geo.LogName) (regions []geo.Region) {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		if l.Log == log && !l.View() {
 			regions = append(regions, l.Origin)
@@ -85,7 +85,7 @@ func originsOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 	return slices.Compact(regions)
 }
 
-func noSuchLog(st *admin.Status, log geo.LogName) error {
+func noSuchLog(st *api.Status, log geo.LogName) error {
 	return usagef("no reachable region has a log %s; there are %s", log, strings.Join(logNames(st), ", "))
 }
 
@@ -109,7 +109,7 @@ or one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log remove needs --region REGION: the region to remove the log from")
 			}
-			op := admin.RemoveLogRequest{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
+			op := api.RemoveLogRequest{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}

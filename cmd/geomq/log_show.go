@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -37,19 +37,19 @@ func logView(name string) (view, error) {
 	}
 	return view{
 		onlyLogs: true,
-		check: func(st *admin.Status) error {
+		check: func(st *api.Status) error {
 			if len(logsNamed(st, name)) == 0 {
 				return fmt.Errorf("%w: %q; there are %s", errNoSuchLog, name, strings.Join(logNames(st), ", "))
 			}
 			return nil
 		},
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			return append(logDetails(out, st, logsNamed(st, name)), problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Logs     []admin.Log `json:"logs"`
-				Problems []string    `json:"problems,omitempty"`
+				Logs     []api.Log `json:"logs"`
+				Problems []string  `json:"problems,omitempty"`
 			}{orEmpty(logsNamed(st, name)), st.Problems}
 		},
 	}, nil
@@ -66,8 +66,8 @@ func checkLogName(name string) error {
 	return nil
 }
 
-func logsNamed(st *admin.Status, name string) []admin.Log {
-	var named []admin.Log
+func logsNamed(st *api.Status, name string) []api.Log {
+	var named []api.Log
 	for _, l := range copies.Sorted(slices.Concat(st.Logs, st.Retired)) {
 		if string(l.Log) == name || l.Stream == name {
 			named = append(named, l)
@@ -76,7 +76,7 @@ func logsNamed(st *admin.Status, name string) []admin.Log {
 	return named
 }
 
-func logDetails(out term.Output, st *admin.Status, logs []admin.Log) []string {
+func logDetails(out term.Output, st *api.Status, logs []api.Log) []string {
 	s := newDetailView(out)
 	for i := range logs {
 		l := &logs[i]
@@ -90,7 +90,7 @@ func logDetails(out term.Output, st *admin.Status, logs []admin.Log) []string {
 }
 
 // logState shows why a log is not open.
-func logState(s *detailView, st *admin.Status, l *admin.Log) {
+func logState(s *detailView, st *api.Status, l *api.Log) {
 	s.pair("problem", "%s", l.Problem)
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
@@ -112,15 +112,15 @@ func logState(s *detailView, st *admin.Status, l *admin.Log) {
 }
 
 // logConfirmation shows the state of the option confirm. A replica's row shows it only in place of an unreachable origin.
-func logConfirmation(s *detailView, st *admin.Status, l *admin.Log) {
-	isOrigin := func(other admin.Log) bool { return other.Stream == l.Stream && other.Region == l.Origin }
+func logConfirmation(s *detailView, st *api.Status, l *api.Log) {
+	isOrigin := func(other api.Log) bool { return other.Stream == l.Stream && other.Region == l.Origin }
 	c := l.Confirm
 	if c == nil || (l.Region != l.Origin && slices.ContainsFunc(st.Logs, isOrigin)) {
 		return
 	}
 	state := string(c.State)
 	switch {
-	case c.Reported && c.State != admin.ConfirmUnknown:
+	case c.Reported && c.State != api.ConfirmUnknown:
 		state += ", as last reported"
 	case hasRPOZero(st, l):
 		state += ", RPO 0"
@@ -148,13 +148,13 @@ func logConfirmation(s *detailView, st *admin.Status, l *admin.Log) {
 }
 
 // hasRPOZero reports whether the whole log of which l is a queue has RPO 0 at l's origin.
-func hasRPOZero(st *admin.Status, l *admin.Log) bool {
+func hasRPOZero(st *api.Status, l *api.Log) bool {
 	name, _ := l.Log.CutDelayed()
 	return slices.Contains(st.Verdict.RPOZeroLogs(l.Origin), name)
 }
 
 // logContents shows the contents of one copy.
-func logContents(s *detailView, st *admin.Status, l *admin.Log) {
+func logContents(s *detailView, st *api.Status, l *api.Log) {
 	if w := l.Waiting; w != nil {
 		s.pair("pending", "%s, see: geomq delayed ls %s", plural(w.Messages, "message"), l.Stream)
 		if w.LateSeconds >= 1 {
@@ -195,7 +195,7 @@ func logContents(s *detailView, st *admin.Status, l *admin.Log) {
 }
 
 // copyText describes one broker's copy, using the JSON field names.
-func copyText(c *admin.Copy) string {
+func copyText(c *api.Copy) string {
 	switch {
 	case c.Master:
 		return c.Node + ", the master"
@@ -211,7 +211,7 @@ func copyText(c *admin.Copy) string {
 }
 
 // epochsText lists the epochs and their first offsets.
-func epochsText(l *admin.Log) string {
+func epochsText(l *api.Log) string {
 	var parts []string
 	for _, e := range l.Epochs {
 		part := fmt.Sprintf("%d from %s", e.Number, term.Count(e.First))
@@ -227,7 +227,7 @@ func epochsText(l *admin.Log) string {
 }
 
 // logIntegrity shows corrupt, missing and skipped offsets, scrubbing and the ledger.
-func logIntegrity(s *detailView, st *admin.Status, l *admin.Log) {
+func logIntegrity(s *detailView, st *api.Status, l *api.Log) {
 	for _, c := range []struct {
 		name   string
 		ranges geo.Ranges
@@ -250,7 +250,7 @@ func logIntegrity(s *detailView, st *admin.Status, l *admin.Log) {
 }
 
 // retentionText returns "" without limits, because older nodes report none.
-func retentionText(r admin.Retention) string {
+func retentionText(r api.Retention) string {
 	var limits []string
 	if r.MaxAgeSeconds > 0 {
 		limits = append(limits, term.Duration(time.Duration(r.MaxAgeSeconds*float64(time.Second))))

@@ -4,20 +4,20 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 func TestLogShowHasRecoveryProgressAndSubjects(t *testing.T) {
 	percent, remaining := 42, 720.0
-	logs := []admin.Log{{
-		Stream: "ORDERS@us-east", State: admin.LogOpening, Subjects: 2_000_000,
-		Opening: &admin.Opening{State: "pulling", Percent: &percent, RemainingSeconds: &remaining},
+	logs := []api.Log{{
+		Stream: "ORDERS@us-east", State: api.LogOpening, Subjects: 2_000_000,
+		Opening: &api.Opening{State: "pulling", Percent: &percent, RemainingSeconds: &remaining},
 	}}
-	text := strings.Join(logDetails(newCLI(nil).app.out, &admin.Status{}, logs), "\n")
+	text := strings.Join(logDetails(newCLI(nil).app.out, &api.Status{}, logs), "\n")
 	contains(t, text, "42 % fetched, about 12 min remaining", "2,000,000 distinct, about ")
 }
 
 func TestLogShowOfEmptyLog(t *testing.T) {
-	logs := []admin.Log{{Stream: "ORDERS@us-east", State: admin.LogOpen, First: 1}}
-	contains(t, strings.Join(logDetails(newCLI(nil).app.out, &admin.Status{}, logs), "\n"), "none; the next is 1")
+	logs := []api.Log{{Stream: "ORDERS@us-east", State: api.LogOpen, First: 1}}
+	contains(t, strings.Join(logDetails(newCLI(nil).app.out, &api.Status{}, logs), "\n"), "none; the next is 1")
 }

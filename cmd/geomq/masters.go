@@ -5,21 +5,21 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
 // masterTable shows the master and slaves of each queue in regions with several brokers. It covers only origin logs;
 // geomq log show also covers replicas.
-func masterTable(st *admin.Status) *term.Table {
+func masterTable(st *api.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "QUEUE"}, term.Column{Title: "MASTER"}, term.Column{Title: "SLAVES"},
 		term.Column{Title: "EPOCH", Right: true, DropPriority: 2}, term.Column{Title: "TERM", Right: true, DropPriority: 3},
 		term.Column{Title: "MODE", DropPriority: 1}, term.Column{Title: "FLUSH", DropPriority: 1},
 	)
 	for _, l := range copies.Sorted(st.Logs) {
-		if l.Role != admin.RoleOrigin || !severalBrokers(st, &l) {
+		if l.Role != api.RoleOrigin || !severalBrokers(st, &l) {
 			continue
 		}
 		number := term.None
@@ -32,12 +32,12 @@ func masterTable(st *admin.Status) *term.Table {
 	return t
 }
 
-func severalBrokers(st *admin.Status, l *admin.Log) bool {
+func severalBrokers(st *api.Status, l *api.Log) bool {
 	return len(l.Copies) > 1 || l.Election != nil ||
-		slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == l.Region && len(r.Nodes) > 1 })
+		slices.ContainsFunc(st.Regions, func(r api.Region) bool { return r.Name == l.Region && len(r.Nodes) > 1 })
 }
 
-func masterCell(l *admin.Log) term.Cell {
+func masterCell(l *api.Log) term.Cell {
 	for _, c := range l.Copies {
 		if c.Master {
 			return term.Text(c.Node)
@@ -47,7 +47,7 @@ func masterCell(l *admin.Log) term.Cell {
 }
 
 // slavesCell lists the slaves, with the lag of those that are out of sync.
-func slavesCell(l *admin.Log) term.Cell {
+func slavesCell(l *api.Log) term.Cell {
 	cell := term.Text(term.None)
 	var names []string
 	for _, c := range l.Copies {

@@ -4,20 +4,20 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 func TestStatusNamesTheMasterOfEachQueue(t *testing.T) {
-	log := func(stream string, term uint64, copies ...admin.Copy) admin.Log {
-		return admin.Log{Log: "ORDERS", Stream: stream, Origin: "us-east", Region: "us-east", Role: admin.RoleOrigin,
+	log := func(stream string, term uint64, copies ...api.Copy) api.Log {
+		return api.Log{Log: "ORDERS", Stream: stream, Origin: "us-east", Region: "us-east", Role: api.RoleOrigin,
 			Epoch: 2, Term: term, Mode: "sync", Flush: "async", Copies: copies}
 	}
-	replica := log("ORDERS@eu-west", 9, admin.Copy{Node: "us-east-1", Master: true}, admin.Copy{Node: "us-east-2"})
-	replica.Role = admin.RoleReplica
-	st := &admin.Status{Logs: []admin.Log{
-		log("ORDERS-0@us-east", 7, admin.Copy{Node: "us-east-2", Master: true}, admin.Copy{Node: "us-east-1", InSync: true}, admin.Copy{Node: "us-east-3", Diff: 1200}),
-		log("ORDERS-1@us-east", 8, admin.Copy{Node: "us-east-1", InSync: true}, admin.Copy{Node: "us-east-3", Offline: true}),
+	replica := log("ORDERS@eu-west", 9, api.Copy{Node: "us-east-1", Master: true}, api.Copy{Node: "us-east-2"})
+	replica.Role = api.RoleReplica
+	st := &api.Status{Logs: []api.Log{
+		log("ORDERS-0@us-east", 7, api.Copy{Node: "us-east-2", Master: true}, api.Copy{Node: "us-east-1", InSync: true}, api.Copy{Node: "us-east-3", Diff: 1200}),
+		log("ORDERS-1@us-east", 8, api.Copy{Node: "us-east-1", InSync: true}, api.Copy{Node: "us-east-3", Offline: true}),
 		replica,
 	}}
 	want := "" +

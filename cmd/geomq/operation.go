@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // operationFlags are the flags of every command that makes changes.
@@ -59,15 +59,15 @@ Exit codes: 0 success, or with --dry-run the operation is possible; 5 refused or
 not confirmed, and nothing was changed; 1 failed partway.`
 
 // asDryRun returns a copy of op that only plans its steps. It panics if op has no field DryRun.
-func asDryRun(op admin.Operation) admin.Operation {
+func asDryRun(op api.Operation) api.Operation {
 	plan := reflect.New(reflect.TypeOf(op)).Elem()
 	plan.Set(reflect.ValueOf(op))
 	plan.FieldByName("DryRun").SetBool(true)
-	return plan.Interface().(admin.Operation)
+	return plan.Interface().(api.Operation)
 }
 
 // runOperation validates a single operation and then executes it.
-func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Operation) error {
+func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op api.Operation) error {
 	if _, err := op.In(); err != nil {
 		return &usageError{err}
 	}
@@ -80,7 +80,7 @@ func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Opera
 }
 
 // execute plans the operations, asks for confirmation, runs them in order and returns their outcomes.
-func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ops ...admin.Operation) ([]admin.Outcome, error) {
+func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ops ...api.Operation) ([]api.Outcome, error) {
 	if f.dryRun || !f.yes {
 		plans, err := a.send(ctx, d, true, ops)
 		if err != nil {
@@ -102,14 +102,14 @@ func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ops
 }
 
 // send sends operations until one fails, and returns the outcomes so far. The observers also receive their steps.
-func (a *app) send(ctx context.Context, d *deployment, dryRun bool, ops []admin.Operation, observers ...admin.Report) ([]admin.Outcome, error) {
-	var outcomes []admin.Outcome
+func (a *app) send(ctx context.Context, d *deployment, dryRun bool, ops []api.Operation, observers ...api.Report) ([]api.Outcome, error) {
+	var outcomes []api.Outcome
 	for _, op := range ops {
 		if dryRun {
 			op = asDryRun(op)
 		}
 		progress := newOperationProgress(a)
-		outcome, err := d.node.Do(ctx, op, func(step admin.Step) {
+		outcome, err := d.node.Do(ctx, op, func(step api.Step) {
 			progress.show(step)
 			for _, observe := range observers {
 				observe(step)
@@ -117,16 +117,16 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, ops []admin.
 		})
 		progress.clear()
 		switch {
-		case errors.Is(err, admin.ErrBadRequest):
+		case errors.Is(err, api.ErrBadRequest):
 			return outcomes, &usageError{err}
 		case ctx.Err() != nil:
 			return outcomes, interruptedError(op)
 		case !dryRun && len(outcomes) > 0 && nothingChanged(err): // earlier operations did make changes
-			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", admin.CommandOf(op), err)
-		case errors.Is(err, admin.ErrNotFound) && len(outcomes) == 0:
-			return outcomes, fmt.Errorf("%s: %w; %w", admin.CommandOf(op), err, errNothingDone)
+			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", api.CommandOf(op), err)
+		case errors.Is(err, api.ErrNotFound) && len(outcomes) == 0:
+			return outcomes, fmt.Errorf("%s: %w; %w", api.CommandOf(op), err, errNothingDone)
 		case err != nil:
-			return outcomes, fmt.Errorf("%s: %w", admin.CommandOf(op), err)
+			return outcomes, fmt.Errorf("%s: %w", api.CommandOf(op), err)
 		}
 		outcomes = append(outcomes, outcome)
 	}
@@ -134,18 +134,18 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, ops []admin.
 }
 
 // interruptedError describes the state of an operation that the user interrupted.
-func interruptedError(op admin.Operation) error {
-	if drain, ok := op.(admin.DrainRegionRequest); ok {
-		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(op), drain.Region)
+func interruptedError(op api.Operation) error {
+	if drain, ok := op.(api.DrainRegionRequest); ok {
+		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", api.CommandOf(op), drain.Region)
 	}
-	if drill, ok := op.(admin.DrillRequest); ok {
+	if drill, ok := op.(api.DrillRequest); ok {
 		return fmt.Errorf("the drill was interrupted, and %s is failing back: see geomq region ls", drill.Region)
 	}
-	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(op))
+	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", api.CommandOf(op))
 }
 
 // confirm shows the plans and asks for confirmation.
-func (a *app) confirm(ctx context.Context, plans []admin.Outcome) error {
+func (a *app) confirm(ctx context.Context, plans []api.Outcome) error {
 	for i := range plans {
 		for _, line := range outcomeLines(a.err, &plans[i]) {
 			a.notice("%s", line)
@@ -189,7 +189,7 @@ func (a *app) readLine(ctx context.Context) (string, error) {
 }
 
 // printOutcomes prints the outcomes. As JSON, a single outcome is an object and several are a list.
-func (a *app) printOutcomes(f *operationFlags, outcomes []admin.Outcome) error {
+func (a *app) printOutcomes(f *operationFlags, outcomes []api.Outcome) error {
 	switch {
 	case !f.json:
 		var lines []string
@@ -204,14 +204,14 @@ func (a *app) printOutcomes(f *operationFlags, outcomes []admin.Outcome) error {
 }
 
 // outcomeLines returns a table of the steps and a summary.
-func outcomeLines(out term.Output, o *admin.Outcome) []string {
+func outcomeLines(out term.Output, o *api.Outcome) []string {
 	head := fmt.Sprintf("%s in %s", o.Verb, o.Region)
 	if o.DryRun {
 		head += ", planned; nothing has been changed yet"
 	}
 	lines := []string{out.Paint(term.Strong, term.Clean(head))}
 	t := term.NewTable(term.Column{Title: "  STEP"}, term.Column{Title: "STATE"}, term.Column{Title: "DONE", Right: true}, term.Column{Title: "NOTE"})
-	var consequences []admin.Step // printed below the table, which would truncate them
+	var consequences []api.Step // printed below the table, which would truncate them
 	for _, s := range o.Steps {
 		if s.Feature != "" {
 			consequences = append(consequences, s)
@@ -236,24 +236,24 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	return lines
 }
 
-func stepStyle(s admin.StepState) term.Style {
+func stepStyle(s api.StepState) term.Style {
 	switch s {
-	case admin.StepDone:
+	case api.StepDone:
 		return term.Good
-	case admin.StepFailed:
+	case api.StepFailed:
 		return term.Bad
 	}
 	return term.Plain
 }
 
 // stepCount is e.g. "1,200 of 40,000".
-func stepCount(s admin.Step) string {
+func stepCount(s api.Step) string {
 	switch {
 	case s.Total == 0 && s.Done == 0:
 		return term.None
 	case s.Total == 0:
 		return term.Count(s.Done)
-	case s.State == admin.StepPlanned:
+	case s.State == api.StepPlanned:
 		return term.Count(s.Total)
 	}
 	return term.Count(s.Done) + " of " + term.Count(s.Total)

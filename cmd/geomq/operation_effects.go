@@ -5,15 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 // confirmFeature reports one consequence per confirmed log, and names the log in it.
 const confirmFeature = "confirm"
 
 // consequenceLines lists the consequences of an operation. Confirmed logs with the same effect share one entry.
-func consequenceLines(steps []admin.Step) (lines []string) {
+func consequenceLines(steps []api.Step) (lines []string) {
 	listed := make([]bool, len(steps))
 	for i, step := range steps {
 		if listed[i] {
@@ -35,7 +35,7 @@ func consequenceLines(steps []admin.Step) (lines []string) {
 }
 
 // sameEffectOn returns the confirmed log that b describes if its note differs from a's only in the log's name, or else "".
-func sameEffectOn(a, b admin.Step) string {
+func sameEffectOn(a, b api.Step) string {
 	if a.Feature != confirmFeature || b.Feature != confirmFeature {
 		return ""
 	}

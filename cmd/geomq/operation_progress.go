@@ -3,8 +3,8 @@ package main
 import (
 	"time"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 // operationProgress shows the current step of an operation on stderr. It redraws one line on a terminal, and otherwise
@@ -23,15 +23,15 @@ func newOperationProgress(a *app) *operationProgress {
 	return p
 }
 
-func (p *operationProgress) show(s admin.Step) {
-	if s.State == admin.StepPlanned || s.Feature != "" {
+func (p *operationProgress) show(s api.Step) {
+	if s.State == api.StepPlanned || s.Feature != "" {
 		return
 	}
 	text := term.Clean(s.Name) + ": " + string(s.State)
 	if s.Total > 0 {
 		text += ", " + stepCount(s)
 	}
-	if s.State == admin.StepRunning && s.Note != "" {
+	if s.State == api.StepRunning && s.Note != "" {
 		text += "; " + term.Clean(s.Note)
 	}
 	now := p.a.now()

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Each command is sent to us-east, and must reach only the responsible region.
@@ -18,38 +18,38 @@ func TestCommandsSendTheExpectedOperations(t *testing.T) {
 	keep := uint64(0)
 	for line, c := range map[string]struct {
 		in   geo.Region
-		want admin.Operation
+		want api.Operation
 	}{
-		"log purge ORDERS@us-east --before 3 --reason old":          {"us-east", admin.PurgeRequest{Log: "ORDERS@us-east", Before: 3, Reason: "old"}},
-		"log purge ORDERS@eu-west --keep 0":                         {"eu-west", admin.PurgeRequest{Log: "ORDERS@eu-west", Keep: &keep}},
-		"log purge ORDERS@us-east --subject orders.test.>":          {"us-east", admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.test.>"}},
-		"log purge ORDERS --subject orders.ann":                     {"us-east", admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann"}},
-		"log retire ORDERS --reason old":                            {"us-east", admin.RetireRequest{Log: "ORDERS", Region: "us-east", Reason: "old"}},
-		"log take ORDERS@eu-west --from nats://ops:secret@old:4222": {"eu-west", admin.MigrateRequest{Log: "ORDERS", Region: "eu-west", From: "nats://old:4222", Access: &admin.Access{User: "ops", Password: "secret"}}},
-		"log take ORDERS --stream S --from nats://old:4222":         {"us-east", admin.MigrateRequest{Log: "ORDERS", Region: "us-east", From: "nats://old:4222", Stream: "S"}},
-		"log take ORDERS --cut-over --region ap-south":              {"ap-south", admin.MigrateRequest{Log: "ORDERS", Region: "ap-south", CutOver: true}},
-		"log delete ORDERS@us-east 7,5…6,9-12":                      {"us-east", admin.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 7}, {First: 9, Last: 12}}}},
-		"log repair ORDERS@us-east --region ap-south":               {"ap-south", admin.RepairRequest{Log: "ORDERS@us-east", Region: "ap-south"}},
-		"log repair ORDERS@us-east --region us-east --from eu-west": {"us-east", admin.RepairRequest{Log: "ORDERS@us-east", Region: "us-east", From: "eu-west"}},
-		"log admit ORDERS@us-east --for 90s":                        {"us-east", admin.AdmitRequest{Log: "ORDERS@us-east", Seconds: 90}},
-		"region rebuild eu-west":                                    {"eu-west", admin.RebuildRegionRequest{Region: "eu-west"}},
-		"region add tokyo --spare AUDIT --reason new":               {"us-east", admin.AddRegionRequest{Region: "tokyo", Spared: []geo.LogName{"AUDIT"}, Reason: "new"}},
-		"region remove ap-south --without eu-west":                  {"ap-south", admin.RemoveRegionRequest{Region: "ap-south", By: "ap-south", Without: []geo.Region{"eu-west"}}},
-		"region remove ap-south --accept-loss buckets,groups":       {"ap-south", admin.RemoveRegionRequest{Region: "ap-south", By: "ap-south", AcceptLoss: "buckets,groups"}},
-		"region remove paris --lost":                                {"us-east", admin.RemoveRegionRequest{Region: "paris", By: "us-east", Lost: true}},
-		"failback eu-west --stopped":                                {"eu-west", admin.FailbackRequest{Region: "eu-west", Stopped: true}},
-		"link pause us-east:eu-west --for 2h --log ORDERS":          {"eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 7200}},
-		"link set us-east:eu-west --max-rate 5MB/s --first ORDERS,AUDIT --for 4h": {"eu-west", admin.SetLinksRequest{From: "us-east", To: "eu-west", Seconds: 14400,
-			LinkSettings: admin.LinkSettings{MaxRate: 5_000_000, First: []geo.LogName{"ORDERS", "AUDIT"}}}},
-		"link set us-east:eu-west --log ORDERS --credit 32MiB --frame 64KiB --compression s2": {"eu-west", admin.SetLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS",
-			LinkSettings: admin.LinkSettings{Credit: 32 << 20, Frame: 64 << 10, Compression: "s2"}}},
-		"link set us-east:eu-west --max-rate 5MB/s --first ORDERS@us-east --for 2d": {"eu-west", admin.SetLinksRequest{From: "us-east", To: "eu-west", Seconds: 172800,
-			LinkSettings: admin.LinkSettings{MaxRate: 5_000_000, First: []geo.LogName{"ORDERS"}}}},
-		"link unset us-east:eu-west --last --anyway":      {"eu-west", admin.SetLinksRequest{From: "us-east", To: "eu-west", Last: true, Anyway: true}},
-		"link resume us-east:eu-west --reason done":       {"eu-west", admin.PauseLinksRequest{From: "us-east", To: "eu-west", Reason: "done"}},
-		"link accept-gap ORDERS@us-east --region eu-west": {"eu-west", admin.AcceptGapRequest{Log: "ORDERS@us-east", Region: "eu-west"}},
+		"log purge ORDERS@us-east --before 3 --reason old":          {"us-east", api.PurgeRequest{Log: "ORDERS@us-east", Before: 3, Reason: "old"}},
+		"log purge ORDERS@eu-west --keep 0":                         {"eu-west", api.PurgeRequest{Log: "ORDERS@eu-west", Keep: &keep}},
+		"log purge ORDERS@us-east --subject orders.test.>":          {"us-east", api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.test.>"}},
+		"log purge ORDERS --subject orders.ann":                     {"us-east", api.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.ann"}},
+		"log retire ORDERS --reason old":                            {"us-east", api.RetireRequest{Log: "ORDERS", Region: "us-east", Reason: "old"}},
+		"log take ORDERS@eu-west --from nats://ops:secret@old:4222": {"eu-west", api.MigrateRequest{Log: "ORDERS", Region: "eu-west", From: "nats://old:4222", Access: &api.Access{User: "ops", Password: "secret"}}},
+		"log take ORDERS --stream S --from nats://old:4222":         {"us-east", api.MigrateRequest{Log: "ORDERS", Region: "us-east", From: "nats://old:4222", Stream: "S"}},
+		"log take ORDERS --cut-over --region ap-south":              {"ap-south", api.MigrateRequest{Log: "ORDERS", Region: "ap-south", CutOver: true}},
+		"log delete ORDERS@us-east 7,5…6,9-12":                      {"us-east", api.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 7}, {First: 9, Last: 12}}}},
+		"log repair ORDERS@us-east --region ap-south":               {"ap-south", api.RepairRequest{Log: "ORDERS@us-east", Region: "ap-south"}},
+		"log repair ORDERS@us-east --region us-east --from eu-west": {"us-east", api.RepairRequest{Log: "ORDERS@us-east", Region: "us-east", From: "eu-west"}},
+		"log admit ORDERS@us-east --for 90s":                        {"us-east", api.AdmitRequest{Log: "ORDERS@us-east", Seconds: 90}},
+		"region rebuild eu-west":                                    {"eu-west", api.RebuildRegionRequest{Region: "eu-west"}},
+		"region add tokyo --spare AUDIT --reason new":               {"us-east", api.AddRegionRequest{Region: "tokyo", Spared: []geo.LogName{"AUDIT"}, Reason: "new"}},
+		"region remove ap-south --without eu-west":                  {"ap-south", api.RemoveRegionRequest{Region: "ap-south", By: "ap-south", Without: []geo.Region{"eu-west"}}},
+		"region remove ap-south --accept-loss buckets,groups":       {"ap-south", api.RemoveRegionRequest{Region: "ap-south", By: "ap-south", AcceptLoss: "buckets,groups"}},
+		"region remove paris --lost":                                {"us-east", api.RemoveRegionRequest{Region: "paris", By: "us-east", Lost: true}},
+		"failback eu-west --stopped":                                {"eu-west", api.FailbackRequest{Region: "eu-west", Stopped: true}},
+		"link pause us-east:eu-west --for 2h --log ORDERS":          {"eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 7200}},
+		"link set us-east:eu-west --max-rate 5MB/s --first ORDERS,AUDIT --for 4h": {"eu-west", api.SetLinksRequest{From: "us-east", To: "eu-west", Seconds: 14400,
+			LinkSettings: api.LinkSettings{MaxRate: 5_000_000, First: []geo.LogName{"ORDERS", "AUDIT"}}}},
+		"link set us-east:eu-west --log ORDERS --credit 32MiB --frame 64KiB --compression s2": {"eu-west", api.SetLinksRequest{From: "us-east", To: "eu-west", Log: "ORDERS",
+			LinkSettings: api.LinkSettings{Credit: 32 << 20, Frame: 64 << 10, Compression: "s2"}}},
+		"link set us-east:eu-west --max-rate 5MB/s --first ORDERS@us-east --for 2d": {"eu-west", api.SetLinksRequest{From: "us-east", To: "eu-west", Seconds: 172800,
+			LinkSettings: api.LinkSettings{MaxRate: 5_000_000, First: []geo.LogName{"ORDERS"}}}},
+		"link unset us-east:eu-west --last --anyway":      {"eu-west", api.SetLinksRequest{From: "us-east", To: "eu-west", Last: true, Anyway: true}},
+		"link resume us-east:eu-west --reason done":       {"eu-west", api.PauseLinksRequest{From: "us-east", To: "eu-west", Reason: "done"}},
+		"link accept-gap ORDERS@us-east --region eu-west": {"eu-west", api.AcceptGapRequest{Log: "ORDERS@us-east", Region: "eu-west"}},
 		"link accept-gap ORDERS@us-east --region eu-west --offsets 5-9 --reason expired": {"eu-west",
-			admin.AcceptGapRequest{Log: "ORDERS@us-east", Region: "eu-west", Ranges: geo.Ranges{{First: 5, Last: 9}}, Reason: "expired"}},
+			api.AcceptGapRequest{Log: "ORDERS@us-east", Region: "eu-west", Ranges: geo.Ranges{{First: 5, Last: 9}}, Reason: "expired"}},
 	} {
 		d := newDeployment(t, 5)
 		r := runAgainst(t, d, append(strings.Fields(line), "--yes")...)
@@ -99,7 +99,7 @@ func TestUntilFlag(t *testing.T) {
 		}
 		if c.code == exitOK {
 			until, _ := time.Parse(time.RFC3339, c.end)
-			if left := until.Sub(started).Seconds() - float64(got[0].(admin.SetLinksRequest).Seconds); left < -1 || left > 1+time.Since(started).Seconds() {
+			if left := until.Sub(started).Seconds() - float64(got[0].(api.SetLinksRequest).Seconds); left < -1 || left > 1+time.Since(started).Seconds() {
 				t.Errorf("%s is off by %.0f s", line, left)
 			}
 		}
@@ -178,7 +178,7 @@ func TestOutcomesAsJSON(t *testing.T) {
 	d := newDeployment(t, 5)
 	for _, flag := range []string{"--yes", "--dry-run"} {
 		r := runAgainst(t, d, "log", "delete", "ORDERS@us-east", "3", "--json", flag)
-		var o admin.Outcome
+		var o api.Outcome
 		if err := json.Unmarshal([]byte(r.out), &o); err != nil || r.code != exitOK {
 			t.Fatalf("%v, exit code %d\n%s", err, r.code, r.out)
 		}
@@ -191,7 +191,7 @@ func TestOutcomesAsJSON(t *testing.T) {
 func TestRefusalAndFailureHaveDifferentExitCodes(t *testing.T) {
 	d := newDeployment(t, 5)
 	for err, code := range map[error]int{
-		admin.ErrRefused: exitRefused, admin.ErrNotFound: exitRefused, admin.ErrNotReady: exitFailed, admin.ErrBadRequest: exitUsage, errors.New("disk"): exitFailed,
+		api.ErrRefused: exitRefused, api.ErrNotFound: exitRefused, api.ErrNotReady: exitFailed, api.ErrBadRequest: exitUsage, errors.New("disk"): exitFailed,
 	} {
 		d.regions["us-east"].refuse = fmt.Errorf("%w: the log is not open", err)
 		r := runAgainst(t, d, "log", "purge", "ORDERS@us-east", "--keep", "3", "--yes")
@@ -216,7 +216,7 @@ func TestRefusalAndFailureHaveDifferentExitCodes(t *testing.T) {
 // A refusal has the same exit code even if steps were already planned.
 func TestRefusalAfterAPlannedStep(t *testing.T) {
 	d := newDeployment(t, 5)
-	d.regions["us-east"].refuseLate = fmt.Errorf("%w: the log is not open", admin.ErrRefused)
+	d.regions["us-east"].refuseLate = fmt.Errorf("%w: the log is not open", api.ErrRefused)
 	for _, flag := range []string{"--yes", "--dry-run"} {
 		if r := runAgainst(t, d, "log", "purge", "ORDERS@us-east", "--keep", "3", flag); r.code != exitRefused {
 			t.Errorf("%s: exit code %d: %s", flag, r.code, r.err)
@@ -255,7 +255,7 @@ func TestUnknownRegionErrorListsTheRegions(t *testing.T) {
 }
 
 func TestDryRunKeepsTheOtherFields(t *testing.T) {
-	op := admin.FailbackRequest{Region: "us-east", Reason: "repaired"}
+	op := api.FailbackRequest{Region: "us-east", Reason: "repaired"}
 	want := op
 	want.DryRun = true
 	if got := asDryRun(op); got != want {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -30,13 +30,13 @@ names the failover region: "down, see eu-west".`,
 		Example: `  geomq region ls
   geomq region ls --json | jq -r '.regions[].nodes[].nats'`,
 	}, view{
-		lines: func(out term.Output, st *admin.Status) []string {
+		lines: func(out term.Output, st *api.Status) []string {
 			return append(regionTable(st).Lines(out), problemLines(out, st)...)
 		},
-		document: func(st *admin.Status) any {
+		document: func(st *api.Status) any {
 			return struct {
-				Regions  []admin.Region `json:"regions"`
-				Problems []string       `json:"problems,omitempty"`
+				Regions  []api.Region `json:"regions"`
+				Problems []string     `json:"problems,omitempty"`
 			}{orEmpty(st.Regions), st.Problems}
 		},
 	})
@@ -44,7 +44,7 @@ names the failover region: "down, see eu-west".`,
 	return region
 }
 
-func regionTable(st *admin.Status) *term.Table {
+func regionTable(st *api.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "REGION"}, term.Column{Title: "STATE"},
 		term.Column{Title: "NODE", DropPriority: 1}, term.Column{Title: "REACHABLE", DropPriority: 3},
@@ -52,17 +52,17 @@ func regionTable(st *admin.Status) *term.Table {
 		term.Column{Title: "UPTIME", Right: true, DropPriority: 4}, term.Column{Title: "VERSION", DropPriority: 5},
 	)
 	regions := slices.Clone(st.Regions)
-	slices.SortStableFunc(regions, func(x, y admin.Region) int { return cmp.Compare(x.Name, y.Name) })
+	slices.SortStableFunc(regions, func(x, y api.Region) int { return cmp.Compare(x.Name, y.Name) })
 	for _, r := range regions {
 		regionRows(t, st, r)
 	}
 	return t
 }
 
-func regionRows(t *term.Table, st *admin.Status, r admin.Region) {
+func regionRows(t *term.Table, st *api.Status, r api.Region) {
 	name := string(r.Name)
 	switch {
-	case slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name }):
+	case slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == r.Name }):
 		name += " (witness)"
 	case !r.Configured:
 		name += " (not configured)"
@@ -87,9 +87,9 @@ func regionRows(t *term.Table, st *admin.Status, r admin.Region) {
 }
 
 // regionState shows a region's failover state and failover region or, in normal operation, whether it is reachable.
-func regionState(r *admin.Region) term.Cell {
+func regionState(r *api.Region) term.Cell {
 	switch s := r.Standing; {
-	case s.State == states.Joining && r.State == admin.RegionUp:
+	case s.State == states.Joining && r.State == api.RegionUp:
 		return term.Cell{Text: string(s.State), Style: term.Good}
 	case s.State == "" || s.State == states.Up || s.State == states.Joining:
 		return term.Cell{Text: string(r.State), Style: regionStyle(r.State)}
@@ -100,11 +100,11 @@ func regionState(r *admin.Region) term.Cell {
 	}
 }
 
-func regionStyle(s admin.RegionState) term.Style {
+func regionStyle(s api.RegionState) term.Style {
 	switch s {
-	case admin.RegionUp:
+	case api.RegionUp:
 		return term.Good
-	case admin.RegionUnreachable:
+	case api.RegionUnreachable:
 		return term.Bad
 	}
 	return term.Warn

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newAdd(a *app) *cobra.Command {
@@ -33,11 +33,11 @@ restart, so you can update the files later.` + operationHelp,
   geomq link ls   # shows the progress`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.AddRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
+			op := api.AddRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, log := range excluded {
 				op.Spared = append(op.Spared, geo.LogName(log))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) admin.Operation { return op })
+			return a.changeMembership(cmd.Context(), &f, func(*api.Status) api.Operation { return op })
 		},
 	}
 	f.flags(cmd)
@@ -48,9 +48,9 @@ restart, so you can update the files later.` + operationHelp,
 }
 
 // unconfiguredRegionNames lists the regions that gossip has discovered but that are not members of the deployment.
-func unconfiguredRegionNames(st *admin.Status) (names []string) {
+func unconfiguredRegionNames(st *api.Status) (names []string) {
 	for _, r := range st.Regions {
-		if !r.Configured && !slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name }) {
+		if !r.Configured && !slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == r.Name }) {
 			names = append(names, string(r.Name))
 		}
 	}
@@ -60,7 +60,7 @@ func unconfiguredRegionNames(st *admin.Status) (names []string) {
 func newRemove(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var op admin.RemoveRegionRequest
+	var op api.RemoveRegionRequest
 	cmd := &cobra.Command{
 		Use:   "remove REGION",
 		Short: "Permanently remove a region from the deployment",
@@ -90,7 +90,7 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) admin.Operation {
+			return a.changeMembership(cmd.Context(), &f, func(st *api.Status) api.Operation {
 				op.By = op.Region
 				if !regionIsKnown(st, op.Region) {
 					op.By = st.Region
@@ -111,7 +111,7 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 
 // changeMembership executes an operation that adds or removes a region. A node of an older version restarts to apply it.
 // If the connection is lost, the operation is therefore sent again to finish it. build makes the operation from that node's status.
-func (a *app) changeMembership(ctx context.Context, f *operationFlags, build func(*admin.Status) admin.Operation) error {
+func (a *app) changeMembership(ctx context.Context, f *operationFlags, build func(*api.Status) api.Operation) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)
 		if err == nil && again {
@@ -120,7 +120,7 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, build fun
 		if err != nil {
 			return false, err
 		}
-		st, err := fetchStatus(ctx, d, admin.ScopeLocal, requestTimeout)
+		st, err := fetchStatus(ctx, d, api.ScopeLocal, requestTimeout)
 		if err != nil {
 			return false, err
 		}
@@ -132,7 +132,7 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, build fun
 		return true, err
 	}
 	disconnected := func(err error) bool {
-		return errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrNotReady) || errors.Is(err, errNoDeployment)
+		return errors.Is(err, api.ErrNoAnswer) || errors.Is(err, api.ErrNotReady) || errors.Is(err, errNoDeployment)
 	}
 	sent, err := try(f, false)
 	if !sent || !disconnected(err) || f.dryRun {
@@ -151,6 +151,6 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, build fun
 }
 
 // regionIsKnown reports whether gossip knows any node of the region.
-func regionIsKnown(st *admin.Status, region geo.Region) bool {
-	return slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == region && r.State != admin.RegionUnknown })
+func regionIsKnown(st *api.Status, region geo.Region) bool {
+	return slices.ContainsFunc(st.Regions, func(r api.Region) bool { return r.Name == region && r.State != api.RegionUnknown })
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 )
 
 func newDrain(a *app) *cobra.Command {
@@ -30,7 +30,7 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
   geomq region drain us-east --without ap-south`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DrainRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
+			op := api.DrainRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
@@ -47,7 +47,7 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
 
 func newFailover(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.FailoverRequest
+	var op api.FailoverRequest
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "failover REGION",
@@ -87,7 +87,7 @@ stopped.` + operationHelp,
 				return err
 			}
 			if to == "" {
-				st, err := fetchStatus(cmd.Context(), d, admin.ScopeLocal, requestTimeout)
+				st, err := fetchStatus(cmd.Context(), d, api.ScopeLocal, requestTimeout)
 				if err != nil {
 					return err
 				}
@@ -115,25 +115,25 @@ stopped.` + operationHelp,
 }
 
 // nextRegion returns the first healthy region in the failover order of from.
-func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
-	var regions []admin.Region
+func nextRegion(st *api.Status, from geo.Region) (geo.Region, error) {
+	var regions []api.Region
 	var names []geo.Region
 	for _, r := range st.Regions {
 		if r.Configured {
 			regions, names = append(regions, r), append(names, r.Name)
 		}
 	}
-	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == from })
+	at := slices.IndexFunc(regions, func(r api.Region) bool { return r.Name == from })
 	if at < 0 {
-		return "", &usageError{admin.NoRegion(from, names)}
+		return "", &usageError{api.NoRegion(from, names)}
 	}
 	order := regions[at].FailoverOrder
 	if len(order) == 0 { // a witness or an older node has responded, and does not know which regions hold which logs
 		order = states.Placement{}.FailoverOrder(from, names)
 	}
 	for _, candidate := range order {
-		healthy := slices.ContainsFunc(regions, func(r admin.Region) bool {
-			return r.Name == candidate.Region && r.Standing.State == states.Up && r.State == admin.RegionUp
+		healthy := slices.ContainsFunc(regions, func(r api.Region) bool {
+			return r.Name == candidate.Region && r.Standing.State == states.Up && r.State == api.RegionUp
 		})
 		if healthy {
 			return candidate.Region, nil
@@ -160,7 +160,7 @@ verified that they are stopped.` + operationHelp,
   geomq failback us-east --yes`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.FailbackRequest{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
+			op := api.FailbackRequest{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newPromote(a *app) *cobra.Command {
@@ -22,7 +22,7 @@ return.` + operationHelp,
 		Example: `  geomq region promote us-east us-east-2 --without us-east-1 --reason "its machine is dead"`,
 		Args:    arguments("REGION", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.PromoteRequest{Region: geo.Region(args[0]), Node: args[1], Without: without, Stopped: stopped, Reason: f.reason}
+			op := api.PromoteRequest{Region: geo.Region(args[0]), Node: args[1], Without: without, Stopped: stopped, Reason: f.reason}
 			return a.runOperation(cmd, &f, op)
 		},
 	}

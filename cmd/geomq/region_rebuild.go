@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 func newRebuild(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var op admin.RebuildRegionRequest
+	var op api.RebuildRegionRequest
 	cmd := &cobra.Command{
 		Use:   "rebuild REGION",
 		Short: "Rebuild a region's data from the other regions",
@@ -66,12 +66,12 @@ more. The messages then go to the ledger.` + operationHelp,
 
 // rebuild sets the region's data aside if requested, and waits until it has caught up. Waiting changes nothing, so it
 // needs no confirmation.
-func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRegionRequest) error {
+func (a *app) rebuild(ctx context.Context, f *operationFlags, op api.RebuildRegionRequest) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	wait := admin.RebuildRegionRequest{Region: op.Region}
+	wait := api.RebuildRegionRequest{Region: op.Region}
 	if !op.SetAside {
 		yes := *f
 		yes.yes = true
@@ -90,7 +90,7 @@ func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRe
 }
 
 // awaitRestart retries wait while the region's node restarts.
-func (a *app) awaitRestart(ctx context.Context, d *deployment, wait admin.Operation) (done []admin.Outcome, err error) {
+func (a *app) awaitRestart(ctx context.Context, d *deployment, wait api.Operation) (done []api.Outcome, err error) {
 	pause := time.NewTicker(restartPollInterval)
 	defer pause.Stop()
 	for started := time.Now(); time.Since(started) < restartTimeout; {
@@ -99,7 +99,7 @@ func (a *app) awaitRestart(ctx context.Context, d *deployment, wait admin.Operat
 		case <-ctx.Done():
 			return nil, interruptedError(wait)
 		}
-		if done, err = a.send(ctx, d, false, []admin.Operation{wait}); err == nil || ctx.Err() != nil {
+		if done, err = a.send(ctx, d, false, []api.Operation{wait}); err == nil || ctx.Err() != nil {
 			return done, err
 		}
 	}

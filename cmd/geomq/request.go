@@ -5,8 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 const (
@@ -17,19 +18,19 @@ const (
 	completeTimeout = 800 * time.Millisecond
 )
 
-func fetchStatus(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
-	return fetchWith(ctx, d, (*admin.Client).Status, scope, timeout)
+func fetchStatus(ctx context.Context, d *deployment, scope api.Scope, timeout time.Duration) (api.Status, error) {
+	return fetchWith(ctx, d, (*apiclient.Client).Status, scope, timeout)
 }
 
 // fetchLogs is like fetchStatus for commands that need only regions and logs, which a team's user may run.
-func fetchLogs(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
-	return fetchWith(ctx, d, (*admin.Client).VisibleStatus, scope, timeout)
+func fetchLogs(ctx context.Context, d *deployment, scope api.Scope, timeout time.Duration) (api.Status, error) {
+	return fetchWith(ctx, d, (*apiclient.Client).VisibleStatus, scope, timeout)
 }
 
-type statusMethod = func(*admin.Client, context.Context, admin.Scope) (admin.Status, error)
+type statusMethod = func(*apiclient.Client, context.Context, api.Scope) (api.Status, error)
 
-func fetchWith(ctx context.Context, d *deployment, method statusMethod, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
-	return queryAny(ctx, d, func(node *admin.Client) (admin.Status, error) {
+func fetchWith(ctx context.Context, d *deployment, method statusMethod, scope api.Scope, timeout time.Duration) (api.Status, error) {
+	return queryAny(ctx, d, func(node *apiclient.Client) (api.Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		return method(node, ctx, scope)
@@ -38,27 +39,27 @@ func fetchWith(ctx context.Context, d *deployment, method statusMethod, scope ad
 
 // queryAny runs query against the current node, and fails over to the next address if the node is unreachable. It must
 // not be used for operations, because an interrupted operation may have been applied.
-func queryAny[T any](ctx context.Context, d *deployment, query func(*admin.Client) (T, error)) (T, error) {
+func queryAny[T any](ctx context.Context, d *deployment, query func(*apiclient.Client) (T, error)) (T, error) {
 	answer, err := query(d.node)
-	for errors.Is(err, admin.ErrNoAnswer) && ctx.Err() == nil && d.failOver(ctx) {
+	for errors.Is(err, api.ErrNoAnswer) && ctx.Err() == nil && d.failOver(ctx) {
 		answer, err = query(d.node)
 	}
 	return answer, err
 }
 
 // Ledger implements ledgers.Reader with queryAny.
-func (d *deployment) Ledger(ctx context.Context, region geo.Region, q admin.LedgerQuery) (admin.LedgerPage, error) {
-	return queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) { return n.Ledger(ctx, region, q) })
+func (d *deployment) Ledger(ctx context.Context, region geo.Region, q api.LedgerQuery) (api.LedgerPage, error) {
+	return queryAny(ctx, d, func(n *apiclient.Client) (api.LedgerPage, error) { return n.Ledger(ctx, region, q) })
 }
 
 // LedgerEntry implements ledgers.Reader with queryAny.
-func (d *deployment) LedgerEntry(ctx context.Context, region geo.Region, node, id string) (admin.LedgerEntry, error) {
-	return queryAny(ctx, d, func(n *admin.Client) (admin.LedgerEntry, error) { return n.LedgerEntry(ctx, region, node, id) })
+func (d *deployment) LedgerEntry(ctx context.Context, region geo.Region, node, id string) (api.LedgerEntry, error) {
+	return queryAny(ctx, d, func(n *apiclient.Client) (api.LedgerEntry, error) { return n.LedgerEntry(ctx, region, node, id) })
 }
 
 // Trace implements copies.Tracer with queryAny.
-func (d *deployment) Trace(ctx context.Context, region geo.Region, q admin.TraceQuery) (admin.TracePage, error) {
-	return queryAny(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
+func (d *deployment) Trace(ctx context.Context, region geo.Region, q api.TraceQuery) (api.TracePage, error) {
+	return queryAny(ctx, d, func(n *apiclient.Client) (api.TracePage, error) { return n.Trace(ctx, region, q) })
 }
 
 // failOver switches to the next reachable node, and reports whether there is one.

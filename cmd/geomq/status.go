@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func newStatus(a *app) *cobra.Command {
@@ -36,12 +36,12 @@ With --watch the exit code is 0 after Ctrl-C.`,
   geomq status >/dev/null || echo "don't turn anything off"`,
 	}, view{
 		lines:    statusLines,
-		document: func(st *admin.Status) any { return st },
+		document: func(st *api.Status) any { return st },
 		code:     statusCode,
 	})
 }
 
-func statusCode(st *admin.Status) int {
+func statusCode(st *api.Status) int {
 	switch {
 	case st.Verdict.Code != 0:
 		return exitNotSafe
@@ -52,7 +52,7 @@ func statusCode(st *admin.Status) int {
 }
 
 // statusLines returns the assessment, the problems, and the tables of regions and links.
-func statusLines(out term.Output, st *admin.Status) []string {
+func statusLines(out term.Output, st *api.Status) []string {
 	st = withoutControl(st)
 	lines := assessmentLines(out, st)
 	lines = append(lines, alertLines(out, st)...)
@@ -88,7 +88,7 @@ func statusLines(out term.Output, st *admin.Status) []string {
 }
 
 // movedLines says where each gateway has moved clients, and why.
-func movedLines(st *admin.Status) (lines []string) {
+func movedLines(st *api.Status) (lines []string) {
 	for _, g := range st.Gateways {
 		if g.Moved == nil {
 			continue
@@ -104,7 +104,7 @@ func movedLines(st *admin.Status) (lines []string) {
 }
 
 // unrestrictedUsers returns the users who have all rights at the broker of any node.
-func unrestrictedUsers(st *admin.Status) (names []string) {
+func unrestrictedUsers(st *api.Status) (names []string) {
 	for _, node := range st.Unlisted {
 		names = append(names, node.Unrestricted...)
 	}
@@ -117,7 +117,7 @@ func unrestrictedLine(names []string) string {
 }
 
 // delayedLines returns the number of pending delayed messages in each log.
-func delayedLines(st *admin.Status) (lines []string) {
+func delayedLines(st *api.Status) (lines []string) {
 	counts := map[string]int{} // keyed by stream
 	for _, l := range st.Logs {
 		if l.Waiting != nil {
@@ -133,22 +133,22 @@ func delayedLines(st *admin.Status) (lines []string) {
 }
 
 // withoutHalted returns st without halted links, which are already listed as problems.
-func withoutHalted(st *admin.Status) *admin.Status {
+func withoutHalted(st *api.Status) *api.Status {
 	rest := *st
-	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l admin.Link) bool { return l.State == admin.LinkHalted })
+	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l api.Link) bool { return l.State == api.LinkHalted })
 	return &rest
 }
 
 // withoutControl returns st without healthy control logs and their links.
-func withoutControl(st *admin.Status) *admin.Status {
+func withoutControl(st *api.Status) *api.Status {
 	rest := *st
-	rest.Logs = slices.DeleteFunc(slices.Clone(st.Logs), func(l admin.Log) bool { return l.Log.Internal() && l.State == admin.LogOpen && l.Problem == "" })
-	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l admin.Link) bool { return l.Log.Internal() && l.State == admin.LinkStreaming })
+	rest.Logs = slices.DeleteFunc(slices.Clone(st.Logs), func(l api.Log) bool { return l.Log.Internal() && l.State == api.LogOpen && l.Problem == "" })
+	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l api.Link) bool { return l.Log.Internal() && l.State == api.LinkStreaming })
 	return &rest
 }
 
 // alertLines lists the problems that need attention.
-func alertLines(out term.Output, st *admin.Status) []string {
+func alertLines(out term.Output, st *api.Status) []string {
 	found := newProblemGroups(st)
 	for _, t := range st.Verdict.Troubles {
 		style := term.Warn
@@ -160,7 +160,7 @@ func alertLines(out term.Output, st *admin.Status) []string {
 	return found.lines(out)
 }
 
-func assessmentLines(out term.Output, st *admin.Status) []string {
+func assessmentLines(out term.Output, st *api.Status) []string {
 	if len(st.Verdict.Regions) == 0 {
 		return []string{"no log is known yet, so there is nothing to lose"}
 	}
@@ -171,18 +171,18 @@ func assessmentLines(out term.Output, st *admin.Status) []string {
 	return lines
 }
 
-func safetyStyle(s admin.Safety) term.Style {
+func safetyStyle(s api.Safety) term.Style {
 	switch s {
-	case admin.Safe:
+	case api.Safe:
 		return term.Good
-	case admin.Unsafe:
+	case api.Unsafe:
 		return term.Bad
 	}
 	return term.Warn
 }
 
 // problemLines lists the parts of the status that could not be collected.
-func problemLines(out term.Output, st *admin.Status) []string {
+func problemLines(out term.Output, st *api.Status) []string {
 	found := newProblemGroups(st)
 	for _, p := range st.Problems {
 		found.add(p, term.Warn)

@@ -4,9 +4,9 @@ import (
 	"regexp"
 	"strings"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Every node reports its problems for every log, so one cause, such as a lost quorum, yields dozens of messages. They
@@ -39,7 +39,7 @@ type causeKey struct {
 	style   term.Style
 }
 
-func newProblemGroups(st *admin.Status) *problemGroups {
+func newProblemGroups(st *api.Status) *problemGroups {
 	c := &problemGroups{nodes: map[string]bool{}, byPattern: map[causeKey]*cause{}}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {

@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 func newTop(a *app) *cobra.Command {
-	var history admin.LagHistory
+	var history api.LagHistory
 	f := viewFlags{watch: true}
 	return newViewOf(a, &cobra.Command{
 		Use:   "top",
@@ -30,28 +30,28 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 		f.watch = f.watch && (a.out.Terminal || f.json)
 		return view{
 			prepare: func(ctx context.Context, d *deployment) {
-				if reported, err := d.node.Lags(ctx, admin.ScopeAll); err == nil { // older nodes keep no history
+				if reported, err := d.node.Lags(ctx, api.ScopeAll); err == nil { // older nodes keep no history
 					history = reported
 				}
 			},
-			lines: func(out term.Output, st *admin.Status) []string {
+			lines: func(out term.Output, st *api.Status) []string {
 				lines := append(assessmentLines(out, st), alertLines(out, st)...)
 				lines = append(append(lines, problemLines(out, st)...), "")
 				return append(lines, copyTable(st, history).Lines(out)...)
 			},
-			document: func(st *admin.Status) any { return st.Dashboard() },
+			document: func(st *api.Status) any { return st.Dashboard() },
 		}, nil
 	})
 }
 
-func copyTable(st *admin.Status, history admin.LagHistory) *term.Table {
+func copyTable(st *api.Status, history api.LagHistory) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "LAST HOUR", DropPriority: 2},
 		term.Column{Title: "MISSING", Right: true, DropPriority: 3}, term.Column{Title: "BYTES", Right: true, DropPriority: 4}, term.Column{Title: "STATE"}, term.Column{Title: "WORST LOG", DropPriority: 1},
 	)
 	for _, c := range st.Dashboard().Copies {
 		entries, bytes := term.Count(c.LagEntries), term.Bytes(c.LagBytes)
-		if c.State == admin.LinkUnreachable {
+		if c.State == api.LinkUnreachable {
 			entries, bytes = term.Unknown, term.Unknown
 		}
 		curve := ""
@@ -66,23 +66,23 @@ func copyTable(st *admin.Status, history admin.LagHistory) *term.Table {
 
 // copyState summarizes the state of a replica. If its origin is unreachable, it has everything that other replicas
 // have, but may be missing messages that only the origin has.
-func copyState(st *admin.Status, c admin.DashboardLinks) term.Cell {
-	unreachable := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
-		return r.Name == c.From && (r.State == admin.RegionUnreachable || r.State == admin.RegionUnknown)
+func copyState(st *api.Status, c api.DashboardLinks) term.Cell {
+	unreachable := slices.ContainsFunc(st.Regions, func(r api.Region) bool {
+		return r.Name == c.From && (r.State == api.RegionUnreachable || r.State == api.RegionUnknown)
 	})
 	switch {
 	case c.Halted > 0:
-		return term.Cell{Text: string(admin.LinkHalted), Style: term.Bad}
-	case c.State == admin.LinkUnreachable:
+		return term.Cell{Text: string(api.LinkHalted), Style: term.Bad}
+	case c.State == api.LinkUnreachable:
 		return term.Cell{Text: "unreachable", Style: term.Bad}
 	case c.Paused > 0:
-		return term.Cell{Text: admin.LinkPaused, Style: term.Warn}
+		return term.Cell{Text: api.LinkPaused, Style: term.Warn}
 	case unreachable:
 		return term.Cell{Text: "origin unreachable", Style: term.Bad}
-	case c.State == admin.LinkStreaming && c.LagSeconds != nil && *c.LagSeconds > st.ToleranceSeconds:
+	case c.State == api.LinkStreaming && c.LagSeconds != nil && *c.LagSeconds > st.ToleranceSeconds:
 		return term.Cell{Text: "lagging", Style: term.Warn}
 	}
-	return linkState(admin.Link{State: c.State})
+	return linkState(api.Link{State: c.State})
 }
 
 const (

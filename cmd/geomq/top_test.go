@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 )
 
 func TestSparkline(t *testing.T) {
@@ -31,7 +31,7 @@ func TestSparkline(t *testing.T) {
 
 func TestTopShowsLag(t *testing.T) {
 	st := unhealthyStatus()
-	history := admin.LagHistory{Curves: []admin.LagCurve{{From: "us-east", To: "eu-west", Seconds: []*float64{new(float64)}}}}
+	history := api.LagHistory{Curves: []api.LagCurve{{From: "us-east", To: "eu-west", Seconds: []*float64{new(float64)}}}}
 	text := strings.Join(copyTable(st, history).Lines(term.Fixed(nil, 200, 50, false)), "\n")
 	contains(t, text, "LAST HOUR", "us-east", "eu-west", "·▁", "halted", "unknown")
 }
@@ -40,10 +40,10 @@ func TestTopReportsAnUnreachableOrigin(t *testing.T) {
 	st := unhealthyStatus()
 	for i := range st.Regions {
 		if st.Regions[i].Name == "us-east" {
-			st.Regions[i].State = admin.RegionUnreachable
+			st.Regions[i].State = api.RegionUnreachable
 		}
 	}
-	for line := range strings.Lines(strings.Join(copyTable(st, admin.LagHistory{}).Lines(term.Fixed(nil, 200, 50, false)), "\n")) {
+	for line := range strings.Lines(strings.Join(copyTable(st, api.LagHistory{}).Lines(term.Fixed(nil, 200, 50, false)), "\n")) {
 		if strings.HasPrefix(line, "us-east") && strings.Contains(line, "streaming") {
 			t.Errorf("a replica is streaming: %s", line)
 		}
@@ -67,9 +67,9 @@ func TestAllCommandsShowTheLagOfAPausedLink(t *testing.T) {
 	d := newDeployment(t, 109)
 	ap := d.regions["ap-south"]
 	ap.last = 9
-	ap.change = func(st *admin.Status) {
+	ap.change = func(st *api.Status) {
 		l := &st.Links[0]
-		l.State, l.Cause, l.LagEntries, l.LagBytes, l.LagSeconds = admin.LinkWaiting, admin.LinkPaused, nil, nil, ptr(40.0)
+		l.State, l.Cause, l.LagEntries, l.LagBytes, l.LagSeconds = api.LinkWaiting, api.LinkPaused, nil, nil, ptr(40.0)
 	}
 	for _, command := range []string{"status", "link ls", "link show ORDERS --region ap-south", "top --watch=false"} {
 		text := runAgainst(t, d, strings.Fields(command)...).out

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
 	"geomq/internal/tool/copies"
 )
@@ -65,7 +65,7 @@ Exit code 1 means that the message was not found, or that no node was reachable.
 	return cmd
 }
 
-func (f *traceFlags) query(id string, now time.Time) (q admin.TraceQuery, err error) {
+func (f *traceFlags) query(id string, now time.Time) (q api.TraceQuery, err error) {
 	q.ID = id
 	if id == "" {
 		return q, usagef("the ID is empty: specify the message's Nats-Msg-Id")
@@ -110,7 +110,7 @@ type traceResult struct {
 }
 
 type tracedEntry struct {
-	admin.TracedEntry
+	api.TracedEntry
 	// Regions have the message. Without lists the reachable regions that should have it but do not.
 	Regions []geo.Region `json:"regions"`
 	Without []geo.Region `json:"without,omitempty"`
@@ -118,12 +118,12 @@ type tracedEntry struct {
 	Later delayedState `json:"later,omitzero"`
 }
 
-func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) error {
+func (a *app) trace(ctx context.Context, f *traceFlags, q api.TraceQuery) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	st, err := fetchLogs(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchLogs(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 }
 
 // traceIn searches one log, using the most complete copy that is readable.
-func (a *app) traceIn(ctx context.Context, d *deployment, holders []admin.Log, q admin.TraceQuery, found *traceResult) error {
+func (a *app) traceIn(ctx context.Context, d *deployment, holders []api.Log, q api.TraceQuery, found *traceResult) error {
 	var failed []string
 	for i := range holders {
 		q.Stream = holders[i].Stream
@@ -169,7 +169,7 @@ func (a *app) traceIn(ctx context.Context, d *deployment, holders []admin.Log, q
 			}
 			return nil
 		}
-		if ctx.Err() != nil || errors.Is(err, admin.ErrBadRequest) || errors.Is(err, admin.ErrForbidden) {
+		if ctx.Err() != nil || errors.Is(err, api.ErrBadRequest) || errors.Is(err, api.ErrForbidden) {
 			return err
 		}
 		failed = append(failed, plain(err))

@@ -7,10 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 )
 
 // The generated password is shown once and never stored.
@@ -151,8 +152,8 @@ users:
 }
 
 func TestStatusNamesUnrestrictedUsers(t *testing.T) {
-	st := admin.Status{Unlisted: []admin.Unlisted{{Refuses: true, Unrestricted: []string{"bob", "ann"}}, {Refuses: true, Unrestricted: []string{"ann", "cy"}}}}
-	st.Verdict = admin.Assess(st)
+	st := api.Status{Unlisted: []api.Unlisted{{Refuses: true, Unrestricted: []string{"bob", "ann"}}, {Refuses: true, Unrestricted: []string{"ann", "cy"}}}}
+	st.Verdict = assess.Assess(st)
 	contains(t, strings.Join(statusLines(term.Output{}, &st), "\n"), "delete consumers: ann, bob, cy;")
 	if len(st.Verdict.Troubles) > 0 {
 		t.Errorf("unrestricted users are reported as problems: %+v", st.Verdict.Troubles)

@@ -9,9 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/tool/copies"
 	"geomq/mirror/verify"
 )
@@ -79,7 +80,7 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	if err != nil {
 		return err
 	}
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchStatus(ctx, d, api.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -125,9 +126,9 @@ func (a *app) verifyOne(ctx context.Context, h copies.Log, depth copies.Depth) (
 }
 
 // chooseLogs returns the logs that args select.
-func chooseLogs(st *admin.Status, args []string, as credentials) ([]copies.Log, error) {
-	connect := func(url string) (*admin.Client, error) { return as.login.Client(url, as.secure) }
-	held, err := copies.Find(st, connect, func(r *admin.Region) string { return regionState(r).Text })
+func chooseLogs(st *api.Status, args []string, as credentials) ([]copies.Log, error) {
+	connect := func(url string) (*apiclient.Client, error) { return as.login.Client(url, as.secure) }
+	held, err := copies.Find(st, connect, func(r *api.Region) string { return regionState(r).Text })
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -53,17 +53,17 @@ func differs(values []string) term.Style {
 // entryPart is one row of the comparison: a field of an entry, as text or bytes.
 type entryPart struct {
 	name  string
-	text  func(*admin.EntryView) string
-	bytes func(*admin.EntryView) []byte
+	text  func(*api.EntryView) string
+	bytes func(*api.EntryView) []byte
 }
 
 var entryParts = []entryPart{
-	{name: "subject", text: func(e *admin.EntryView) string { return e.Subject }},
-	{name: "time", text: func(e *admin.EntryView) string { return e.Time.UTC().Format(time.RFC3339Nano) }},
-	{name: "header", bytes: func(e *admin.EntryView) []byte { return e.Header }},
-	{name: "body", bytes: func(e *admin.EntryView) []byte { return e.Body }},
-	{name: "body size", text: func(e *admin.EntryView) string { return term.Count(uint64(len(e.Body))) }},
-	{name: "digest", text: func(e *admin.EntryView) string { return e.Digest }},
+	{name: "subject", text: func(e *api.EntryView) string { return e.Subject }},
+	{name: "time", text: func(e *api.EntryView) string { return e.Time.UTC().Format(time.RFC3339Nano) }},
+	{name: "header", bytes: func(e *api.EntryView) []byte { return e.Header }},
+	{name: "body", bytes: func(e *api.EntryView) []byte { return e.Body }},
+	{name: "body size", text: func(e *api.EntryView) string { return term.Count(uint64(len(e.Body))) }},
+	{name: "digest", text: func(e *api.EntryView) string { return e.Digest }},
 }
 
 // values returns the field of each side. A side without an entry shows the reason in the first row.

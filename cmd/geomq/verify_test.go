@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -69,7 +69,7 @@ func TestVerifyIsIncompleteWhileARegionIsUnreachable(t *testing.T) {
 	d := newDeployment(t, 30)
 	d.regions["ap-south"].stop()
 	for _, r := range d.regions {
-		r.change = func(st *admin.Status) {
+		r.change = func(st *api.Status) {
 			st.Regions[2].Standing = states.Decision{Region: "ap-south", State: states.Down, StandIn: "us-east"}
 		}
 	}
@@ -115,10 +115,10 @@ func TestExcerptsStartNearTheDifference(t *testing.T) {
 func TestUnconfiguredLogCanStillBeManaged(t *testing.T) {
 	d := newDeployment(t, 30)
 	for _, r := range d.regions {
-		r.change = func(st *admin.Status) {
+		r.change = func(st *api.Status) {
 			l := st.Logs[0]
-			l.State, l.Mode, l.Flush, l.Regions, l.Topics, l.Problem = admin.LogRetired, "", "", nil, nil, "its configuration names no log ORDERS"
-			st.Logs, st.Retired = nil, []admin.Log{l}
+			l.State, l.Mode, l.Flush, l.Regions, l.Topics, l.Problem = api.LogRetired, "", "", nil, nil, "its configuration names no log ORDERS"
+			st.Logs, st.Retired = nil, []api.Log{l}
 		}
 	}
 	for line, says := range map[string]string{
@@ -136,12 +136,12 @@ func TestUnconfiguredLogCanStillBeManaged(t *testing.T) {
 func TestVerifyQuickShowsScrubTimes(t *testing.T) {
 	d := newDeployment(t, 3_500)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	scrubs := map[geo.Region]*admin.Scrub{
-		"us-east": {Scrubbed: []admin.ScrubbedBlocks{{First: 1, Last: 1, Since: at, Until: at}}},
+	scrubs := map[geo.Region]*api.Scrub{
+		"us-east": {Scrubbed: []api.ScrubbedBlocks{{First: 1, Last: 1, Since: at, Until: at}}},
 		"eu-west": {}, // an older release
 	}
 	for _, r := range d.regions {
-		r.change = func(st *admin.Status) {
+		r.change = func(st *api.Status) {
 			for i := range st.Logs {
 				st.Logs[i].Scrub = scrubs[st.Logs[i].Region]
 			}

@@ -7,22 +7,22 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
 // view is one presentation of a status. `geomq status` and the `ls` commands are views.
 type view struct {
 	// lines renders text, and document returns the JSON form.
-	lines    func(out term.Output, st *admin.Status) []string
-	document func(st *admin.Status) any
+	lines    func(out term.Output, st *api.Status) []string
+	document func(st *api.Status) any
 	// prepare, if not nil, fetches additional data for lines.
 	prepare func(ctx context.Context, d *deployment)
 	// code returns the exit code. If nil, the code is 0.
-	code func(st *admin.Status) int
+	code func(st *api.Status) int
 	// check, if not nil, returns an error if the status has nothing to show.
-	check func(st *admin.Status) error
+	check func(st *api.Status) error
 	// onlyLogs is set if the view shows only logs, so that a team's user may see it.
 	onlyLogs bool
 }
@@ -63,12 +63,12 @@ func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []stri
 }
 
 // fetchStatus fetches the data for v.
-func (v view) fetchStatus(ctx context.Context, d *deployment) (admin.Status, error) {
+func (v view) fetchStatus(ctx context.Context, d *deployment) (api.Status, error) {
 	fetch := fetchStatus
 	if v.onlyLogs {
 		fetch = fetchLogs
 	}
-	st, err := fetch(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetch(ctx, d, api.ScopeAll, requestTimeout)
 	if err == nil && v.prepare != nil {
 		v.prepare(ctx, d)
 	}
@@ -104,7 +104,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 		if ctx.Err() != nil {
 			return nil
 		}
-		if errors.Is(err, admin.ErrForeign) || errors.Is(err, admin.ErrBadRequest) {
+		if errors.Is(err, api.ErrForeign) || errors.Is(err, api.ErrBadRequest) {
 			return err // permanent error
 		}
 		if err != nil {
@@ -131,21 +131,21 @@ func (a *app) findAnother(ctx context.Context, w connectionFlags, current *deplo
 }
 
 // frames returns a function that shows one result, and one that cleans up.
-func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) error, end func()) {
+func (a *app) frames(asJSON bool, v view) (frame func(*api.Status, error) error, end func()) {
 	reportError := func(err error) error {
 		a.notice("geomq: %s", explain(err))
 		return nil
 	}
 	switch {
 	case asJSON:
-		return func(st *admin.Status, err error) error {
+		return func(st *api.Status, err error) error {
 			if err != nil {
 				return reportError(err)
 			}
 			return a.printJSONLine(v.document(st))
 		}, func() {}
 	case !a.out.Terminal:
-		return func(st *admin.Status, err error) error {
+		return func(st *api.Status, err error) error {
 			if err != nil {
 				return reportError(err)
 			}
@@ -156,10 +156,10 @@ func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) erro
 }
 
 // screen keeps the last result on the terminal until there is a newer one.
-func (a *app) screen(v view) (frame func(*admin.Status, error) error, end func()) {
+func (a *app) screen(v view) (frame func(*api.Status, error) error, end func()) {
 	screen := term.NewScreen(a.out)
 	var last []string
-	return func(st *admin.Status, err error) error {
+	return func(st *api.Status, err error) error {
 		head := a.now().Format(time.TimeOnly) + "  press Ctrl-C to stop"
 		if err != nil {
 			head = a.out.Paint(term.Bad, a.now().Format(time.TimeOnly)+"  showing stale data: "+term.Clean(err.Error()))

@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -38,57 +39,57 @@ func golden(t *testing.T, name, text string) {
 
 // unhealthyStatus returns a status with many problems: an unreachable region, an unconfigured one, a halted link, a
 // link with unknown lag, a log in conflict, several queues, and text with an escape sequence.
-func unhealthyStatus() *admin.Status {
+func unhealthyStatus() *api.Status {
 	at := func(ago time.Duration) time.Time { return noon.Add(-ago) }
-	node := func(region geo.Region, answering bool) admin.Node {
-		return admin.Node{
+	node := func(region geo.Region, answering bool) api.Node {
+		return api.Node{
 			Region: region, Name: string(region) + "-1", Version: "1.2.3", Started: at(26 * time.Hour), Answering: answering,
 			NATS: "nats://" + string(region) + ".example:4222", Admin: "http://" + string(region) + ".example:8300",
 		}
 	}
-	st := &admin.Status{
+	st := &api.Status{
 		API: "v1", At: noon, Region: "us-east", Node: "us-east-1",
-		Regions: []admin.Region{
-			{Name: "us-east", Configured: true, State: admin.RegionUp, Nodes: []admin.Node{node("us-east", true)}},
-			{Name: "eu-west", Configured: true, State: admin.RegionUnreachable, Nodes: []admin.Node{node("eu-west", false)}},
-			{Name: "ap-south", Configured: true, State: admin.RegionUnknown},
-			{Name: "guest", State: admin.RegionUp, Nodes: []admin.Node{node("guest", true)}},
+		Regions: []api.Region{
+			{Name: "us-east", Configured: true, State: api.RegionUp, Nodes: []api.Node{node("us-east", true)}},
+			{Name: "eu-west", Configured: true, State: api.RegionUnreachable, Nodes: []api.Node{node("eu-west", false)}},
+			{Name: "ap-south", Configured: true, State: api.RegionUnknown},
+			{Name: "guest", State: api.RegionUp, Nodes: []api.Node{node("guest", true)}},
 		},
-		Logs: []admin.Log{
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: admin.RoleReplica, Stream: "ORDERS@us-east",
+		Logs: []api.Log{
+			{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: api.RoleReplica, Stream: "ORDERS@us-east",
 				First: 1, Last: 38_832, Entries: 38_832, Bytes: 16_931_840, LastTime: at(800 * time.Millisecond), Epoch: 1,
-				SealedTo: 37_888, Mode: "single", Flush: "async", State: admin.LogOpen,
+				SealedTo: 37_888, Mode: "single", Flush: "async", State: api.LogOpen,
 				Epochs: geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 20_000, First: 31_001}}, Holes: 11_003, Deletions: 2,
 				Damaged: geo.Ranges{{First: 1_025, Last: 2_048}}, Gaps: geo.Ranges{{First: 5, Last: 9}},
-				Scrub:  &admin.Scrub{Blocks: 37, Failures: 2, Repaired: 1, Round: at(time.Hour)},
-				Ledger: &admin.LedgerCount{Entries: 3, Open: 1}},
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "us-east", Role: admin.RoleOrigin, Stream: "ORDERS@us-east",
+				Scrub:  &api.Scrub{Blocks: 37, Failures: 2, Repaired: 1, Round: at(time.Hour)},
+				Ledger: &api.LedgerCount{Entries: 3, Open: 1}},
+			{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "us-east", Role: api.RoleOrigin, Stream: "ORDERS@us-east",
 				First: 1, Last: 39_244, Entries: 39_244, Bytes: 17_110_384, LastTime: at(2 * time.Millisecond), Epoch: 1,
-				SealedTo: 38_912, Mode: "single", Flush: "async", State: admin.LogOpening, Topics: []geo.Topic{"orders.>"}, Regions: threeRegions,
-				Opening: &admin.Opening{State: "waiting", Text: "ORDERS@us-east is closed: its newest entries may be lost. It waits for ap-south.", Since: at(12 * time.Second),
+				SealedTo: 38_912, Mode: "single", Flush: "async", State: api.LogOpening, Topics: []geo.Topic{"orders.>"}, Regions: threeRegions,
+				Opening: &api.Opening{State: "waiting", Text: "ORDERS@us-east is closed: its newest entries may be lost. It waits for ap-south.", Since: at(12 * time.Second),
 					Silent: []geo.Region{"ap-south"}, Until: noon.Add(18 * time.Second), From: "eu-west", Pulled: 39_244, Through: 39_300}},
-			{Log: "BILLS", Queue: "1", Origin: "us-east", Region: "us-east", Role: admin.RoleOrigin, Stream: "BILLS-1@us-east",
-				Mode: "sync", Flush: "sync", State: admin.LogConflict,
+			{Log: "BILLS", Queue: "1", Origin: "us-east", Region: "us-east", Role: api.RoleOrigin, Stream: "BILLS-1@us-east",
+				Mode: "sync", Flush: "sync", State: api.LogConflict,
 				Problem: "a stream of that name has max_age 1h where 7d is configured; rename or delete it\x1b[2J"},
 		},
-		Links: []admin.Link{
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", Node: "eu-west-1", State: admin.LinkStreaming,
+		Links: []api.Link{
+			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", Node: "eu-west-1", State: api.LinkStreaming,
 				Since: at(time.Hour), Applied: 38_832, Head: 39_244, LagEntries: ptr(uint64(412)), LagBytes: ptr(uint64(179_632)), LagSeconds: ptr(0.8),
 				Entries: 38_832, WireBytes: 2_951_232, RawBytes: 16_931_840, Reconnects: 2, RTTSeconds: ptr(0.081), Refused: map[string]uint64{"lost": 2, "damaged": 1}},
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "eu-west", To: "guest", Node: "guest-1", State: admin.LinkStreaming,
+			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "eu-west", To: "guest", Node: "guest-1", State: api.LinkStreaming,
 				Since: at(time.Minute), Applied: 38_832, Head: 38_832, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
-				NotOrigin: "us-east does not answer since 11:58:00", Switches: 1, Holders: []admin.LinkHolder{
+				NotOrigin: "us-east does not answer since 11:58:00", Switches: 1, Holders: []api.LinkHolder{
 					{Region: "us-east", Asked: at(time.Second), Problem: "no answer", Avoided: noon.Add(7 * time.Second)},
 					{Region: "eu-west", Last: 38_832, Asked: at(time.Second), RTTSeconds: ptr(0.03)}, {Region: "ap-south", Last: 12}}},
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "ap-south", Node: "ap-south-1", State: admin.LinkWaiting,
+			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "ap-south", Node: "ap-south-1", State: api.LinkWaiting,
 				Since: at(12 * time.Second), Applied: 12, Reason: "no node of region us-east answers; trying again in 4 s"},
-			{Log: "BILLS", Queue: "1", Origin: "us-east", From: "us-east", To: "eu-west", State: admin.LinkHalted, Since: at(3 * time.Minute),
+			{Log: "BILLS", Queue: "1", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkHalted, Since: at(3 * time.Minute),
 				Cause: "trimmed", Reason: "retention removed offsets 1 to 6 at us-east", Missing: geo.Ranges{{First: 1, Last: 6}}},
 		},
-		Disks:    []admin.Disk{{Region: "guest", Node: "guest-1", State: admin.DiskLow, Free: 8, Total: 100, StopReplicas: 10, FenceOrigins: 5}},
+		Disks:    []api.Disk{{Region: "guest", Node: "guest-1", State: api.DiskLow, Free: 8, Total: 100, StopReplicas: 10, FenceOrigins: 5}},
 		Problems: []string{"eu-west: no answer from http://eu-west.example:8300"},
 	}
-	st.Verdict = admin.Assess(*st)
+	st.Verdict = assess.Assess(*st)
 	return st
 }
 
@@ -96,11 +97,11 @@ func rendered(lines []string) string { return strings.Join(lines, "\n") + "\n" }
 
 func TestTablesOfAnUnhealthyStatus(t *testing.T) {
 	pipe := term.Output{Writer: &strings.Builder{}}
-	regions, logs, links := view{lines: func(out term.Output, st *admin.Status) []string { return regionTable(st).Lines(out) }},
-		view{lines: func(out term.Output, st *admin.Status) []string {
+	regions, logs, links := view{lines: func(out term.Output, st *api.Status) []string { return regionTable(st).Lines(out) }},
+		view{lines: func(out term.Output, st *api.Status) []string {
 			return append(logTable(st).Lines(out), logNotes(out, st)...)
 		}},
-		view{lines: func(out term.Output, st *admin.Status) []string {
+		view{lines: func(out term.Output, st *api.Status) []string {
 			return append(linkTable(st).Lines(out), linkNotes(out, st)...)
 		}}
 	logShow, err := logView("ORDERS@us-east")
@@ -178,9 +179,9 @@ func TestListingsNameAMissingRegion(t *testing.T) {
 }
 
 func TestStatusPrintsEachCauseOnce(t *testing.T) {
-	st := &admin.Status{Regions: []admin.Region{
-		{Name: "east", Nodes: []admin.Node{{Name: "east-1"}, {Name: "east-2"}, {Name: "east-3"}}},
-		{Name: "west", Nodes: []admin.Node{{Name: "west"}}},
+	st := &api.Status{Regions: []api.Region{
+		{Name: "east", Nodes: []api.Node{{Name: "east-1"}, {Name: "east-2"}, {Name: "east-3"}}},
+		{Name: "west", Nodes: []api.Node{{Name: "west"}}},
 	}}
 	for _, text := range []string{
 		"A@east is not ready in east: no quorum.",
@@ -194,7 +195,7 @@ func TestStatusPrintsEachCauseOnce(t *testing.T) {
 		"east/east-1 accepts unlisted users",
 		"west/west accepts unlisted users",
 	} {
-		st.Verdict.Troubles = append(st.Verdict.Troubles, admin.Problem{Text: text})
+		st.Verdict.Troubles = append(st.Verdict.Troubles, api.Problem{Text: text})
 	}
 	st.Problems = []string{"east/east-1: cannot read A@east", "east/east-2: cannot read B@east", "east/east-2: cannot read A@east"}
 	want := `! A@east is not ready in east: no quorum.

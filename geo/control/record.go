@@ -69,7 +69,7 @@ const (
 	BucketDefined      Kind = "bucket.defined"   // a KV bucket's definition; Payload is a kv.Definition
 	BackupCompleted    Kind = "backup.completed" // the region's last backup
 	AlertSent          Kind = "alert.told"       // the webhook was notified of a problem or its resolution
-	RegionOperation    Kind = "region.order"     // an operation on a region ended; Payload is an admin.OperationRecord
+	RegionOperation    Kind = "region.order"     // an operation on a region ended; Payload is an api.OperationRecord
 	OperationRequested Kind = "order.given"      // any other operation ended; see Once
 
 	// These kinds are internal and not shown to operators.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -27,8 +27,8 @@ func TestWipedOriginConflictsWithReplica(t *testing.T) {
 	r.Restart(t, "us-east")
 	publish(t, r, "us-east", 1100)
 	r.Restart(t, "eu-west")
-	r.AwaitLink(t, 30*time.Second, "eu-west", "us-east", "halted", func(l admin.Link) bool {
-		return l.State == admin.LinkHalted && l.Cause == "epochs"
+	r.AwaitLink(t, 30*time.Second, "eu-west", "us-east", "halted", func(l api.Link) bool {
+		return l.State == api.LinkHalted && l.Cause == "epochs"
 	})
 	holds(t, r, old, "eu-west", 500)
 

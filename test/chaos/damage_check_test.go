@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/lab"
 )
 
@@ -181,7 +181,7 @@ func (l *damageLab) checkStarted(ctx context.Context) error {
 
 // checkSeals checks that both regions have sealed the first two blocks of the longer log.
 func (l *damageLab) checkSeals(context.Context) error {
-	var list struct{ Logs []admin.Log }
+	var list struct{ Logs []api.Log }
 	if err := l.regions.view(l.t, l.plan.region, &list, "log", "ls"); err != nil {
 		return err
 	}

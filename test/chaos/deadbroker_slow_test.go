@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -52,8 +52,8 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 		began := time.Now()
 		st := statusOf(t, r, "eu-west")
 		fastest = min(fastest, time.Since(began))
-		at := slices.IndexFunc(st.Regions, func(r admin.Region) bool { return r.Name == "us-east" })
-		if st.Regions[at].State != admin.RegionUp {
+		at := slices.IndexFunc(st.Regions, func(r api.Region) bool { return r.Name == "us-east" })
+		if st.Regions[at].State != api.RegionUp {
 			t.Fatalf("three brokers are up, but the region is %s: %s", st.Regions[at].State, strings.Join(st.Problems, "\n"))
 		}
 		if got := waiting(st); slices.Equal(got, own) {
@@ -69,7 +69,7 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 }
 
 // statusOf returns a region's view of the whole deployment.
-func statusOf(t *testing.T, r *Regions, region string) (st admin.Status) {
+func statusOf(t *testing.T, r *Regions, region string) (st api.Status) {
 	t.Helper()
 	answer, err := http.Get(r.admin(region) + "/api/v1/status?scope=all")
 	if err != nil {
@@ -83,18 +83,18 @@ func statusOf(t *testing.T, r *Regions, region string) (st admin.Status) {
 }
 
 // queuesOf returns the queues of us-east that a broker stores.
-func queuesOf(st admin.Status, broker string) []string {
-	return streamsWhere(st, func(l admin.Log) bool {
-		return slices.ContainsFunc(l.Copies, func(c admin.Copy) bool { return c.Node == broker })
+func queuesOf(st api.Status, broker string) []string {
+	return streamsWhere(st, func(l api.Log) bool {
+		return slices.ContainsFunc(l.Copies, func(c api.Copy) bool { return c.Node == broker })
 	})
 }
 
 // waiting returns the queues that are unavailable because their broker is down.
-func waiting(st admin.Status) []string {
-	return streamsWhere(st, func(l admin.Log) bool { return l.State == admin.LogWaiting && l.Problem != "" })
+func waiting(st api.Status) []string {
+	return streamsWhere(st, func(l api.Log) bool { return l.State == api.LogWaiting && l.Problem != "" })
 }
 
-func streamsWhere(st admin.Status, which func(admin.Log) bool) (streams []string) {
+func streamsWhere(st api.Status, which func(api.Log) bool) (streams []string) {
 	for _, l := range st.Logs {
 		if l.Log == Log && l.Origin == "us-east" && l.Region == "us-east" && which(l) {
 			streams = append(streams, l.Stream)

@@ -17,8 +17,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -78,14 +79,14 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	r.Continue(t, "us-east")
 	awaitOutput(t, app, 4, "moved from=us-east to=eu-west")
 	awaitOutput(t, app, 1, `(?m)^30000 orders, 0 duplicates, 29970 billed, [1-9]`)
-	eu, err := admin.NewClient(r.admin("eu-west"))
+	eu, err := apiclient.NewClient(r.admin("eu-west"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer eu.Close()
 	testkit.Await(t, 2*time.Minute, func(ctx context.Context) error { // the duplicates that us-east brings back must have no effect
 		groups, err := eu.Groups(ctx)
-		if err != nil || slices.ContainsFunc(groups[0].Parts, func(p admin.GroupPart) bool { return p.Left > 0 }) {
+		if err != nil || slices.ContainsFunc(groups[0].Parts, func(p api.GroupPart) bool { return p.Left > 0 }) {
 			return fmt.Errorf("a backlog remains: %+v, %w", groups, err)
 		}
 		letters, err := eu.DeadLetters(ctx, "BILLING", 1000)
@@ -168,7 +169,7 @@ func TestSlowTransactionalMessagesMatchDatabase(t *testing.T) {
 	}
 	r.Restart(t, "us-east")
 	opens(0)
-	eu, err := admin.NewClient(r.admin("eu-west"))
+	eu, err := apiclient.NewClient(r.admin("eu-west"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -109,7 +109,7 @@ func (a *trackedApp) checkPublishing() error {
 func (g *generated) awaitState(region string, want states.State) (since time.Time) {
 	testkit.Await(g.t, 2*time.Minute, func(context.Context) error {
 		out, _ := g.run("status", "--json") // the exit code is not 0 during an outage
-		var status admin.Status
+		var status api.Status
 		if err := json.Unmarshal([]byte(out), &status); err != nil {
 			return fmt.Errorf("geomq status: %w\n%s", err, out)
 		}

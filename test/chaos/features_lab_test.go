@@ -8,9 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -229,15 +230,15 @@ func (l *faultLab) checkFeatures() {
 
 // readLossReports records which losses geomq has reported, in events and in ledgers.
 func (l *faultLab) readLossReports(ctx context.Context) error {
-	var events []admin.Event
+	var events []api.Event
 	ledger := map[string]bool{}
 	for _, s := range l.regions.sites {
-		node, err := admin.NewClient(s.Admin)
+		node, err := apiclient.NewClient(s.Admin)
 		if err != nil {
 			return err
 		}
 		defer node.Close()
-		page, err := node.Events(ctx, admin.EventQuery{Kinds: []string{"log.epoch", "ledger.added"}, Limit: 1000})
+		page, err := node.Events(ctx, api.EventQuery{Kinds: []string{"log.epoch", "ledger.added"}, Limit: 1000})
 		if err != nil {
 			return fmt.Errorf("read the events at %s: %w", s.Name, err)
 		}
@@ -254,7 +255,7 @@ func (l *faultLab) readLossReports(ctx context.Context) error {
 	l.features.locked(func() {
 		h.ledger = ledger
 		for i, loss := range h.losses {
-			h.losses[i].reported = slices.ContainsFunc(events, func(e admin.Event) bool {
+			h.losses[i].reported = slices.ContainsFunc(events, func(e api.Event) bool {
 				return string(e.Region) == loss.region && e.Time.After(loss.from)
 			})
 		}
@@ -265,7 +266,7 @@ func (l *faultLab) readLossReports(ctx context.Context) error {
 // checkGroupsExist verifies that every region has the workload's groups, and no group that was deleted.
 func (l *faultLab) checkGroupsExist(ctx context.Context) error {
 	for _, region := range l.regions.All() {
-		node, err := admin.NewClient(region.Admin)
+		node, err := apiclient.NewClient(region.Admin)
 		if err != nil {
 			return err
 		}

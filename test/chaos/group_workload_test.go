@@ -12,9 +12,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
@@ -32,7 +33,7 @@ type groupWorkload struct {
 	// exact is set if members have almost nothing in flight, as with client.Work. A message processed just before a
 	// region failed then counts as acknowledged at that time.
 	exact bool
-	node  *admin.Client // client for the second region, because tests fail the first
+	node  *apiclient.Client // client for the second region, because tests fail the first
 	// processingTime is the time per message, in nanoseconds.
 	processingTime atomic.Int64
 
@@ -76,10 +77,10 @@ func boundedGroupWorkload(t *testing.T, r *Regions, ackWait time.Duration, pendi
 	t.Helper()
 	l := &groupWorkload{group: "BILLING", regions: r.All(), pending: pending, members: 1, done: map[position][]delivery{}}
 	var err error
-	if l.node, err = admin.NewClient(l.regions[1].Admin); err != nil {
+	if l.node, err = apiclient.NewClient(l.regions[1].Admin); err != nil {
 		t.Fatal(err)
 	}
-	order := admin.CreateGroupRequest{Name: l.group, Topic: Topic, Scope: group.Once, AckWait: ackWait, MaxAckPending: l.pending}
+	order := api.CreateGroupRequest{Name: l.group, Topic: Topic, Scope: group.Once, AckWait: ackWait, MaxAckPending: l.pending}
 	if _, err := l.node.Do(t.Context(), order, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -206,10 +207,10 @@ func (l *groupWorkload) of(stream, region string, since time.Time) (n int) {
 }
 
 // part returns the group's state on a log, as seen by the second region.
-func (l *groupWorkload) part(ctx context.Context, log string) (admin.GroupPart, error) {
+func (l *groupWorkload) part(ctx context.Context, log string) (api.GroupPart, error) {
 	groups, err := l.node.Groups(ctx)
 	if err != nil {
-		return admin.GroupPart{}, err
+		return api.GroupPart{}, err
 	}
 	for _, g := range groups {
 		for _, p := range g.Parts {
@@ -218,7 +219,7 @@ func (l *groupWorkload) part(ctx context.Context, log string) (admin.GroupPart, 
 			}
 		}
 	}
-	return admin.GroupPart{}, fmt.Errorf("%s is not assigned to any region", log)
+	return api.GroupPart{}, fmt.Errorf("%s is not assigned to any region", log)
 }
 
 // checkFailedBack returns an error if a region's log is assigned to another region.
@@ -353,7 +354,7 @@ func (l *groupWorkload) awaitTakeover(t *testing.T, region string, lost time.Tim
 }
 
 // checkFinished returns an error if a region's copy of a log has messages after the committed offset.
-func checkFinished(ctx context.Context, js jetstream.JetStream, p admin.GroupPart) error {
+func checkFinished(ctx context.Context, js jetstream.JetStream, p api.GroupPart) error {
 	replica, err := js.Stream(ctx, p.Log)
 	if err != nil {
 		return err

@@ -19,10 +19,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -69,7 +69,7 @@ func awaitStallReported(t *testing.T, s *site, otherAdmin string) {
 		if _, err := lab.Get(ctx, insecureClient, s.Admin+"/healthz"); err != nil {
 			return err
 		}
-		own, err := admin.NewClient(s.Admin)
+		own, err := apiclient.NewClient(s.Admin)
 		if err != nil {
 			return err
 		}

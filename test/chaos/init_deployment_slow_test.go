@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -249,7 +249,7 @@ func (g *generated) awaitHealthy() {
 
 func (g *generated) checkHealth() error {
 	out, code := g.run("status", "--json")
-	var st admin.Status
+	var st api.Status
 	if err := json.Unmarshal([]byte(out), &st); err != nil {
 		return fmt.Errorf("geomq status exited with code %d:\n%s", code, out)
 	}

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -60,7 +60,7 @@ func TestSlowDrillFailsBackAfterLeaderChange(t *testing.T) {
 	})
 
 	// A dry run of the failback succeeds once the region is drained, and names the leader.
-	var plan admin.Outcome
+	var plan api.Outcome
 	g.await(func() error {
 		out, code := g.run("failback", "east", "--dry-run", "--json")
 		if code != 0 {

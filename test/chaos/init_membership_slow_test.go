@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -145,12 +145,12 @@ func (m *membershipChange) awaitEntries(stream string, entries uint64, regions .
 	m.t.Helper()
 	m.await(func() error {
 		out, _ := m.run("log", "ls", "--json")
-		var listed struct{ Logs []admin.Log }
+		var listed struct{ Logs []api.Log }
 		if err := json.Unmarshal([]byte(out), &listed); err != nil {
 			return fmt.Errorf("geomq log ls: %w\n%s", err, out)
 		}
 		for _, region := range regions {
-			at := slices.IndexFunc(listed.Logs, func(l admin.Log) bool { return l.Stream == stream && string(l.Region) == region })
+			at := slices.IndexFunc(listed.Logs, func(l api.Log) bool { return l.Stream == stream && string(l.Region) == region })
 			if at < 0 {
 				return fmt.Errorf("%s does not list %s", region, stream)
 			}

@@ -19,8 +19,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -244,13 +244,13 @@ func (l *largeLog) restartAfterKill() string {
 
 // browse makes the requests with which the console opens a log, and fails if they take more than a second.
 func (l *largeLog) browse(query string) string {
-	api, began := l.site(largeOrigin).Admin+"/api/v1/", time.Now()
-	_, err := lab.Get(l.Context(), insecureClient, api+"catalog")
+	adminClient, began := l.site(largeOrigin).Admin+"/api/v1/", time.Now()
+	_, err := lab.Get(l.Context(), insecureClient, adminClient+"catalog")
 	must.NoError(l, err)
-	text, err := lab.Get(l.Context(), insecureClient, api+"messages?stream="+stream(largeOrigin)+query)
+	text, err := lab.Get(l.Context(), insecureClient, adminClient+"messages?stream="+stream(largeOrigin)+query)
 	took := time.Since(began)
 	must.NoError(l, err)
-	var page admin.MessagePage
+	var page api.MessagePage
 	must.NoError(l, json.Unmarshal(text, &page))
 	if len(page.Messages) != 50 || took > time.Second {
 		l.Errorf("got %d messages after %s", len(page.Messages), took)

@@ -10,19 +10,19 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
 // Links returns the links into region, as reported by `geomq link ls`.
-func (r *Regions) Links(t testing.TB, region string) ([]admin.Link, error) {
+func (r *Regions) Links(t testing.TB, region string) ([]api.Link, error) {
 	t.Helper()
 	var answer struct {
-		Links []admin.Link `json:"links"`
+		Links []api.Link `json:"links"`
 	}
 	err := r.view(t, region, &answer, "link", "ls")
-	var own []admin.Link
+	var own []api.Link
 	for _, l := range answer.Links {
 		if string(l.To) == region {
 			own = append(own, l)
@@ -32,7 +32,7 @@ func (r *Regions) Links(t testing.TB, region string) ([]admin.Link, error) {
 }
 
 // Link returns the link over which region replicates the log of origin.
-func (r *Regions) Link(t testing.TB, region, origin string) (admin.Link, error) {
+func (r *Regions) Link(t testing.TB, region, origin string) (api.Link, error) {
 	t.Helper()
 	links, err := r.Links(t, region)
 	for _, l := range links {
@@ -40,7 +40,7 @@ func (r *Regions) Link(t testing.TB, region, origin string) (admin.Link, error) 
 			return l, nil
 		}
 	}
-	return admin.Link{}, errors.Join(err, fmt.Errorf("%s has no link for the log of %s", region, origin))
+	return api.Link{}, errors.Join(err, fmt.Errorf("%s has no link for the log of %s", region, origin))
 }
 
 // ledgers returns the keys in all nodes' ledgers by origin and offset. It skips unreachable nodes.
@@ -72,9 +72,9 @@ func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 }
 
 // ledger returns a node's ledger, as reported by `geomq ledger ls`.
-func (r *Regions) ledger(t testing.TB, node string) ([]admin.LedgerRecord, error) {
+func (r *Regions) ledger(t testing.TB, node string) ([]api.LedgerRecord, error) {
 	t.Helper()
-	var page admin.LedgerPage
+	var page api.LedgerPage
 	err := r.view(t, node, &page, "ledger", "ls", "--region", r.site(t, node).region, "--limit", "1000000")
 	return page.Records, err
 }
@@ -95,9 +95,9 @@ func (r *Regions) view(t testing.TB, region string, to any, command ...string) e
 }
 
 // AwaitLink waits until the link over which region replicates the log of origin satisfies the predicate.
-func (r *Regions) AwaitLink(t testing.TB, timeout time.Duration, region, origin, want string, is func(admin.Link) bool) admin.Link {
+func (r *Regions) AwaitLink(t testing.TB, timeout time.Duration, region, origin, want string, is func(api.Link) bool) api.Link {
 	t.Helper()
-	var found admin.Link
+	var found api.Link
 	testkit.Await(t, timeout, func(context.Context) error {
 		var err error
 		if found, err = r.Link(t, region, origin); err != nil {

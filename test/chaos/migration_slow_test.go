@@ -19,9 +19,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )
@@ -135,7 +135,7 @@ func readHalf(t *testing.T, js jetstream.JetStream) {
 // reaches returns an error until a region's copy of the log has reached offset.
 func (r *Regions) reaches(ctx context.Context, t *testing.T, region string, offset uint64) error {
 	out, code := testkit.Run(t, "log", "ls", "--json", "--admin", r.admin(region))
-	var all struct{ Logs []admin.Log }
+	var all struct{ Logs []api.Log }
 	if err := json.Unmarshal([]byte(out), &all); code != 0 && err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -54,7 +54,7 @@ func TestSlowMixedReplicationModes(t *testing.T) {
 
 	var alone string
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
-		s, err := nodeAt(t, r, nodes[0]).Status(ctx, admin.ScopeAll)
+		s, err := nodeAt(t, r, nodes[0]).Status(ctx, api.ScopeAll)
 		if err == nil {
 			alone, err = checkModes(s.Logs)
 		}
@@ -79,7 +79,7 @@ func TestSlowMixedReplicationModes(t *testing.T) {
 
 // checkModes checks the placement of the logs of TestSlowMixedReplicationModes, and returns the broker that stores
 // METRICS.
-func checkModes(logs []admin.Log) (alone string, err error) {
+func checkModes(logs []api.Log) (alone string, err error) {
 	spread := map[string]bool{}
 	for _, l := range logs {
 		if l.Control() {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // statusObserver polls every node twice per second for its reports about a multi-broker region. It also probes each
@@ -148,22 +148,22 @@ func (o *statusObserver) poll(ctx context.Context, s *site) {
 	}
 	asked := time.Now()
 	code, body := fetch(ctx, 5*time.Second, s.Admin+"/api/v1/status?scope=all")
-	var st admin.Status
+	var st api.Status
 	if code != http.StatusOK || json.Unmarshal(body, &st) != nil {
 		return
 	}
 	for _, l := range st.Logs {
 		if l.Stream == stream(o.region) && string(l.Region) == o.region {
-			record("state of the log", "publish", asked, l.State == admin.LogOpen, fmt.Sprintf("%s: %s", l.State, l.Problem))
+			record("state of the log", "publish", asked, l.State == api.LogOpen, fmt.Sprintf("%s: %s", l.State, l.Problem))
 		}
 	}
-	regionUp := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
-	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Problem) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
+	regionUp := slices.ContainsFunc(st.Regions, func(r api.Region) bool { return string(r.Name) == o.region && r.State == api.RegionUp })
+	refused := slices.IndexFunc(st.Verdict.Troubles, func(t api.Problem) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
 	if regionUp { // otherwise no node of the region has reported
 		record("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
 	}
 	for _, l := range st.Links {
-		if l.State == admin.LinkHalted {
+		if l.State == api.LinkHalted {
 			record("link", "never", asked, false, l.Reason)
 		}
 	}

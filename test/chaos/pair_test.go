@@ -14,9 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
@@ -126,9 +127,9 @@ func (p *pair) ready(ctx context.Context, name string) error {
 	return p.admin(name).Ready(ctx)
 }
 
-func (p *pair) admin(name string) *admin.Client {
+func (p *pair) admin(name string) *apiclient.Client {
 	p.t.Helper()
-	c, err := admin.NewClient(p.nodes[name].Admin)
+	c, err := apiclient.NewClient(p.nodes[name].Admin)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -268,7 +269,7 @@ func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 	p.t.Helper()
 	kept := map[string]map[uint64]string{}
 	for _, name := range nodes {
-		for q := (admin.LedgerQuery{Limit: 1000}); ; {
+		for q := (api.LedgerQuery{Limit: 1000}); ; {
 			page, err := p.admin(name).Ledger(p.t.Context(), "us-east", q)
 			if err != nil {
 				p.t.Fatal(err)
@@ -290,13 +291,13 @@ func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 // checkOffline checks that node shows the copies of dead as offline.
 func (p *pair) checkOffline(node, dead string) {
 	p.t.Helper()
-	status, err := p.admin(node).Status(p.t.Context(), admin.ScopeAll)
+	status, err := p.admin(node).Status(p.t.Context(), api.ScopeAll)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	for _, l := range status.Logs {
 		if l.Stream == "ORDERS@us-east" && l.Region == "us-east" &&
-			!slices.ContainsFunc(l.Copies, func(c admin.Copy) bool { return c.Node == dead && c.Offline }) {
+			!slices.ContainsFunc(l.Copies, func(c api.Copy) bool { return c.Node == dead && c.Offline }) {
 			p.t.Errorf("%s is dead, and the copies are shown as %+v", dead, l.Copies)
 		}
 	}

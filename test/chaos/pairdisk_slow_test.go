@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/testkit"
 )
 
@@ -138,11 +139,11 @@ func (p *pair) checkStatusNames(at, node string) {
 func (p *pair) awaitHealthy(at string) {
 	p.t.Helper()
 	testkit.Await(p.t, time.Minute, func(ctx context.Context) error {
-		status, err := p.admin(at).Status(ctx, admin.ScopeAll)
+		status, err := p.admin(at).Status(ctx, api.ScopeAll)
 		if err != nil {
 			return err
 		}
-		if assessment := admin.Assess(status); assessment.Critical() {
+		if assessment := assess.Assess(status); assessment.Critical() {
 			return fmt.Errorf("%+v", assessment.Troubles)
 		}
 		return nil

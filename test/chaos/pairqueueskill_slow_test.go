@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -49,7 +49,7 @@ func TestSlowMasterFailoverWithSeveralQueues(t *testing.T) {
 
 // checkInSync returns an error unless the slave's copy of every queue is in sync.
 func (p *pair) checkInSync(ctx context.Context, slave string) error {
-	status, err := p.admin(slave).Status(ctx, admin.ScopeLocal)
+	status, err := p.admin(slave).Status(ctx, api.ScopeLocal)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -51,7 +51,7 @@ func TestSlowPartitionDuplicatesAreCounted(t *testing.T) {
 	r.rejoin(t, region.Name)
 	testkit.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.checkFailedBack(ctx, region) })
 	lower, upper := l.onBothSides(log, region.Name)
-	var part admin.GroupPart
+	var part api.GroupPart
 	testkit.Await(t, 20*time.Second, func(ctx context.Context) (err error) {
 		if part, err = l.part(ctx, log); err == nil && (part.Twice < lower || part.Twice > upper) {
 			err = fmt.Errorf("%d duplicates reported, want %d to %d", part.Twice, lower, upper)
@@ -63,7 +63,7 @@ func TestSlowPartitionDuplicatesAreCounted(t *testing.T) {
 		t.Errorf("only %d messages were processed on both sides, too few to test", lower)
 	}
 	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
-		page, err := l.node.Events(ctx, admin.EventQuery{Kinds: []string{string(control.GroupTwice)}, Limit: 10})
+		page, err := l.node.Events(ctx, api.EventQuery{Kinds: []string{string(control.GroupTwice)}, Limit: 10})
 		if err == nil && len(page.Events) != 1 {
 			err = fmt.Errorf("got %d events, want 1", len(page.Events))
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -21,7 +21,7 @@ import (
 func TestSlowRateLimitOnHighLatencyPath(t *testing.T) {
 	const allowed = 1e6
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
-	r.AwaitLink(t, time.Minute, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
+	r.AwaitLink(t, time.Minute, "eu-west", "us-east", "streaming", func(l api.Link) bool { return l.State == api.LinkStreaming })
 	r.Rate(t, "us-east", "eu-west", 12_500_000)
 	path := r.path(t, "eu-west", "us-east").Open(80 * time.Millisecond)
 	r.retryOperation(t, "us-east", "link", "set", "us-east:eu-west", "--max-rate", "1MB/s", "--reason", "a test", "--yes")
@@ -32,13 +32,13 @@ func TestSlowRateLimitOnHighLatencyPath(t *testing.T) {
 	if rate := float64(path.Bytes()-before) / time.Since(began).Seconds(); math.Abs(rate-allowed) > allowed/20 {
 		t.Errorf("got %.0f bytes/s on the path, want %.0f", rate, allowed)
 	}
-	r.awaitBottleneck(t, admin.HeldByCap)
+	r.awaitBottleneck(t, api.HeldByCap)
 	r.retryOperation(t, "eu-west", "link", "unset", "us-east:eu-west", "--yes")
-	r.awaitBottleneck(t, admin.HeldByNothing)
+	r.awaitBottleneck(t, api.HeldByNothing)
 	r.Rate(t, "us-east", "eu-west", 200_000)
 	publishBulk(t, r, 8000) // fits into the credit window,
 	after(t, 4*time.Second) // so heartbeats queue behind it
-	r.awaitBottleneck(t, admin.HeldByPath)
+	r.awaitBottleneck(t, api.HeldByPath)
 }
 
 // publishBulk publishes n incompressible messages of 1 KB in us-east.
@@ -60,10 +60,10 @@ func publishBulk(t *testing.T, r *Regions, n int) {
 }
 
 // awaitBottleneck waits until `link explain` names the given cause for the lag of eu-west.
-func (r *Regions) awaitBottleneck(t *testing.T, by admin.Bottleneck) {
+func (r *Regions) awaitBottleneck(t *testing.T, by api.Bottleneck) {
 	t.Helper()
 	testkit.Await(t, 40*time.Second, func(context.Context) error {
-		var e admin.Explanation
+		var e api.Explanation
 		if err := r.view(t, "us-east", &e, "link", "explain", "us-east:eu-west"); err != nil || e.By != by {
 			return fmt.Errorf("%v: want bottleneck %s: %+v", err, by, e)
 		}

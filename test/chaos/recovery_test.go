@@ -15,8 +15,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -198,7 +199,7 @@ func TestWipedOriginRecoversFromReplicas(t *testing.T) {
 func awaitRate(t *testing.T, r *Regions, replica, origin string) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		s, err := nodeAt(t, r, replica).Status(ctx, admin.ScopeLocal)
+		s, err := nodeAt(t, r, replica).Status(ctx, api.ScopeLocal)
 		for _, l := range s.Links {
 			if l.Stream == stream(origin) && l.OriginHeard != nil && l.OriginHeard.UnheardEntries > 0 {
 				return nil
@@ -212,7 +213,7 @@ func awaitRate(t *testing.T, r *Regions, replica, origin string) {
 func lossEstimated(t *testing.T, r *Regions, at, lost string) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		s, err := nodeAt(t, r, at).Status(ctx, admin.ScopeAll)
+		s, err := nodeAt(t, r, at).Status(ctx, api.ScopeAll)
 		for _, v := range s.Verdict.Regions {
 			if string(v.Region) == lost && v.Estimated && v.Entries > 0 && strings.Contains(v.Text, "about") {
 				return nil
@@ -226,7 +227,7 @@ func lossEstimated(t *testing.T, r *Regions, at, lost string) {
 func recorded(t *testing.T, r *Regions, at string, kind control.Kind, pattern string) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		page, err := nodeAt(t, r, at).Events(ctx, admin.EventQuery{Kinds: []string{string(kind)}, Limit: 1000})
+		page, err := nodeAt(t, r, at).Events(ctx, api.EventQuery{Kinds: []string{string(kind)}, Limit: 1000})
 		var texts []string
 		for _, e := range page.Events {
 			if regexp.MustCompile(pattern).MatchString(e.Text) {
@@ -238,9 +239,9 @@ func recorded(t *testing.T, r *Regions, at string, kind control.Kind, pattern st
 	})
 }
 
-func nodeAt(t *testing.T, r *Regions, at string) *admin.Client {
+func nodeAt(t *testing.T, r *Regions, at string) *apiclient.Client {
 	t.Helper()
-	c, err := admin.NewSecureClient(r.admin(at), r.sites[0].Secure)
+	c, err := apiclient.NewSecureClient(r.admin(at), r.sites[0].Secure)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -40,12 +40,12 @@ func TestSlowReplicationIsRelayedAroundCut(t *testing.T) {
 				if took > relayTimeout {
 					parallel.MissedBound(t, "%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
 				}
-				r.AwaitLink(t, 5*time.Second, sink, origin, "from eu-west", func(l admin.Link) bool { return l.From == "eu-west" })
+				r.AwaitLink(t, 5*time.Second, sink, origin, "from eu-west", func(l api.Link) bool { return l.From == "eu-west" })
 			}
 			r.Heal(t, "us-east", "ap-south")
 			for sink, origin := range map[string]string{"ap-south": "us-east", "us-east": "ap-south"} {
-				r.AwaitLink(t, 15*time.Second, sink, origin, "streaming from the origin", func(l admin.Link) bool {
-					return string(l.From) == origin && l.State == admin.LinkStreaming
+				r.AwaitLink(t, 15*time.Second, sink, origin, "streaming from the origin", func(l api.Link) bool {
+					return string(l.From) == origin && l.State == api.LinkStreaming
 				})
 			}
 			checkConverged(t, r, load)

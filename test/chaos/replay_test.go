@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
@@ -55,8 +55,8 @@ func TestReplayedSessionIsRejected(t *testing.T) {
 	if err := nc.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming after it refused something", func(l admin.Link) bool {
-		return l.State == admin.LinkStreaming && total(l.Refused) > before
+	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming after it refused something", func(l api.Link) bool {
+		return l.State == api.LinkStreaming && total(l.Refused) > before
 	})
 	end := load.mustEnd(t, "eu-west", "us-east")
 	reached(t, load, "eu-west", "us-east", end+100)
@@ -86,7 +86,7 @@ func capture(t *testing.T, r *Regions, load *Workload, path *lab.Proxy) captured
 	path.Heal()
 	from := load.mustEnd(t, "eu-west", "us-east")
 	reached(t, load, "eu-west", "us-east", from+200)
-	r.AwaitLink(t, 10*time.Second, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
+	r.AwaitLink(t, 10*time.Second, "eu-west", "us-east", "streaming", func(l api.Link) bool { return l.State == api.LinkStreaming })
 	var best captured
 	for _, tape := range end() {
 		c := captured{token: tokenOf(tape.Up()), user: field(tape.Up(), "user"), password: field(tape.Up(), "pass")}

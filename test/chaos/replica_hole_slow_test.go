@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 )
 
 // tearBlock simulates a power cut in a killed region: the host has rebooted, and the second half of one block of
@@ -101,7 +101,7 @@ func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
 // reaches waits until a region's replica has reached offset.
 func reaches(t *testing.T, r *Regions, region string, offset uint64) {
 	t.Helper()
-	r.AwaitLink(t, convergeTimeout, region, "us-east", fmt.Sprintf("at %d", offset), func(l admin.Link) bool { return uint64(l.Applied) >= offset })
+	r.AwaitLink(t, convergeTimeout, region, "us-east", fmt.Sprintf("at %d", offset), func(l api.Link) bool { return uint64(l.Applied) >= offset })
 }
 
 // All regions lose power, and the origin and one replica have different holes. While no other region is up, nothing is

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -35,12 +35,12 @@ func TestRetentionOvertakesStoppedReplica(t *testing.T) {
 	r.Kill(t, "eu-west")
 	publish(t, r, "us-east", 600)
 	r.Restart(t, "eu-west")
-	l := r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "halted", func(l admin.Link) bool { return l.State == admin.LinkHalted })
+	l := r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "halted", func(l api.Link) bool { return l.State == api.LinkHalted })
 	if l.Cause != "trimmed" || !strings.Contains(l.Reason, "101") || !strings.Contains(l.Reason, "500") {
 		t.Errorf("the link halted with %s: %s; want offsets 101 to 500", l.Cause, l.Reason)
 	}
 	ends(100)
 	runOperation(t, r, "link", "accept-gap", stream("us-east"), "--region", "eu-west")
 	ends(700)
-	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
+	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming", func(l api.Link) bool { return l.State == api.LinkStreaming })
 }

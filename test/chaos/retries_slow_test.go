@@ -12,9 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -153,7 +153,7 @@ func (l *retriesLab) awaitProcessed() *retriesHistory {
 			testkit.Await(l.t, convergeTimeout, func(ctx context.Context) error { return stored.read(ctx, js, id.Stream()) })
 		}
 	}
-	node, err := admin.NewClient(region.Admin)
+	node, err := apiclient.NewClient(region.Admin)
 	if err != nil {
 		l.t.Fatal(err)
 	}

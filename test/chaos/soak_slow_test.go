@@ -19,10 +19,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -247,14 +248,14 @@ func useConsumer(ctx context.Context, js jetstream.JetStream, durable string) er
 }
 
 func (s *soak) useGroup(ctx context.Context, site *site, name string) error {
-	operator, err := admin.NewClient(site.Admin)
+	operator, err := apiclient.NewClient(site.Admin)
 	if err != nil {
 		return err
 	}
 	defer operator.Close()
-	for _, op := range []admin.Operation{
-		admin.CreateGroupRequest{Name: name, Topic: Topic, Scope: group.Everywhere, AckWait: time.Minute, MaxAckPending: 10},
-		admin.DeleteGroupRequest{Name: name},
+	for _, op := range []api.Operation{
+		api.CreateGroupRequest{Name: name, Topic: Topic, Scope: group.Everywhere, AckWait: time.Minute, MaxAckPending: 10},
+		api.DeleteGroupRequest{Name: name},
 	} {
 		if _, err := operator.Do(ctx, op, nil); err != nil {
 			return fmt.Errorf("%s %s: %w", op.Verb(), name, err)

@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -34,7 +34,7 @@ func delayedLogConfig() configs.Log {
 // delayedContents describes the delayed messages of a fixture. The body of each message is its ID.
 type delayedContents struct {
 	// Pending has the delayed messages and open transactions at the time of the shutdown.
-	Pending []admin.DelayedMessage
+	Pending []api.DelayedMessage
 	// Delivered has the IDs of the messages that were delivered before the shutdown.
 	Delivered []string
 }
@@ -61,8 +61,8 @@ func (d *delayedContents) await(t *testing.T, r *Regions, committed bool) {
 	for _, region := range r.All() {
 		js := connect(t, region)
 		testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
-			var list admin.DelayedList
-			if err := r.view(t, region.Name, &list, "later", "ls"); err != nil {
+			var list api.DelayedList
+			if err := r.view(t, region.Name, &list, "delayed", "ls"); err != nil {
 				return err
 			}
 			deliveries, err := delayedDeliveries(ctx, js)
@@ -79,7 +79,7 @@ func (d *delayedContents) await(t *testing.T, r *Regions, committed bool) {
 
 // compare returns an error unless every message is either pending and unchanged, or was delivered
 // exactly once. No delay can exceed 366 days, so the clock decides which of the two is correct.
-func (d *delayedContents) compare(pending []admin.DelayedMessage, deliveries map[string][]time.Time, committed bool) error {
+func (d *delayedContents) compare(pending []api.DelayedMessage, deliveries map[string][]time.Time, committed bool) error {
 	var errs []error
 	wantPending, wantDelivered := 0, slices.Clone(d.Delivered)
 	for _, m := range d.Pending {
@@ -89,7 +89,7 @@ func (d *delayedContents) compare(pending []admin.DelayedMessage, deliveries map
 			continue
 		}
 		wantPending++
-		if !slices.ContainsFunc(pending, func(p admin.DelayedMessage) bool {
+		if !slices.ContainsFunc(pending, func(p api.DelayedMessage) bool {
 			// The Due of a transaction is the time of the next query, which changes.
 			return p.Log == m.Log && p.Offset == m.Offset && p.ID == m.ID && p.Subject == m.Subject &&
 				p.Producer == m.Producer && (transaction || p.Due.Equal(m.Due))

@@ -20,8 +20,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
 
@@ -195,8 +195,8 @@ func writeDelayed(t *testing.T, r *Regions) *delayedContents {
 		delay("overdue", nats.Header{"Deliver-After": {"2m"}}) // becomes due after the shutdown
 	}
 	testkit.Await(t, time.Minute, func(context.Context) error {
-		var list admin.DelayedList
-		err := r.view(t, "us-east", &list, "later", "ls")
+		var list api.DelayedList
+		err := r.view(t, "us-east", &list, "delayed", "ls")
 		d.Pending = list.Messages
 		if want := 3 * len(storedRegions); err == nil && len(d.Pending) != want {
 			err = fmt.Errorf("pending messages are %v, want %d", d.Pending, want)

@@ -20,9 +20,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/topology"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -217,9 +217,9 @@ func contentsOf(ctx context.Context, t *testing.T, r *Regions) (contents, error)
 		}
 		all.Streams[region.Name] = streams
 	}
-	var group admin.Group
+	var group api.Group
 	var dead struct {
-		Letters []admin.DeadLetter `json:"dead_letters"`
+		Letters []api.DeadLetter `json:"dead_letters"`
 	}
 	err := errors.Join(r.view(t, "us-east", &group, "group", "show", storedGroup),
 		r.view(t, "us-east", &dead, "group", "dead-letters", "ls", storedGroup))

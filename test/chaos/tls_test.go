@@ -11,11 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
@@ -149,13 +149,13 @@ func (s *site) reconfigure(t *testing.T, change func(*configs.Config)) {
 
 // linked returns an error unless all links are streaming.
 func (c *rollout) linked(ctx context.Context) error {
-	status, err := nodeAt(c.t, c.regions, "us-east").Status(ctx, admin.ScopeAll)
+	status, err := nodeAt(c.t, c.regions, "us-east").Status(ctx, api.ScopeAll)
 	if err != nil {
 		return err
 	}
 	streaming := 0
 	for _, l := range status.Links {
-		if l.State != admin.LinkStreaming {
+		if l.State != api.LinkStreaming {
 			return fmt.Errorf("the link of %s into %s is %s", status.StreamOf(l), l.To, l.State)
 		}
 		streaming++
@@ -183,7 +183,7 @@ func (c *rollout) finish() {
 		t.Errorf("of %d publishes %d failed twice, the last with: %v", c.roaming.sent.Load(), n, c.roaming.last.Load())
 	}
 	checkConverged(t, c.regions, c.load)
-	page, err := nodeAt(t, c.regions, "eu-west").Events(t.Context(), admin.EventQuery{Kinds: []string{string(control.RegionState)}, Limit: 1000})
+	page, err := nodeAt(t, c.regions, "eu-west").Events(t.Context(), api.EventQuery{Kinds: []string{string(control.RegionState)}, Limit: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 )
 
@@ -133,7 +134,7 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
 	r.Launch(t, "us-east")
 	r.awaitState(t, "eu-west", "us-east", states.Returning)
-	client, err := admin.NewClient(r.admin("us-east"))
+	client, err := apiclient.NewClient(r.admin("us-east"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +142,7 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	var second outage
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		died := false
-		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {
+		_, err := client.Do(ctx, api.FailbackRequest{Region: "us-east"}, func(api.Step) {
 			if !died { // a step of less than 100 ms is reported only as done
 				died, second = true, outageNow()
 				r.Kill(t, "us-east")
@@ -158,8 +159,8 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	r.Launch(t, "us-east")
 	// If the first failback was decided but not yet replicated, the others learn of it now.
 	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
-		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
-		if errors.Is(err, admin.ErrRefused) && strings.Contains(err.Error(), "is up: an operator requested the failback") {
+		_, err := client.Do(ctx, api.FailbackRequest{Region: "us-east"}, func(api.Step) {})
+		if errors.Is(err, api.ErrRefused) && strings.Contains(err.Error(), "is up: an operator requested the failback") {
 			return nil
 		}
 		return err

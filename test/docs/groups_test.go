@@ -4,32 +4,32 @@ import (
 	"context"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
-// The following methods implement admin.GroupService.
-func (fullBackend) Groups(context.Context) ([]admin.Group, error) {
-	return []admin.Group{{Name: "BILLING", MaxDeliver: 5, Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
+// The following methods implement api.GroupService.
+func (fullBackend) Groups(context.Context) ([]api.Group, error) {
+	return []api.Group{{Name: "BILLING", MaxDeliver: 5, Parts: []api.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }
 
 func (fullBackend) LastBackup() time.Time { return time.Now() }
 
-func (fullBackend) CreateGroup(context.Context, admin.CreateGroupRequest, admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, admin.ErrRefused
+func (fullBackend) CreateGroup(context.Context, api.CreateGroupRequest, api.Report) (api.Outcome, error) {
+	return api.Outcome{}, api.ErrRefused
 }
 
-func (fullBackend) DeleteGroup(context.Context, admin.DeleteGroupRequest, admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, admin.ErrRefused
+func (fullBackend) DeleteGroup(context.Context, api.DeleteGroupRequest, api.Report) (api.Outcome, error) {
+	return api.Outcome{}, api.ErrRefused
 }
 
-func (fullBackend) ResetGroup(context.Context, admin.ResetGroupRequest, admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, admin.ErrRefused
+func (fullBackend) ResetGroup(context.Context, api.ResetGroupRequest, api.Report) (api.Outcome, error) {
+	return api.Outcome{}, api.ErrRefused
 }
 
-func (fullBackend) RepublishDead(context.Context, admin.RepublishDeadRequest, admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, admin.ErrRefused
+func (fullBackend) RepublishDead(context.Context, api.RepublishDeadRequest, api.Report) (api.Outcome, error) {
+	return api.Outcome{}, api.ErrRefused
 }
 
-func (fullBackend) DeadLetters(context.Context, string, int) ([]admin.DeadLetter, error) {
+func (fullBackend) DeadLetters(context.Context, string, int) ([]api.DeadLetter, error) {
 	return nil, nil
 }

@@ -19,10 +19,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiserver"
 	"geomq/internal/base/membudget"
 	"geomq/mirror/verify"
@@ -99,11 +99,11 @@ func TestMetricsTableMatchesServedMetrics(t *testing.T) {
 // servedMetrics lists "name | type | help" for every geomq metric, including optional ones.
 func servedMetrics(t *testing.T) []string {
 	t.Helper()
-	latency := admin.NewPublishLatency()
+	latency := apiserver.NewPublishLatency()
 	latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
 	collectors := []prometheus.Collector{latency}
 	collectors = append(collectors, apiserver.MemoryCollectors(membudget.New(1<<30))...)
-	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
+	server, err := apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,36 +144,36 @@ func servedMetrics(t *testing.T) []string {
 // fullBackend is a node whose log and link report every optional value.
 type fullBackend struct{}
 
-func (fullBackend) Local() admin.Status {
+func (fullBackend) Local() api.Status {
 	n, seconds := uint64(1), 1.0
-	return admin.Status{
+	return api.Status{
 		At: time.Now(), Region: "eu-west", Node: "eu-west-1",
-		Regions: []admin.Region{{Name: "eu-west", Configured: true}},
-		Logs: []admin.Log{{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: admin.RoleReplica,
-			Stream: "ORDERS@us-east", State: admin.LogOpen, LastTime: time.Now(), Ledger: &admin.LedgerCount{}, Waiting: &admin.Waiting{}, Scrub: &admin.Scrub{}, Confirm: &admin.Confirmation{}}},
-		Links: []admin.Link{{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", State: admin.LinkStreaming,
-			LagEntries: &n, MaxRate: n, HeldBack: admin.HeldByCap, Path: &admin.LinkPath{Congestion: "bbr", MTU: 1400},
+		Regions: []api.Region{{Name: "eu-west", Configured: true}},
+		Logs: []api.Log{{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: api.RoleReplica,
+			Stream: "ORDERS@us-east", State: api.LogOpen, LastTime: time.Now(), Ledger: &api.LedgerCount{}, Waiting: &api.Waiting{}, Scrub: &api.Scrub{}, Confirm: &api.Confirmation{}}},
+		Links: []api.Link{{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkStreaming,
+			LagEntries: &n, MaxRate: n, HeldBack: api.HeldByCap, Path: &api.Path{Congestion: "bbr", MTU: 1400},
 			LagBytes: &n, LagSeconds: &seconds, RTTSeconds: &seconds, LastHeartbeat: time.Now(),
 			Refused: map[string]uint64{"lost": 1}}},
-		Certificates: []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: time.Now()}},
-		Unlisted:     []admin.Unlisted{{Region: "eu-west", Node: "eu-west-1"}},
-		Disks:        []admin.Disk{{Region: "eu-west", Node: "eu-west-1", State: admin.DiskOK, Free: 1, Total: 2}},
+		Certificates: []api.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: time.Now()}},
+		Unlisted:     []api.Unlisted{{Region: "eu-west", Node: "eu-west-1"}},
+		Disks:        []api.Disk{{Region: "eu-west", Node: "eu-west-1", State: api.DiskOK, Free: 1, Total: 2}},
 	}
 }
 
-func (e fullBackend) Regions() []admin.Region    { return e.Local().Regions }
-func (e fullBackend) Links() []admin.Link        { return e.Local().Links }
+func (e fullBackend) Regions() []api.Region      { return e.Local().Regions }
+func (e fullBackend) Links() []api.Link          { return e.Local().Links }
 func (fullBackend) Brakes() []gateway.Throttle   { return nil }
-func (fullBackend) Peers() []admin.Node          { return nil }
+func (fullBackend) Peers() []api.Node            { return nil }
 func (fullBackend) Ready() error                 { return nil }
 func (fullBackend) Lease() (time.Duration, bool) { return 0, false }
 
-func (fullBackend) Digests(context.Context, admin.DigestQuery, func(verify.Stretch) error) error {
-	return admin.ErrNotFound
+func (fullBackend) Digests(context.Context, api.DigestQuery, func(verify.Stretch) error) error {
+	return api.ErrNotFound
 }
 
-func (fullBackend) Entry(context.Context, string, geo.Offset) (admin.EntryView, error) {
-	return admin.EntryView{}, admin.ErrNotFound
+func (fullBackend) Entry(context.Context, string, geo.Offset) (api.EntryView, error) {
+	return api.EntryView{}, api.ErrNotFound
 }
 
 func TestEveryCauseIsExplained(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/admin"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -145,7 +145,7 @@ func (d *deployment) command(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // status runs `geomq status`.
-func (d *deployment) status(ctx context.Context) (status admin.Status, err error) {
+func (d *deployment) status(ctx context.Context) (status api.Status, err error) {
 	time.Sleep(500 * time.Millisecond) // callers poll, and each call starts a process
 	cmd := d.command(ctx, "status", "--json")
 	output, exitErr := cmd.Output() // the exit code is not 0 while there are problems

@@ -16,8 +16,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"
@@ -40,18 +41,18 @@ func TestSlowStalledRegionLosesNothing(t *testing.T) {
 }
 
 func TestSlowDrainedRegionLosesNothing(t *testing.T) {
-	do := func(n *lab.Node, op admin.Operation) {
-		api, err := admin.NewClient(n.Admin)
+	do := func(n *lab.Node, op api.Operation) {
+		api, err := apiclient.NewClient(n.Admin)
 		must.NoError(t, err)
 		defer api.Close()
 		testkit.Await(t, timeout, func(ctx context.Context) error {
-			_, err := api.Do(ctx, op, func(admin.Step) {})
+			_, err := api.Do(ctx, op, func(api.Step) {})
 			return err
 		})
 	}
 	runFault(t,
-		func(n *lab.Node) { do(n, admin.DrainRegionRequest{Region: n.Config.Region}) },
-		func(n *lab.Node) { do(n, admin.FailbackRequest{Region: n.Config.Region}) })
+		func(n *lab.Node) { do(n, api.DrainRegionRequest{Region: n.Config.Region}) },
+		func(n *lab.Node) { do(n, api.FailbackRequest{Region: n.Config.Region}) })
 }
 
 // A workload is one producer and one group on a topic.

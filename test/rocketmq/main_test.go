@@ -19,9 +19,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -190,14 +191,14 @@ func (d *deployment) jetStream(t testing.TB) jetstream.JetStream {
 }
 
 // awaitGroup waits until the first node reports the group with the given lag.
-func (d *deployment) awaitGroup(t testing.TB, name string, lag uint64) (group admin.Group) {
+func (d *deployment) awaitGroup(t testing.TB, name string, lag uint64) (group api.Group) {
 	t.Helper()
-	api, err := admin.NewClient(d.Nodes[0].Admin)
+	api, err := apiclient.NewClient(d.Nodes[0].Admin)
 	must.NoError(t, err)
 	defer api.Close()
 	testkit.Await(t, timeout, func(ctx context.Context) error {
 		groups, err := api.Groups(ctx)
-		i := slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == name && len(g.Parts) > 0 })
+		i := slices.IndexFunc(groups, func(g api.Group) bool { return g.Name == name && len(g.Parts) > 0 })
 		if i < 0 {
 			return fmt.Errorf("no group %s (error: %v)", name, err)
 		}

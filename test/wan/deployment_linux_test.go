@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo/certs"
 	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
@@ -227,7 +227,7 @@ func (n *node) get(path string) ([]byte, error) {
 	return io.ReadAll(response.Body)
 }
 
-func (n *node) status(scope admin.Scope) (status admin.Status, err error) {
+func (n *node) status(scope api.Scope) (status api.Status, err error) {
 	body, err := n.get("/api/v1/status?scope=" + string(scope))
 	if err == nil {
 		err = json.Unmarshal(body, &status)
@@ -247,11 +247,11 @@ func (d *deployment) awaitMetric(text string) {
 }
 
 // link returns the link of a log from east into west, which must have one broker.
-func (d *deployment) link(log string) admin.Link {
+func (d *deployment) link(log string) api.Link {
 	d.t.Helper()
-	status, err := d.nodes[west][0].status(admin.ScopeLocal)
+	status, err := d.nodes[west][0].status(api.ScopeLocal)
 	must.NoError(d.t, err)
-	i := slices.IndexFunc(status.Links, func(l admin.Link) bool { return l.Stream == log+"@east" })
+	i := slices.IndexFunc(status.Links, func(l api.Link) bool { return l.Stream == log+"@east" })
 	if i < 0 {
 		d.t.Fatalf("west has no link of %s", log)
 	}
@@ -262,12 +262,12 @@ func (d *deployment) link(log string) admin.Link {
 func (d *deployment) awaitHealthy(bound time.Duration) {
 	d.t.Helper()
 	d.await(bound, func() error {
-		status, err := d.nodes[west][0].status(admin.ScopeAll)
+		status, err := d.nodes[west][0].status(api.ScopeAll)
 		if err != nil {
 			return err
 		}
 		for _, l := range status.Links {
-			if l.State != admin.LinkStreaming || l.From != l.Origin {
+			if l.State != api.LinkStreaming || l.From != l.Origin {
 				return fmt.Errorf("%s into %s is %s from %s: %s%s", l.Stream, l.To, l.State, l.From, l.Reason, l.NotOrigin)
 			}
 		}

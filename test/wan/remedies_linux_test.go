@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/netlab"
 )
@@ -18,14 +18,14 @@ import (
 // Each test creates a cause of lag, follows the advice of geomq link explain, and sees the lag fall.
 
 // awaitDiagnosis waits until three consecutive explanations name a bottleneck, and have advice in their text or command.
-func (d *deployment) awaitDiagnosis(by admin.Bottleneck, advice string) (command string) {
+func (d *deployment) awaitDiagnosis(by api.Bottleneck, advice string) (command string) {
 	d.t.Helper()
-	var e admin.Explanation
+	var e api.Explanation
 	d.await(45*time.Second, func() error {
 		for range 3 {
 			time.Sleep(time.Second)
 			output, _ := d.run(west, "geomq link explain east:west --json")
-			e = admin.Explanation{}
+			e = api.Explanation{}
 			if json.Unmarshal([]byte(output), &e) != nil || e.By != by || !strings.Contains(e.Text+e.Command, advice) {
 				return fmt.Errorf("the explanation is not %s with %q:\n%s", by, advice, output)
 			}
@@ -166,7 +166,7 @@ func TestSlowRemediesForSettings(t *testing.T) {
 	t.Parallel()
 	d := deploy(t, netlab.Path{RoundTrip: 400 * time.Millisecond, Rate: 100 * netlab.Mbit}, "", 1, 1)
 	live := d.produce("LIVE", 10*time.Millisecond, func() []byte { return make([]byte, 40e3) })
-	for by, cause := range map[admin.Bottleneck]string{"credit": "set --credit 1MiB", "pause": "pause"} {
+	for by, cause := range map[api.Bottleneck]string{"credit": "set --credit 1MiB", "pause": "pause"} {
 		d.mustRun(west, "geomq link "+cause+" east:west --log LIVE --anyway --yes")
 		d.mustRun(west, d.awaitDiagnosis(by, "geomq link")+" --yes")
 		live.awaitLagBelow(time.Second)

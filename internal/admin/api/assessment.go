@@ -54,7 +54,7 @@ const (
 // ProblemMemory is a memory budget that is too small, or that affects clients.
 const ProblemMemory ProblemKind = "memory"
 
-// ProblemRisk is a region with old unreplicated entries. Only CriticalProblems returns it, because the region's assessment has
+// ProblemRisk is a region with old unreplicated entries. Only assess.Critical returns it, because the region's assessment has
 // the same information.
 const ProblemRisk ProblemKind = "risk"
 
@@ -131,13 +131,6 @@ type LogAssessment struct {
 	// Numbered is set if the log has several queues. Text then names the queue.
 	Numbered bool `json:"-"`
 }
-
-// FindCritical implements Status.CriticalProblems. The rules for problems are in package assess, which imports this
-// package, but released programs call them as a method. Package admin connects the two.
-var FindCritical func(*Status) []Problem
-
-// CriticalProblems returns the problems that should page an operator.
-func (s *Status) CriticalProblems() []Problem { return FindCritical(s) }
 
 // RPOZero lists the logs of a region that would lose no acknowledged message with it.
 type RPOZero struct {

@@ -79,11 +79,6 @@ func (c *Client) Delayed(ctx context.Context, name string, limit int) (list api.
 	return list, err
 }
 
-// Deprecated: Use [Client.Delayed].
-func (c *Client) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
-	return c.Delayed(ctx, name, limit)
-}
-
 // Durables returns the consumers in the node's region that match q.
 func (c *Client) Durables(ctx context.Context, q api.DurableQuery) ([]api.Durable, error) {
 	var list api.DurableList

@@ -17,10 +17,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/crypto/bcrypt"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/apiserver"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -73,11 +74,11 @@ func newShop(t *testing.T) *shop {
 		must.NoError(t, err)
 		s.clients[region] = s.connect(region, "ann", "checkout")
 	}
-	s.do(admin.CreateBucketRequest{Bucket: "prices", Home: "us-east", History: 5})
+	s.do(api.CreateBucketRequest{Bucket: "prices", Home: "us-east", History: 5})
 	for _, name := range []string{"BILLING", "SHIPPING"} {
-		s.do(admin.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxDeliver: 3, MaxAckPending: 100})
+		s.do(api.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxDeliver: 3, MaxAckPending: 100})
 	}
-	s.do(admin.CreateGroupRequest{Name: "SALARIES", Topic: "payroll.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100})
+	s.do(api.CreateGroupRequest{Name: "SALARIES", Topic: "payroll.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100})
 	return s
 }
 
@@ -95,11 +96,11 @@ func (s *shop) connect(region geo.Region, user, name string) jetstream.JetStream
 	return js
 }
 
-func (s *shop) do(op admin.Operation) {
-	c, err := admin.Login{User: "ann", Password: "secret"}.Client(s.nodes["us-east"].Admin(), nil)
+func (s *shop) do(op api.Operation) {
+	c, err := apiclient.Login{User: "ann", Password: "secret"}.Client(s.nodes["us-east"].Admin(), nil)
 	must.NoError(s.t, err)
 	testkit.Await(s.t, time.Minute, func(ctx context.Context) error {
-		_, err := c.Do(ctx, op, func(admin.Step) {})
+		_, err := c.Do(ctx, op, func(api.Step) {})
 		return err
 	})
 }

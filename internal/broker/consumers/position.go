@@ -43,13 +43,6 @@ func (l *Log) ResetConsumer(ctx context.Context, name string, floor geo.Offset) 
 	return err
 }
 
-// PrimeConsumer is PositionConsumer without pending messages.
-//
-// Deprecated: Use PositionConsumer.
-func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (redelivered uint64, err error) {
-	return l.PositionConsumer(ctx, name, group.Position(done), group.Snapshot{})
-}
-
 // SnapshotConsumer returns the current state of a consumer.
 func (l *Log) SnapshotConsumer(ctx context.Context, name string) (state group.Snapshot, err error) {
 	err = l.do(ctx, func(d driver.Driver) (err error) {

@@ -49,12 +49,6 @@ func (s *Sender) SendMsg(inbox string, m *nats.Msg) {
 	s.Send(inbox, m.Subject, m.Reply, header, m.Data)
 }
 
-// Deprecated: Use [Sender.HasInterest].
-func (s *Sender) Hears(inbox string) bool { return s.HasInterest(inbox) }
-
-// Deprecated: Use [Sender.SendMsg].
-func (s *Sender) Bring(inbox string, m *nats.Msg) { s.SendMsg(inbox, m) }
-
 // Senders finds a Sender, and returns the same one for as long as it works.
 type Senders struct{ current atomic.Pointer[Sender] }
 

@@ -80,7 +80,7 @@ func (c *Collector) Open() bool {
 	return true
 }
 
-// Ready implements admin.Backend.
+// Ready implements api.Backend.
 func (c *Collector) Ready() error {
 	if err := c.withdrawn(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (c *Collector) Usable() error {
 	return c.Role.Unready()
 }
 
-// Lease implements admin.Backend.
+// Lease implements api.Backend.
 func (c *Collector) Lease() (left time.Duration, elected bool) { return c.Role.Lease() }
 
 // ServeFailbackChecks reports to producers whether they may fail back, until ctx is cancelled.

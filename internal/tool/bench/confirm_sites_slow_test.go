@@ -11,9 +11,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/tool/lab"
 )
@@ -144,12 +145,12 @@ func (t *siteTrial) checkFollowers(ctx context.Context) error {
 
 // checkSealed returns nil if every region has the seals of all full blocks, which prove that the replicas are exact.
 func (t *siteTrial) checkSealed(ctx context.Context) error {
-	client, err := admin.NewSecureClient(t.Nodes[0].Admin, t.ClientTLS)
+	client, err := apiclient.NewSecureClient(t.Nodes[0].Admin, t.ClientTLS)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	status, err := client.Status(ctx, admin.ScopeAll)
+	status, err := client.Status(ctx, api.ScopeAll)
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
@@ -101,7 +101,7 @@ func (r *geomqReplica) clients() string  { return r.node.NATS() }
 
 // settle waits for the seals, which follow a burst.
 func (r *geomqReplica) settle(ctx context.Context, last uint64) error {
-	sealed := func(l admin.Link) bool { return l.Log == logName && l.Seals >= last/geo.BlockSize }
+	sealed := func(l api.Link) bool { return l.Log == logName && l.Seals >= last/geo.BlockSize }
 	for began := time.Now(); !slices.ContainsFunc(r.node.Links(), sealed); {
 		if time.Since(began) > stallTimeout {
 			return fmt.Errorf("%w: %s is missing seals after %s", ErrStuck, copied, stallTimeout)

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/base/sys"
 	"geomq/internal/tool/lab"
 )
@@ -73,18 +74,18 @@ func (d *growDeployment) start(ctx context.Context) (time.Duration, error) {
 
 // healthy returns nil if every link is streaming and there are no critical problems.
 func healthy(ctx context.Context, d *lab.Deployment) error {
-	client, err := admin.NewSecureClient(d.Nodes[0].Admin, d.ClientTLS)
+	client, err := apiclient.NewSecureClient(d.Nodes[0].Admin, d.ClientTLS)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	st, err := client.Status(ctx, admin.ScopeAll)
+	st, err := client.Status(ctx, api.ScopeAll)
 	if err != nil {
 		return err
 	}
 	links := 0
 	for _, l := range st.Links {
-		if l.State == admin.LinkStreaming && !l.Log.Internal() {
+		if l.State == api.LinkStreaming && !l.Log.Internal() {
 			links++
 		}
 	}
@@ -106,7 +107,7 @@ func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
 	if d.size.Groups == 0 {
 		return 0, nil
 	}
-	client, err := admin.NewClient(d.Nodes[0].Admin)
+	client, err := apiclient.NewClient(d.Nodes[0].Admin)
 	if err != nil {
 		return 0, err
 	}
@@ -115,7 +116,7 @@ func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
 	var wg sync.WaitGroup
 	slots, failed := make(chan struct{}, createConcurrency), make(chan error, 1)
 	for i := range d.size.Groups {
-		order := admin.CreateGroupRequest{
+		order := api.CreateGroupRequest{
 			Name: fmt.Sprintf("group-%d", i+1), Topic: geo.Topic(growTopic(i%d.size.Logs) + ">"), Scope: group.Once,
 			AckWait: 30 * time.Second, MaxAckPending: 1000,
 		}

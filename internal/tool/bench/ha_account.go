@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/tool/lab"
 )
 
@@ -81,13 +82,13 @@ func (c *haClient) removeFound(ctx context.Context, stream string, missing map[i
 
 // removeLedgered removes the entries in n's ledger from missing.
 func removeLedgered(ctx context.Context, n *lab.Node, missing map[int]haPosition) error {
-	api, err := admin.NewClient(n.Admin)
+	adminClient, err := apiclient.NewClient(n.Admin)
 	if err != nil {
 		return err
 	}
-	defer api.Close()
-	for q := (admin.LedgerQuery{Limit: 1000}); ; {
-		page, err := api.Ledger(ctx, regionName, q)
+	defer adminClient.Close()
+	for q := (api.LedgerQuery{Limit: 1000}); ; {
+		page, err := adminClient.Ledger(ctx, regionName, q)
 		if err != nil {
 			return err
 		}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -27,7 +27,7 @@ type Rotation struct {
 	// Life is the validity of the new certificates.
 	Life time.Duration
 	// Status returns the status of all nodes. If it is nil, the running nodes and gateways are not checked.
-	Status func(context.Context) (admin.Status, error)
+	Status func(context.Context) (api.Status, error)
 	// Command returns the command line that runs a step.
 	Command func(step string) string
 }
@@ -146,7 +146,7 @@ func (r *Rotation) checkRunning(ctx context.Context, step, problem, remedy strin
 
 // loadedAuthorities returns the CAs of each node and standalone gateway, by a name for the operator. Those that have not
 // reported any have the zero value, like a region or a witness without a known node.
-func loadedAuthorities(st *admin.Status) map[string]certs.Authorities {
+func loadedAuthorities(st *api.Status) map[string]certs.Authorities {
 	all := map[string]certs.Authorities{}
 	nodeName := func(region geo.Region, node string) string { return fmt.Sprintf("node %s/%s", region, node) }
 	var sites []geo.Region
@@ -181,7 +181,7 @@ func loadedAuthorities(st *admin.Status) map[string]certs.Authorities {
 	return all
 }
 
-func gatewayName(g admin.Gateway) string {
+func gatewayName(g api.Gateway) string {
 	name := "gateway " + g.Address
 	if g.Loopback() && !net.ParseIP(g.Host).IsLoopback() {
 		name += " on " + g.Host

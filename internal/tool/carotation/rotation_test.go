@@ -4,24 +4,24 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
 )
 
 func TestSilentNodesHaveUnknownAuthorities(t *testing.T) {
 	loaded := certs.Authorities{Issuer: "a", Trusted: "a"}
-	st := admin.Status{
-		Regions: []admin.Region{
-			{Name: "us", Configured: true, Nodes: []admin.Node{{Name: "us-1"}, {Name: "us-2"}, {Name: "us-3"}}},
+	st := api.Status{
+		Regions: []api.Region{
+			{Name: "us", Configured: true, Nodes: []api.Node{{Name: "us-1"}, {Name: "us-2"}, {Name: "us-3"}}},
 			{Name: "eu", Configured: true},
 			{Name: "removed"},
 		},
-		Witnesses: []admin.Witness{{Name: "office"}},
-		Certificates: []admin.Certificate{
+		Witnesses: []api.Witness{{Name: "office"}},
+		Certificates: []api.Certificate{
 			{Region: "us", Node: "us-1", Authorities: loaded},
 			{Region: "us", Node: "us-2"}, // an earlier release
 		},
-		Gateways: []admin.Gateway{{Address: "a:1", Authorities: loaded}, {Address: "b:1"}, {Address: "c:1", Node: "us-1"}},
+		Gateways: []api.Gateway{{Address: "a:1", Authorities: loaded}, {Address: "b:1"}, {Address: "c:1", Node: "us-1"}},
 	}
 	var unknown []string
 	for name, authorities := range loadedAuthorities(&st) {

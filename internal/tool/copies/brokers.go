@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/mirror/verify"
 )
@@ -29,7 +29,7 @@ func (c BrokerCopy) holderName() geo.Region {
 }
 
 // brokerCopies lists the copies of one log, with at most one leader in each region.
-func brokerCopies(st *admin.Status, logs []admin.Log) (all []BrokerCopy) {
+func brokerCopies(st *api.Status, logs []api.Log) (all []BrokerCopy) {
 	add := func(region geo.Region, node string, leads bool) {
 		listed := slices.ContainsFunc(all, func(b BrokerCopy) bool { return b.Region == region && b.Node == node })
 		hasLeader := slices.ContainsFunc(all, func(b BrokerCopy) bool { return b.Region == region && b.Leader })
@@ -50,7 +50,7 @@ func brokerCopies(st *admin.Status, logs []admin.Log) (all []BrokerCopy) {
 }
 
 // electedCopies returns the copies of any own log of a region that elects its master, and nil for other regions.
-func electedCopies(st *admin.Status, region geo.Region) []admin.Copy {
+func electedCopies(st *api.Status, region geo.Region) []api.Copy {
 	for i := range st.Logs {
 		if l := &st.Logs[i]; l.Region == region && l.Election != nil {
 			return l.Copies
@@ -65,7 +65,7 @@ func (l *Log) brokerHolders() (holders []verify.Holder) {
 		first := len(holders)
 		holders = append(holders, region)
 		if l.nodes[region.Region()] != nil { // the leader's copy replaces it below
-			holders[first] = unreachableHolder{region.Region(), fmt.Errorf("%w: no broker reports that it leads %s", admin.ErrNotReady, l.ID)}
+			holders[first] = unreachableHolder{region.Region(), fmt.Errorf("%w: no broker reports that it leads %s", api.ErrNotReady, l.ID)}
 		}
 		for _, c := range l.brokers {
 			if c.Region != region.Region() {
@@ -74,7 +74,7 @@ func (l *Log) brokerHolders() (holders []verify.Holder) {
 			node := l.clients[nodeID{c.Region, c.Node}]
 			var h verify.Holder = brokerHolder{region, c.holderName(), node}
 			if node == nil {
-				h = unreachableHolder{c.holderName(), fmt.Errorf("%w: node %s is unreachable", admin.ErrNoAnswer, c.Node)}
+				h = unreachableHolder{c.holderName(), fmt.Errorf("%w: node %s is unreachable", api.ErrNoAnswer, c.Node)}
 			}
 			if c.Leader {
 				holders[first] = h
@@ -91,7 +91,7 @@ func (l *Log) brokerHolders() (holders []verify.Holder) {
 type brokerHolder struct {
 	verify.Holder
 	name geo.Region
-	node *admin.Client
+	node *apiclient.Client
 }
 
 // Region implements verify.Holder.
@@ -99,7 +99,7 @@ func (h brokerHolder) Region() geo.Region { return h.name }
 
 // Digests implements verify.Holder.
 func (h brokerHolder) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(verify.Stretch) error) error {
-	return apiclient.CopyDigests(ctx, h.node, admin.DigestQuery{Stream: log.Stream(), Range: r, Step: step}, yield)
+	return apiclient.CopyDigests(ctx, h.node, api.DigestQuery{Stream: log.Stream(), Range: r, Step: step}, yield)
 }
 
 // coverage returns the brokers' copies, and marks those that a report covers.

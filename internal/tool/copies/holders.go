@@ -6,8 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/mirror/verify"
 )
 
@@ -16,11 +17,11 @@ type Log struct {
 	ID      geo.CommitLog
 	holders []verify.Holder
 	// copies are the states that the regions report.
-	copies  []admin.Log
+	copies  []api.Log
 	brokers []BrokerCopy
 	// clients has the reachable nodes. nodes has one of each region, preferably the log's leader.
-	clients map[nodeID]*admin.Client
-	nodes   map[geo.Region]*admin.Client
+	clients map[nodeID]*apiclient.Client
+	nodes   map[geo.Region]*apiclient.Client
 }
 
 type nodeID struct {
@@ -31,15 +32,15 @@ type nodeID struct {
 // Find groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
 // independently. connect returns a client for the node at a URL. describe returns a region's state, for the error of an
 // unreachable holder.
-func Find(st *admin.Status, connect func(url string) (*admin.Client, error), describe func(*admin.Region) string) ([]Log, error) {
+func Find(st *api.Status, connect func(url string) (*apiclient.Client, error), describe func(*api.Region) string) ([]Log, error) {
 	clients, nodes, err := adminNodes(st, connect)
 	if err != nil {
 		return nil, err
 	}
 	var commitLogs []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
-	copies := map[geo.CommitLog][]admin.Log{}
-	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l admin.Log) bool { return l.View() || l.Entries == 0 })
+	copies := map[geo.CommitLog][]api.Log{}
+	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l api.Log) bool { return l.View() || l.Entries == 0 })
 	for _, l := range Sorted(append(retired, st.Logs...)) {
 		c := commitLogOf(l)
 		if c.Log.Internal() {
@@ -73,9 +74,9 @@ func Find(st *admin.Status, connect func(url string) (*admin.Client, error), des
 }
 
 // adminNodes returns a client for each reachable node, and the first of those in each region.
-func adminNodes(st *admin.Status, connect func(url string) (*admin.Client, error)) (map[nodeID]*admin.Client, map[geo.Region]*admin.Client, error) {
-	all := map[nodeID]*admin.Client{}
-	first := map[geo.Region]*admin.Client{}
+func adminNodes(st *api.Status, connect func(url string) (*apiclient.Client, error)) (map[nodeID]*apiclient.Client, map[geo.Region]*apiclient.Client, error) {
+	all := map[nodeID]*apiclient.Client{}
+	first := map[geo.Region]*apiclient.Client{}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			if !n.Answering || n.Admin == "" {
@@ -105,17 +106,17 @@ func sortedRegions(regions []geo.Region, origin geo.Region) []geo.Region {
 	return regions
 }
 
-func (l *Log) holder(st *admin.Status, region geo.Region, describe func(*admin.Region) string) verify.Holder {
+func (l *Log) holder(st *api.Status, region geo.Region, describe func(*api.Region) string) verify.Holder {
 	if node := l.nodes[region]; node != nil {
 		return node.Holder(region)
 	}
-	state := string(admin.RegionUnknown)
+	state := string(api.RegionUnknown)
 	for _, r := range st.Regions {
 		if r.Name == region {
 			state = describe(&r)
 		}
 	}
-	return unreachableHolder{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", admin.ErrNoAnswer, region, state)}
+	return unreachableHolder{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", api.ErrNoAnswer, region, state)}
 }
 
 // unreachableHolder is a verify.Holder for an unreachable region. All its requests fail.

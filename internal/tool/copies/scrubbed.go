@@ -1,8 +1,8 @@
 package copies
 
 import (
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/mirror/verify"
 )
 
@@ -18,7 +18,7 @@ const (
 type ScrubbedRange struct {
 	Region geo.Region `json:"region"`
 	State  string     `json:"state"`
-	admin.ScrubbedBlocks
+	api.ScrubbedBlocks
 }
 
 // scrubbed returns the scrub times of the whole blocks that r has compared, for each holder that could be read.
@@ -27,7 +27,7 @@ func (l *Log) scrubbed(r *verify.Report) (all []ScrubbedRange) {
 		if holder.Problem != "" {
 			continue
 		}
-		var scrub *admin.Scrub
+		var scrub *api.Scrub
 		for i := range l.copies {
 			if c := &l.copies[i]; c.Region == holder.Region && c.Scrub != nil {
 				scrub = c.Scrub
@@ -42,8 +42,8 @@ func (l *Log) scrubbed(r *verify.Report) (all []ScrubbedRange) {
 }
 
 // scrubbedIn returns the scrub times of the blocks [first, end). scrub is nil if the scrubber is off.
-func scrubbedIn(region geo.Region, scrub *admin.Scrub, first, end geo.Block) (all []ScrubbedRange) {
-	add := func(state string, before geo.Block, times admin.ScrubbedBlocks) {
+func scrubbedIn(region geo.Region, scrub *api.Scrub, first, end geo.Block) (all []ScrubbedRange) {
+	add := func(state string, before geo.Block, times api.ScrubbedBlocks) {
 		before = min(before, end)
 		if first < before {
 			times.First, times.Last = first, before-1
@@ -53,15 +53,15 @@ func scrubbedIn(region geo.Region, scrub *admin.Scrub, first, end geo.Block) (al
 	}
 	switch {
 	case scrub == nil:
-		add(ScrubOff, end, admin.ScrubbedBlocks{})
+		add(ScrubOff, end, api.ScrubbedBlocks{})
 	case scrub.Scrubbed == nil:
-		add(ScrubUnknown, end, admin.ScrubbedBlocks{})
+		add(ScrubUnknown, end, api.ScrubbedBlocks{})
 	default:
 		for _, span := range scrub.Scrubbed {
-			add(ScrubNever, span.First, admin.ScrubbedBlocks{})
+			add(ScrubNever, span.First, api.ScrubbedBlocks{})
 			add(ScrubDone, span.Last+1, span)
 		}
-		add(ScrubNever, end, admin.ScrubbedBlocks{})
+		add(ScrubNever, end, api.ScrubbedBlocks{})
 	}
 	return all
 }

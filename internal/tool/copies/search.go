@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // Searchable returns the CommitLogs to search, each as a list of its copies in order of preference. name is a log,
 // a stream, or empty for all logs.
-func Searchable(st *admin.Status, name string) (held [][]admin.Log) {
+func Searchable(st *api.Status, name string) (held [][]api.Log) {
 	at := map[geo.CommitLog]int{}
 	for _, l := range Sorted(slices.Concat(st.Logs, st.Retired)) {
 		if l.View() || l.Log.Internal() {
@@ -29,7 +29,7 @@ func Searchable(st *admin.Status, name string) (held [][]admin.Log) {
 		held[at[id]] = append(held[at[id]], l)
 	}
 	for _, copies := range held {
-		slices.SortStableFunc(copies, func(l, m admin.Log) int {
+		slices.SortStableFunc(copies, func(l, m api.Log) int {
 			return cmp.Or(cmp.Compare(m.Last, l.Last), boolToInt(m.Region == st.Region)-boolToInt(l.Region == st.Region))
 		})
 	}
@@ -48,13 +48,13 @@ func boolToInt(yes bool) int {
 	return 0
 }
 
-// A Tracer searches a part of a region's copy of a log, as admin.Client does.
+// A Tracer searches a part of a region's copy of a log, as apiclient.Client does.
 type Tracer interface {
-	Trace(context.Context, geo.Region, admin.TraceQuery) (admin.TracePage, error)
+	Trace(context.Context, geo.Region, api.TraceQuery) (api.TracePage, error)
 }
 
 // Search returns the entries of a region's copy that match q, and the number of entries that it has scanned.
-func Search(ctx context.Context, node Tracer, region geo.Region, q admin.TraceQuery, progress func(done, total uint64)) (entries []admin.TracedEntry, scanned uint64, err error) {
+func Search(ctx context.Context, node Tracer, region geo.Region, q api.TraceQuery, progress func(done, total uint64)) (entries []api.TracedEntry, scanned uint64, err error) {
 	for {
 		page, err := node.Trace(ctx, region, q)
 		if err != nil {
@@ -73,7 +73,7 @@ func Search(ctx context.Context, node Tracer, region geo.Region, q admin.TraceQu
 }
 
 // Holding returns the regions whose copies have the entry at an offset, and those whose copies do not.
-func Holding(copies []admin.Log, offset geo.Offset) (with, without []geo.Region) {
+func Holding(copies []api.Log, offset geo.Offset) (with, without []geo.Region) {
 	for _, l := range copies {
 		missing := l.Lacking.Contains(offset) || l.Gaps.Contains(offset)
 		if l.First <= offset && offset <= l.Last && !missing {

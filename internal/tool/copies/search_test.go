@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func TestTraceSearchesDelayedAndDeadLetterLogs(t *testing.T) {
 	t.Parallel()
-	var st admin.Status
+	var st api.Status
 	for _, name := range []geo.LogName{"ORDERS", "ORDERS-DLQ", "ORDERS-LATER", "SHOP", "SHOP-LATER"} {
-		st.Logs = append(st.Logs, admin.Log{Log: name, Origin: "us-east", Region: "us-east", Stream: string(name) + "@us-east"})
+		st.Logs = append(st.Logs, api.Log{Log: name, Origin: "us-east", Region: "us-east", Stream: string(name) + "@us-east"})
 	}
 	for name, want := range map[string]string{
 		"ORDERS":         "ORDERS ORDERS-DLQ ORDERS-LATER",

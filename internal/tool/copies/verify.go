@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/mirror/verify"
 )
 
@@ -26,8 +26,8 @@ type Side struct {
 	Regions []geo.Region `json:"regions"`
 	Origin  bool         `json:"origin"`
 	// Entry is nil if the side has none or it could not be read. Problem then has the reason.
-	Entry   *admin.EntryView `json:"entry"`
-	Problem string           `json:"problem,omitempty"`
+	Entry   *api.EntryView `json:"entry"`
+	Problem string         `json:"problem,omitempty"`
 }
 
 // Depth selects what Verify reads.
@@ -95,7 +95,7 @@ func (l *Log) readSide(ctx context.Context, s verify.Side, offset geo.Offset, de
 	switch {
 	case err == nil:
 		side.Entry = &entry
-	case errors.Is(err, admin.ErrNotFound) && s.Digest == "":
+	case errors.Is(err, api.ErrNotFound) && s.Digest == "":
 		side.Problem = "no entry"
 	default:
 		side.Problem = describe(err)

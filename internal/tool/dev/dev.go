@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/tool/lab"
 	"geomq/node"
@@ -219,11 +219,11 @@ func (o *Options) missing(nodes []*node.Node) (ready int, text string) {
 	streaming := 0
 	for _, n := range nodes {
 		for _, l := range n.Links() {
-			if l.State == admin.LinkStreaming || l.Cause == admin.LinkPaused { // a pause persists across restarts
+			if l.State == api.LinkStreaming || l.Cause == api.LinkPaused { // a pause persists across restarts
 				streaming++
 				continue
 			}
-			if l.State == admin.LinkHalted {
+			if l.State == api.LinkHalted {
 				return ready, "" // waiting longer would not help; the table shows it
 			}
 		}

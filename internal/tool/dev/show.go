@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
 )
 
 // printUsage prints the addresses and some commands to try.
@@ -54,7 +54,7 @@ func (o *Options) watch(ctx context.Context, nodes []*Runner) {
 	defer ticker.Stop()
 	b := linkTable{options: o, entries: map[string]uint64{}, shown: map[string]string{}}
 	for {
-		var links []admin.Link
+		var links []api.Link
 		for _, n := range readyNodes(nodes) {
 			links = append(links, n.Links()...)
 		}
@@ -75,7 +75,7 @@ type linkTable struct {
 	height  int
 }
 
-func (t *linkTable) show(links []admin.Link) {
+func (t *linkTable) show(links []api.Link) {
 	var lines []string
 	for _, l := range links {
 		name := fmt.Sprintf("%s → %s", l.Stream, l.To)
@@ -101,7 +101,7 @@ func (t *linkTable) show(links []admin.Link) {
 	fmt.Fprintln(t.options.Out, strings.Join(lines, "\n"))
 }
 
-func lag(l admin.Link) string {
+func lag(l api.Link) string {
 	if l.LagEntries == nil {
 		return "unknown"
 	}

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/certs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/service/peers"
 )
 
@@ -42,7 +43,7 @@ type Config struct {
 	File    string
 	Changed time.Time
 	// Settings are the settings on which nodes must agree, as the node would report them.
-	Settings []admin.Setting
+	Settings []api.Setting
 	// Version is the version of this program.
 	Version string
 	// User runs the node. It defaults to the owner of the data directory, then to the current user.
@@ -101,7 +102,7 @@ func (chk *checker) prepare() (err error) {
 		return err
 	}
 	chk.prober.Via = c.Link.Via
-	chk.prober.Own = admin.Ports{Region: c.Region, Node: c.Node, NATS: c.Advertise.NATS, Gossip: c.Advertise.Gossip}
+	chk.prober.Own = api.Ports{Region: c.Region, Node: c.Node, NATS: c.Advertise.NATS, Gossip: c.Advertise.Gossip}
 	if c.Advertise.Admin != "" {
 		chk.prober.Own.Admin = chk.scheme() + c.Advertise.Admin
 	}
@@ -122,6 +123,6 @@ func (chk *checker) scheme() string {
 }
 
 // adminClient returns a client for url with the node's credentials. The caller must close it.
-func (chk *checker) adminClient(url string, secure *tls.Config) (*admin.Client, error) {
-	return admin.Login{Secret: chk.prober.Secret}.Client(url, secure)
+func (chk *checker) adminClient(url string, secure *tls.Config) (*apiclient.Client, error) {
+	return apiclient.Login{Secret: chk.prober.Secret}.Client(url, secure)
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/service/diskspace"
 )
 
@@ -98,7 +98,7 @@ func TestFindings(t *testing.T) {
 		{summary(assessSkew("eu-west/eu-west-1", -3*time.Second, 2500*time.Millisecond)...), ""},
 		{summary(assessSkew("eu-west/eu-west-1", -3*time.Second, time.Second)...), "notice this machine's clock is 3s ahead of that of eu-west/eu-west-1"},
 		{summary(assessSkew("eu-west/eu-west-1", time.Minute, time.Second)...), "problem this machine's clock is 1m0s behind that of eu-west/eu-west-1"},
-		{summary(assessAttempts("from here to eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no response"}})...),
+		{summary(assessAttempts("from here to eu-west/eu-west-1", []api.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no response"}})...),
 			"problem no connection from here to eu-west/eu-west-1: admin at https://b:8300 (no response); open"},
 	} {
 		if !strings.HasPrefix(c.got, c.want) || c.want == "" && c.got != "" {
@@ -109,17 +109,17 @@ func TestFindings(t *testing.T) {
 
 // Each cause is reported once, and a fault of another machine is not a problem here.
 func TestPeerFindings(t *testing.T) {
-	failed := []admin.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
-	there := admin.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
+	failed := []api.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
+	there := api.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
 	away := there
 	away.Answering = false
 	for want, o := range map[string]peer{
 		"ok eu-west/b and this node reach each other on all ports":    {Node: there},
-		"problem eu-west/b rejects this node's credentials: ":         {Node: there, err: admin.ErrForbidden, tried: failed},
-		"notice eu-west/b does not respond: ":                         {Node: away, err: admin.ErrNoAnswer, tried: failed},
-		"problem no connection from here to eu-west/b: admin at":      {Node: there, err: admin.ErrNoAnswer, tried: failed},
+		"problem eu-west/b rejects this node's credentials: ":         {Node: there, err: api.ErrForbidden, tried: failed},
+		"notice eu-west/b does not respond: ":                         {Node: away, err: api.ErrNoAnswer, tried: failed},
+		"problem no connection from here to eu-west/b: admin at":      {Node: there, err: api.ErrNoAnswer, tried: failed},
 		"problem no connection from eu-west/b to this node: admin at": {Node: there, back: failed},
-		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: admin.ErrNotFound},
+		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: api.ErrNotFound},
 	} {
 		if found := o.assess(""); len(found) != 1 || !strings.HasPrefix(summary(found...), want) {
 			t.Errorf("got  %s\nwant %s", summary(found...), want)
@@ -141,9 +141,9 @@ func TestGuessAdminPort(t *testing.T) {
 
 func TestManySubjectsInOwnRegionAreANotice(t *testing.T) {
 	chk := checker{Config: Config{Node: &configs.Config{Region: "us-east", Node: "us-east-1"}}, runs: true}
-	chk.deployment(admin.Status{Logs: []admin.Log{
-		{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: admin.LogOpen, Subjects: 2_000_000},
-		{Log: "ORDERS", Origin: "us-east", Region: "eu-west", State: admin.LogOpen, Subjects: 2_000_000},
+	chk.deployment(api.Status{Logs: []api.Log{
+		{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: api.LogOpen, Subjects: 2_000_000},
+		{Log: "ORDERS", Origin: "us-east", Region: "eu-west", State: api.LogOpen, Subjects: 2_000_000},
 	}})
 	if f := chk.found; len(f) != 1 || f[0].State != Notice || !strings.Contains(f[0].Text, "2.0 million distinct subjects in us-east") {
 		t.Errorf("%+v", f)

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/admin"
 	"geomq/configs"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/service/diskspace"
 )
@@ -195,9 +196,9 @@ func (chk *checker) freeSpace(at string) {
 // assessFreeSpace uses the same thresholds and messages as the node.
 func assessFreeSpace(c *configs.Config, u diskspace.Usage) (found []Finding) {
 	limits := diskspace.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
-	state := map[diskspace.State]admin.DiskState{diskspace.OK: admin.DiskOK, diskspace.ReplicasStop: admin.DiskLow, diskspace.OriginsFence: admin.DiskFull}[limits.Next(diskspace.OK, u)]
-	seen := admin.Disk{Region: c.Region, Node: c.Node, State: state, Free: u.Free, Total: u.Total, StopReplicas: c.Disk.StopReplicas, FenceOrigins: c.Disk.FenceOrigins}
-	for _, t := range admin.Assess(admin.Status{Disks: []admin.Disk{seen}}).Troubles {
+	state := map[diskspace.State]api.DiskState{diskspace.OK: api.DiskOK, diskspace.ReplicasStop: api.DiskLow, diskspace.OriginsFence: api.DiskFull}[limits.Next(diskspace.OK, u)]
+	seen := api.Disk{Region: c.Region, Node: c.Node, State: state, Free: u.Free, Total: u.Total, StopReplicas: c.Disk.StopReplicas, FenceOrigins: c.Disk.FenceOrigins}
+	for _, t := range assess.Assess(api.Status{Disks: []api.Disk{seen}}).Troubles {
 		found = append(found, Finding{"disk", Problem, t.Text})
 	}
 	usable := int64(float64(u.Total) * (1 - float64(c.Disk.StopReplicas)/100))

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/wan"
 	"geomq/internal/feature/natslink"
 	"geomq/internal/service/peers"
@@ -53,10 +53,10 @@ func probeMTU(ctx context.Context, prober *peers.Prober, name string, region geo
 }
 
 // receiverOf returns a node of another region that currently receives the heartbeats of a region, or "".
-func receiverOf(st *admin.Status, region geo.Region) string {
+func receiverOf(st *api.Status, region geo.Region) string {
 	const maxAge = 10 * time.Second // the status has waited for the nodes that do not respond
-	i := slices.IndexFunc(st.Links, func(l admin.Link) bool {
-		return l.From == region && l.State == admin.LinkStreaming && st.At.Sub(l.LastHeartbeat) < maxAge
+	i := slices.IndexFunc(st.Links, func(l api.Link) bool {
+		return l.From == region && l.State == api.LinkStreaming && st.At.Sub(l.LastHeartbeat) < maxAge
 	})
 	if i < 0 {
 		return ""

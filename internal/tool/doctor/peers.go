@@ -15,9 +15,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"geomq/admin"
 	"geomq/geo/certs"
 	"geomq/geo/gossip"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/assess"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/service/peers"
 )
@@ -35,13 +36,13 @@ const (
 
 // peer is another node and the results of probing it.
 type peer struct {
-	admin.Node
+	api.Node
 
-	there     admin.Connectivity // its own report
-	err       error              // why that request failed
-	tried     []admin.Attempt
-	back      []admin.Attempt // its probes of our ports
-	backErr   error           // why that request failed
+	there     api.Connectivity // its own report
+	err       error            // why that request failed
+	tried     []api.Attempt
+	back      []api.Attempt // its probes of our ports
+	backErr   error         // why that request failed
 	blackHole []Finding
 	// receiver is a node that receives heartbeats from its region, although no node of that region has answered the status.
 	receiver string
@@ -61,7 +62,7 @@ func (chk *checker) others(ctx context.Context) {
 	var all []*peer
 	for _, r := range st.Regions {
 		var receiver string
-		if r.State != admin.RegionUp {
+		if r.State != api.RegionUp {
 			receiver = receiverOf(&st, r.Name)
 		}
 		for _, n := range r.Nodes {
@@ -103,14 +104,14 @@ func each(all []*peer, do func(*peer)) {
 }
 
 // fetchStatus returns the deployment's status from the first node that responds.
-func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
+func (chk *checker) fetchStatus(ctx context.Context) (api.Status, error) {
 	if chk.runs {
 		client, err := chk.self()
 		if err != nil {
-			return admin.Status{}, err
+			return api.Status{}, err
 		}
 		defer client.Close()
-		return client.Status(ctx, admin.ScopeAll)
+		return client.Status(ctx, api.ScopeAll)
 	}
 	members := distinct(append(slices.Clone(chk.Node.Gossip.Join), chk.savedPeers()...))
 	urls := slices.Clone(chk.Ask)
@@ -120,16 +121,16 @@ func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
 		}
 	}
 	if len(urls) == 0 {
-		return admin.Status{}, errors.New("no other node is known: gossip.join names none")
+		return api.Status{}, errors.New("no other node is known: gossip.join names none")
 	}
 	var last error
 	for _, url := range distinct(urls) {
 		client, err := chk.adminClient(url, chk.prober.TLS)
 		if err != nil {
-			return admin.Status{}, err
+			return api.Status{}, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-		st, err := client.Status(ctx, admin.ScopeAll)
+		st, err := client.Status(ctx, api.ScopeAll)
 		cancel()
 		client.Close()
 		if err == nil {
@@ -139,7 +140,7 @@ func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
 	}
 	chk.pingMembers(ctx, members)
 	chk.probeMembersMTU(ctx, members)
-	return admin.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
+	return api.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
 }
 
 // savedPeers returns the gossip addresses saved by the node's last run.
@@ -186,7 +187,7 @@ func (chk *checker) pingMembers(ctx context.Context, members []string) {
 			continue
 		}
 		failures := 0
-		tried := chk.prober.Try(ctx, admin.Ports{Gossip: member})
+		tried := chk.prober.Try(ctx, api.Ports{Gossip: member})
 		for _, a := range tried {
 			if a.Problem != "" {
 				failures++
@@ -216,7 +217,7 @@ func (chk *checker) probe(ctx context.Context, o *peer) {
 	for range 2 { // the second request reuses the connection
 		probeCtx, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
 		began := time.Now()
-		there, err := client.Reach(probeCtx, admin.Ports{})
+		there, err := client.Reach(probeCtx, api.Ports{})
 		took := time.Since(began)
 		cancel()
 		o.err = err
@@ -228,7 +229,7 @@ func (chk *checker) probe(ctx context.Context, o *peer) {
 	}
 	ports := o.there.Ports
 	if o.err != nil { // fall back to the addresses that other nodes report
-		ports = admin.Ports{Region: o.Region, Node: o.Name, Boot: o.Boot, NATS: o.NATS, Admin: o.Admin}
+		ports = api.Ports{Region: o.Region, Node: o.Name, Boot: o.Boot, NATS: o.NATS, Admin: o.Admin}
 	}
 	o.tried = chk.prober.Try(ctx, ports)
 	if o.Region != chk.Node.Region {
@@ -287,9 +288,9 @@ func (p *peer) assess(whyNot string) (found []Finding) {
 		add("others", Notice, "%s is running, since %s receives its heartbeats: the path from this node is cut or congested", p.Region, p.receiver)
 	case p.err != nil && !p.Answering && len(found) > 0:
 		return []Finding{{"others", Notice, fmt.Sprintf("%s does not respond: start it, or check the network", p.name())}}
-	case errors.Is(p.err, admin.ErrForbidden): // the probe of its admin port failed for the same reason
+	case errors.Is(p.err, api.ErrForbidden): // the probe of its admin port failed for the same reason
 		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", p.name())}}
-	case errors.Is(p.err, admin.ErrNotFound):
+	case errors.Is(p.err, api.ErrNotFound):
 		add("others", Untried, "%s runs geomq %s, which cannot probe this node: try again when it is upgraded", p.name(), p.Version)
 	case p.err != nil: // already reported for its admin port
 	case whyNot != "":
@@ -309,7 +310,7 @@ func (p *peer) assess(whyNot string) (found []Finding) {
 }
 
 // assessAttempts returns one finding for all failed ports. path is, for example, "from here to eu-west/eu-west-1".
-func assessAttempts(path string, tried []admin.Attempt) []Finding {
+func assessAttempts(path string, tried []api.Attempt) []Finding {
 	var failed []string
 	for _, a := range tried {
 		if a.Problem != "" {
@@ -359,14 +360,14 @@ func (chk *checker) versions(all []*peer) {
 
 // deployment reports configuration mismatches and this node's problems, as "geomq status" does. It uses the current
 // content of this node's file.
-func (chk *checker) deployment(st admin.Status) {
-	own := admin.Configuration{Region: chk.Node.Region, Node: chk.Node.Node, Settings: chk.Settings, AgeSeconds: time.Since(chk.Changed).Seconds()}
-	st.Configurations = slices.DeleteFunc(st.Configurations, func(c admin.Configuration) bool { return c.Region == own.Region && c.Node == own.Node })
+func (chk *checker) deployment(st api.Status) {
+	own := api.Configuration{Region: chk.Node.Region, Node: chk.Node.Node, Settings: chk.Settings, AgeSeconds: time.Since(chk.Changed).Seconds()}
+	st.Configurations = slices.DeleteFunc(st.Configurations, func(c api.Configuration) bool { return c.Region == own.Region && c.Node == own.Node })
 	st.Configurations = append(st.Configurations, own)
 	before := len(chk.found)
-	for _, t := range admin.Assess(st).Troubles {
+	for _, t := range assess.Assess(st).Troubles {
 		ours := chk.runs && t.Region == chk.Node.Region && (t.Node == "" || t.Node == chk.Node.Node)
-		if t.Kind != admin.ProblemConfiguration && !ours {
+		if t.Kind != api.ProblemConfiguration && !ours {
 			continue
 		}
 		state := Notice

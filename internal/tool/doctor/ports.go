@@ -9,7 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/admin"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/service/peers"
 )
 
@@ -26,10 +27,10 @@ func (chk *checker) findSelf(ctx context.Context) {
 		return
 	}
 	defer client.Close()
-	there, err := client.Reach(ctx, admin.Ports{})
-	if errors.Is(err, admin.ErrNotFound) || errors.Is(err, admin.ErrForbidden) { // an earlier version, or another key
-		var st admin.Status
-		st, err = client.Status(ctx, admin.ScopeLocal)
+	there, err := client.Reach(ctx, api.Ports{})
+	if errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrForbidden) { // an earlier version, or another key
+		var st api.Status
+		st, err = client.Status(ctx, api.ScopeLocal)
 		there.Ports = chk.prober.Own
 		there.Region, there.Node = st.Region, st.Node
 	}
@@ -39,7 +40,7 @@ func (chk *checker) findSelf(ctx context.Context) {
 }
 
 // self returns a client for the local node's admin API.
-func (chk *checker) self() (*admin.Client, error) {
+func (chk *checker) self() (*apiclient.Client, error) {
 	host, port, err := net.SplitHostPort(chk.Node.Listen.Admin)
 	if err != nil {
 		return nil, err

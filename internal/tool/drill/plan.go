@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 )
 
@@ -70,8 +70,8 @@ type log struct {
 }
 
 // NewPlan returns the paths that applications use in the deployment that st describes.
-func NewPlan(ctx context.Context, st *admin.Status, o Options) (*Plan, error) {
-	if slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == o.Region }) {
+func NewPlan(ctx context.Context, st *api.Status, o Options) (*Plan, error) {
+	if slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == o.Region }) {
 		return nil, fmt.Errorf("%s is a witness, and has no clients to fail over; name a region", o.Region)
 	}
 	p := &Plan{region: o.Region, consumers: !o.skips(SkipConsumers)}
@@ -111,7 +111,7 @@ func NewPlan(ctx context.Context, st *admin.Status, o Options) (*Plan, error) {
 }
 
 // storesAny reports whether a log stores messages of any of these topics.
-func storesAny(st *admin.Status, topics []geo.Topic) bool {
+func storesAny(st *api.Status, topics []geo.Topic) bool {
 	for _, l := range st.Logs {
 		for _, topic := range topics {
 			if slices.ContainsFunc(l.Topics, topic.Overlaps) {
@@ -142,10 +142,10 @@ func (p *Plan) warn(format string, args ...any) {
 }
 
 // addLogs adds the logs to which applications publish.
-func (p *Plan) addLogs(st *admin.Status, o Options) error {
+func (p *Plan) addLogs(st *api.Status, o Options) error {
 	seen := map[geo.LogName]bool{}
 	for _, l := range st.Logs {
-		writable := l.Origin == l.Region && l.State == admin.LogOpen && len(l.Topics) > 0
+		writable := l.Origin == l.Region && l.State == api.LogOpen && len(l.Topics) > 0
 		if !writable || !l.ForProducers() || seen[l.Log] {
 			continue
 		}
@@ -179,7 +179,7 @@ func (p *Plan) logsOf(region geo.Region) []log {
 	return slices.DeleteFunc(slices.Clone(p.logs), func(l log) bool { return !slices.Contains(l.regions, region) })
 }
 
-func (p *Plan) addGateways(ctx context.Context, st *admin.Status, o Options) error {
+func (p *Plan) addGateways(ctx context.Context, st *api.Status, o Options) error {
 	p.gateways = slices.DeleteFunc(slices.Clone(o.Gateways), o.skips)
 	for _, g := range st.Gateways {
 		switch {

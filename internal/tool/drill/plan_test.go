@@ -5,21 +5,21 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 func TestPlan(t *testing.T) {
-	log := func(name geo.LogName, topic geo.Topic, regions ...geo.Region) admin.Log {
-		return admin.Log{Log: name, Origin: "east", Region: "east", State: admin.LogOpen, Topics: []geo.Topic{topic}, Regions: regions}
+	log := func(name geo.LogName, topic geo.Topic, regions ...geo.Region) api.Log {
+		return api.Log{Log: name, Origin: "east", Region: "east", State: api.LogOpen, Topics: []geo.Topic{topic}, Regions: regions}
 	}
-	st := &admin.Status{
-		Logs: []admin.Log{
+	st := &api.Status{
+		Logs: []api.Log{
 			log("ORDERS", "orders.>", "east", "west"), log("ORDERS-DLQ", "dead-letters.ORDERS.>", "east", "west"),
 			log("PAYMENTS", "payments.*.eu", "east", "west"), log("LOCAL", "local.>", "east"),
 		},
 		// 198.51.100.0/24 is reserved for documentation, so it is not this machine.
-		Gateways: []admin.Gateway{{Address: "app:4222", Host: "198.51.100.201"}, {Address: "127.0.0.1:4222", Host: "198.51.100.202"}},
+		Gateways: []api.Gateway{{Address: "app:4222", Host: "198.51.100.201"}, {Address: "127.0.0.1:4222", Host: "198.51.100.202"}},
 	}
 	for _, c := range []struct {
 		name          string
@@ -54,9 +54,9 @@ func TestRocketMQIsProbedOnlyIfALogStoresTheDefaultTopic(t *testing.T) {
 		{"orders.>", DefaultRocketMQTopic, false},
 		{"orders.>", "payments", true}, // the operator's own choice must fail
 	} {
-		st := &admin.Status{
-			Logs:    []admin.Log{{Log: "ORDERS", Topics: []geo.Topic{c.stored}}},
-			Regions: []admin.Region{{Name: "east", Nodes: []admin.Node{{RocketMQ: "east:9876"}}}},
+		st := &api.Status{
+			Logs:    []api.Log{{Log: "ORDERS", Topics: []geo.Topic{c.stored}}},
+			Regions: []api.Region{{Name: "east", Nodes: []api.Node{{RocketMQ: "east:9876"}}}},
 		}
 		plan, err := NewPlan(t.Context(), st, Options{Region: "east", RocketMQTopic: c.topic})
 		if err != nil {

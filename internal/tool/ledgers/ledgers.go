@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/client"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/copies"
 )
 
@@ -25,7 +25,7 @@ type Ref struct {
 }
 
 // RefOf returns the ledger that holds r.
-func RefOf(r admin.LedgerRecord) Ref { return Ref{r.Region, r.Node} }
+func RefOf(r api.LedgerRecord) Ref { return Ref{r.Region, r.Node} }
 
 // String is e.g. "us-east/us-east-2".
 func (r Ref) String() string {
@@ -35,10 +35,10 @@ func (r Ref) String() string {
 	return string(r.region) + "/" + r.node
 }
 
-// A Reader reads the ledger of any region or node, as admin.Client does.
+// A Reader reads the ledger of any region or node, as apiclient.Client does.
 type Reader interface {
-	Ledger(ctx context.Context, region geo.Region, q admin.LedgerQuery) (admin.LedgerPage, error)
-	LedgerEntry(ctx context.Context, region geo.Region, node, id string) (admin.LedgerEntry, error)
+	Ledger(ctx context.Context, region geo.Region, q api.LedgerQuery) (api.LedgerPage, error)
+	LedgerEntry(ctx context.Context, region geo.Region, node, id string) (api.LedgerEntry, error)
 }
 
 // Set is the ledgers of one region or of all regions.
@@ -49,11 +49,11 @@ type Set struct {
 }
 
 // Locate returns the ledgers of the region only or, if that is nil, of all regions of st.
-func Locate(reader Reader, st *admin.Status, only *admin.Region) *Set {
+func Locate(reader Reader, st *api.Status, only *api.Region) *Set {
 	s := &Set{reader: reader, oneRegion: only != nil}
 	regions := st.Regions
 	if only != nil {
-		regions = []admin.Region{*only}
+		regions = []api.Region{*only}
 	}
 	for _, r := range regions {
 		s.regions = append(s.regions, regionLedgersOf(st, r))
@@ -64,13 +64,13 @@ func Locate(reader Reader, st *admin.Status, only *admin.Region) *Set {
 
 // Listing holds the records of several ledgers.
 type Listing struct {
-	Records  []admin.LedgerRecord `json:"records"`
-	Problems []string             `json:"problems,omitempty"`
+	Records  []api.LedgerRecord `json:"records"`
+	Problems []string           `json:"problems,omitempty"`
 }
 
 // Read returns up to limit records of each ledger. An unreachable region is an error if Locate selected only that
 // region, and is otherwise listed in Problems.
-func (s *Set) Read(ctx context.Context, q admin.LedgerQuery, limit int) (Listing, error) {
+func (s *Set) Read(ctx context.Context, q api.LedgerQuery, limit int) (Listing, error) {
 	var all Listing
 	for _, r := range s.regions {
 		unread, err := r.read(func(node string) (own bool, err error) {
@@ -83,7 +83,7 @@ func (s *Set) Read(ctx context.Context, q admin.LedgerQuery, limit int) (Listing
 			return page.Node != "", err
 		})
 		switch {
-		case err != nil && (s.oneRegion || !errors.Is(err, admin.ErrNotReady)):
+		case err != nil && (s.oneRegion || !errors.Is(err, api.ErrNotReady)):
 			return all, fmt.Errorf("the ledger of %s: %w", r.region, err)
 		case err != nil:
 			all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s is not shown: %v", r.region, err))
@@ -95,13 +95,13 @@ func (s *Set) Read(ctx context.Context, q admin.LedgerQuery, limit int) (Listing
 
 // readOne reads up to limit records of one ledger into a single page, whose Problem describes anything that was not
 // read.
-func (s *Set) readOne(ctx context.Context, region geo.Region, q admin.LedgerQuery, limit int) (all admin.LedgerPage, err error) {
+func (s *Set) readOne(ctx context.Context, region geo.Region, q api.LedgerQuery, limit int) (all api.LedgerPage, err error) {
 	q.After = ""
 	for {
 		q.Limit = min(pageSize, limit-len(all.Records))
 		page, err := s.reader.Ledger(ctx, region, q)
 		if err != nil {
-			return admin.LedgerPage{}, err
+			return api.LedgerPage{}, err
 		}
 		all.Node = page.Node
 		all.Records = append(all.Records, page.Records...)
@@ -117,19 +117,19 @@ func (s *Set) readOne(ctx context.Context, region geo.Region, q admin.LedgerQuer
 	}
 }
 
-// Find searches the ledgers in turn for a record. If it finds none, the error wraps admin.ErrNotFound, or
-// admin.ErrNotReady if a ledger could not be read.
-func (s *Set) Find(ctx context.Context, id string) (admin.LedgerEntry, error) {
+// Find searches the ledgers in turn for a record. If it finds none, the error wraps api.ErrNotFound, or
+// api.ErrNotReady if a ledger could not be read.
+func (s *Set) Find(ctx context.Context, id string) (api.LedgerEntry, error) {
 	var unreachable []string
 	for _, r := range s.regions {
-		var found *admin.LedgerEntry
+		var found *api.LedgerEntry
 		unread, err := r.read(func(node string) (own bool, err error) {
 			if found != nil {
 				return false, nil
 			}
 			entry, err := s.reader.LedgerEntry(ctx, r.region, node, id)
-			if errors.Is(err, admin.ErrNotFound) { // another node may have it
-				page, err := s.reader.Ledger(ctx, r.region, admin.LedgerQuery{Node: node, Limit: 1})
+			if errors.Is(err, api.ErrNotFound) { // another node may have it
+				page, err := s.reader.Ledger(ctx, r.region, api.LedgerQuery{Node: node, Limit: 1})
 				return page.Node != "", err
 			}
 			if err == nil {
@@ -140,17 +140,17 @@ func (s *Set) Find(ctx context.Context, id string) (admin.LedgerEntry, error) {
 		switch {
 		case found != nil:
 			return *found, nil
-		case errors.Is(err, admin.ErrNotReady):
+		case errors.Is(err, api.ErrNotReady):
 			unreachable = append(unreachable, fmt.Sprintf("the ledger of %s is not shown: %v", r.region, err))
 		case err != nil:
-			return admin.LedgerEntry{}, err
+			return api.LedgerEntry{}, err
 		}
 		unreachable = append(unreachable, unread...)
 	}
 	if len(unreachable) > 0 {
-		return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger that can be read; %s", admin.ErrNotReady, id, strings.Join(unreachable, "; "))
+		return api.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger that can be read; %s", api.ErrNotReady, id, strings.Join(unreachable, "; "))
 	}
-	return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger; see geomq ledger ls", admin.ErrNotFound, id)
+	return api.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger; see geomq ledger ls", api.ErrNotFound, id)
 }
 
 // regionLedgers lists the nodes of a region, each of which may have a ledger.
@@ -160,7 +160,7 @@ type regionLedgers struct {
 	nodes, unreachable []string
 }
 
-func regionLedgersOf(st *admin.Status, region admin.Region) regionLedgers {
+func regionLedgersOf(st *api.Status, region api.Region) regionLedgers {
 	r := regionLedgers{region: region.Name}
 	for _, n := range region.Nodes {
 		if n.Answering {
@@ -174,7 +174,7 @@ func regionLedgersOf(st *admin.Status, region admin.Region) regionLedgers {
 }
 
 // read calls each for the region's ledgers. each receives a node, or "" for any, and reports whether that node has its
-// own ledger. unread describes the nodes that were unreachable. The error wraps admin.ErrNotReady if all were.
+// own ledger. unread describes the nodes that were unreachable. The error wraps api.ErrNotReady if all were.
 func (r regionLedgers) read(each func(node string) (own bool, err error)) (unread []string, err error) {
 	candidates := r.nodes
 	if len(candidates) == 0 {
@@ -184,7 +184,7 @@ func (r regionLedgers) read(each func(node string) (own bool, err error)) (unrea
 	read := false
 	for _, node := range candidates {
 		switch own, err := each(node); {
-		case errors.Is(err, admin.ErrNotReady):
+		case errors.Is(err, api.ErrNotReady):
 			unreachable = err
 			unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: %v", Ref{r.region, node}, err))
 		case err != nil:

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
 )
 
 // maxIDsPerOperation limits the IDs in one operation.
@@ -18,7 +19,7 @@ const maxIDsPerOperation = 10_000
 // entry under different IDs.
 type entryKey struct{ place, digest string }
 
-func entryOf(r admin.LedgerRecord) entryKey {
+func entryOf(r api.LedgerRecord) entryKey {
 	parts := strings.SplitN(r.ID, "/", 4)
 	return entryKey{strings.Join(parts[:min(len(parts), 3)], "/"), r.Digest}
 }
@@ -34,19 +35,19 @@ type Plan struct {
 	// from lists the IDs to publish from each ledger.
 	from map[Ref][]string
 	// records maps each entry to its records, and entries is the inverse.
-	records map[entryKey][]admin.LedgerRecord
+	records map[entryKey][]api.LedgerRecord
 	entries map[recordKey]entryKey
 	// notes lists, for each ledger, its entries that were published from another ledger and are not yet marked as
 	// republished.
-	notes map[Ref][]admin.Republished
+	notes map[Ref][]api.Republished
 }
 
 // PlanRepublish picks one ledger for each entry that has not been republished. If ids is empty, it selects all entries.
-// The error wraps admin.ErrNotFound if no record has one of the IDs.
-func PlanRepublish(records []admin.LedgerRecord, ids []string) (*Plan, error) {
+// The error wraps api.ErrNotFound if no record has one of the IDs.
+func PlanRepublish(records []api.LedgerRecord, ids []string) (*Plan, error) {
 	p := &Plan{
-		from: map[Ref][]string{}, records: map[entryKey][]admin.LedgerRecord{},
-		entries: map[recordKey]entryKey{}, notes: map[Ref][]admin.Republished{},
+		from: map[Ref][]string{}, records: map[entryKey][]api.LedgerRecord{},
+		entries: map[recordKey]entryKey{}, notes: map[Ref][]api.Republished{},
 	}
 	var entryKeys []entryKey
 	wanted := map[entryKey]bool{}
@@ -60,7 +61,7 @@ func PlanRepublish(records []admin.LedgerRecord, ids []string) (*Plan, error) {
 		wanted[e] = wanted[e] || len(ids) == 0 || slices.Contains(ids, r.ID)
 	}
 	if missing := p.missing(ids); len(missing) > 0 {
-		return nil, fmt.Errorf("%w: %s is in no ledger that can be read; see geomq ledger ls", admin.ErrNotFound, missing[0])
+		return nil, fmt.Errorf("%w: %s is in no ledger that can be read; see geomq ledger ls", api.ErrNotFound, missing[0])
 	}
 	for _, e := range entryKeys {
 		if wanted[e] {
@@ -71,17 +72,17 @@ func PlanRepublish(records []admin.LedgerRecord, ids []string) (*Plan, error) {
 }
 
 // Operations returns the operations that publish the entries. They must run in this order.
-func (p *Plan) Operations() (ops []admin.Operation) {
+func (p *Plan) Operations() (ops []api.Operation) {
 	for _, request := range p.requests() {
 		ops = append(ops, request)
 	}
 	return ops
 }
 
-func (p *Plan) requests() (all []admin.RepublishRequest) {
+func (p *Plan) requests() (all []api.RepublishRequest) {
 	for _, ledger := range sortedLedgers(p.from) {
 		for chunk := range slices.Chunk(p.from[ledger], maxIDsPerOperation) {
-			all = append(all, admin.RepublishRequest{Region: ledger.region, Node: ledger.node, IDs: chunk})
+			all = append(all, api.RepublishRequest{Region: ledger.region, Node: ledger.node, IDs: chunk})
 		}
 	}
 	return all
@@ -89,7 +90,7 @@ func (p *Plan) requests() (all []admin.RepublishRequest) {
 
 // MarkRepublished marks entries as republished in the other ledgers that hold them. outcomes are those of the Operations
 // that have succeeded. It also marks the entries that had been published before the Plan was made.
-func (p *Plan) MarkRepublished(ctx context.Context, node *admin.Client, outcomes []admin.Outcome) error {
+func (p *Plan) MarkRepublished(ctx context.Context, node *apiclient.Client, outcomes []api.Outcome) error {
 	requests := p.requests()
 	for i, outcome := range outcomes {
 		from := Ref{requests[i].Region, requests[i].Node}
@@ -100,7 +101,7 @@ func (p *Plan) MarkRepublished(ctx context.Context, node *admin.Client, outcomes
 	}
 	for _, ledger := range sortedLedgers(p.notes) {
 		for chunk := range slices.Chunk(p.notes[ledger], maxIDsPerOperation) {
-			mark := admin.RepublishRequest{Region: ledger.region, Node: ledger.node, Elsewhere: chunk}
+			mark := api.RepublishRequest{Region: ledger.region, Node: ledger.node, Elsewhere: chunk}
 			if _, err := node.Do(ctx, mark, nil); err != nil {
 				return fmt.Errorf("the messages were republished, but the ledger of %s could not be updated: %w; run the same command again", ledger, err)
 			}
@@ -110,8 +111,8 @@ func (p *Plan) MarkRepublished(ctx context.Context, node *admin.Client, outcomes
 }
 
 // decide plans one entry, given all its records.
-func (p *Plan) decide(records []admin.LedgerRecord) {
-	at := slices.IndexFunc(records, func(r admin.LedgerRecord) bool { return r.Again != nil })
+func (p *Plan) decide(records []api.LedgerRecord) {
+	at := slices.IndexFunc(records, func(r api.LedgerRecord) bool { return r.Again != nil })
 	if at < 0 {
 		by := publisher(records)
 		p.from[RefOf(by)] = append(p.from[RefOf(by)], by.ID)
@@ -121,7 +122,7 @@ func (p *Plan) decide(records []admin.LedgerRecord) {
 }
 
 // note queues an update for every other ledger that holds an entry published from by.
-func (p *Plan) note(records []admin.LedgerRecord, by Ref, again admin.Republished) {
+func (p *Plan) note(records []api.LedgerRecord, by Ref, again api.Republished) {
 	for _, r := range records {
 		if ledger := RefOf(r); ledger != by && r.Again == nil {
 			again.ID = r.ID
@@ -131,7 +132,7 @@ func (p *Plan) note(records []admin.LedgerRecord, by Ref, again admin.Republishe
 }
 
 // publisher returns the record in the entry's origin region, or else in the first region by name.
-func publisher(records []admin.LedgerRecord) admin.LedgerRecord {
+func publisher(records []api.LedgerRecord) api.LedgerRecord {
 	first := records[0]
 	for _, r := range records {
 		if log, err := geo.ParseCommitLog(r.Log); err == nil && log.Origin == r.Region {

@@ -4,33 +4,33 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/admin"
 	"geomq/geo"
+	"geomq/internal/admin/api"
 )
 
 // lost returns the record of an entry of ORDERS@us-east in the ledger of region.
-func lost(region geo.Region, offset geo.Offset, digest string) admin.LedgerRecord {
-	return admin.LedgerRecord{ID: fmt.Sprintf("ORDERS@us-east/1/%d", offset), Digest: digest, Region: region, Log: "ORDERS@us-east"}
+func lost(region geo.Region, offset geo.Offset, digest string) api.LedgerRecord {
+	return api.LedgerRecord{ID: fmt.Sprintf("ORDERS@us-east/1/%d", offset), Digest: digest, Region: region, Log: "ORDERS@us-east"}
 }
 
 func TestRepublishPlan(t *testing.T) {
 	again := lost("eu-west", 6, "a")
-	again.Again = &admin.Republished{ID: again.ID, As: "ORDERS@eu-west/1/100"}
+	again.Again = &api.Republished{ID: again.ID, As: "ORDERS@eu-west/1/100"}
 	second := lost("ap-south", 6, "a")
 	second.ID += "/0011223344556677"
 	for name, c := range map[string]struct {
-		records []admin.LedgerRecord
+		records []api.LedgerRecord
 		ids     []string
 		from    map[geo.Region]int
 		notes   map[geo.Region]string
 	}{
-		"the first region by name":               {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "a")}, nil, map[geo.Region]int{"ap-south": 1}, nil},
-		"the origin before others":               {[]admin.LedgerRecord{lost("ap-south", 6, "a"), lost("us-east", 6, "a")}, nil, map[geo.Region]int{"us-east": 1}, nil},
-		"two entries of one place are two":       {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "x")}, nil, map[geo.Region]int{"ap-south": 1, "eu-west": 1}, nil},
-		"what was published again is noted":      {[]admin.LedgerRecord{again, lost("ap-south", 6, "a")}, nil, nil, map[geo.Region]string{"ap-south": "ORDERS@us-east/1/6"}},
-		"under another id, too":                  {[]admin.LedgerRecord{again, second}, nil, nil, map[geo.Region]string{"ap-south": second.ID}},
-		"only what was named":                    {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b")}, []string{"ORDERS@us-east/1/7"}, map[geo.Region]int{"eu-west": 1}, nil},
-		"named by the id of either ledger's own": {[]admin.LedgerRecord{lost("eu-west", 6, "a"), second}, []string{second.ID}, map[geo.Region]int{"ap-south": 1}, nil},
+		"the first region by name":               {[]api.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "a")}, nil, map[geo.Region]int{"ap-south": 1}, nil},
+		"the origin before others":               {[]api.LedgerRecord{lost("ap-south", 6, "a"), lost("us-east", 6, "a")}, nil, map[geo.Region]int{"us-east": 1}, nil},
+		"two entries of one place are two":       {[]api.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "x")}, nil, map[geo.Region]int{"ap-south": 1, "eu-west": 1}, nil},
+		"what was published again is noted":      {[]api.LedgerRecord{again, lost("ap-south", 6, "a")}, nil, nil, map[geo.Region]string{"ap-south": "ORDERS@us-east/1/6"}},
+		"under another id, too":                  {[]api.LedgerRecord{again, second}, nil, nil, map[geo.Region]string{"ap-south": second.ID}},
+		"only what was named":                    {[]api.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b")}, []string{"ORDERS@us-east/1/7"}, map[geo.Region]int{"eu-west": 1}, nil},
+		"named by the id of either ledger's own": {[]api.LedgerRecord{lost("eu-west", 6, "a"), second}, []string{second.ID}, map[geo.Region]int{"ap-south": 1}, nil},
 	} {
 		got, err := PlanRepublish(c.records, c.ids)
 		if err != nil {

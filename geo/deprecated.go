@@ -1,4 +1,0 @@
-package geo
-
-// Deprecated: Use [LastHeartbeat].
-type LastWord = LastHeartbeat

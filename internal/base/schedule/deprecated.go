@@ -1,4 +1,0 @@
-package schedule
-
-// Deprecated: Use [Kind.IsOutcome].
-func (k Kind) Ends() bool { return k.IsOutcome() }

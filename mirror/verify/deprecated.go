@@ -1,4 +1,0 @@
-package verify
-
-// Deprecated: Use [MissingRange].
-type Lacking = MissingRange
