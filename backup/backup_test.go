@@ -26,6 +26,8 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/export"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -258,7 +260,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if _, _, err := restoring.Standalone(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
 		t.Errorf("a second copy in the same place: %v", err)
 	}
-	if _, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, broker.ErrDataInUse) {
+	if _, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, datadir.ErrDataInUse) {
 		t.Errorf("restoring into the directory of a running node: %v", err)
 	}
 	expectIsolated(t, live, again)
@@ -275,7 +277,7 @@ func expectIsolated(t *testing.T, live, again *region) {
 	for _, pair := range [][2]*region{{live, again}, {again, live}} {
 		one, other := pair[0], pair[1]
 		secret := must.Get(other.cfg.Gossip.Key.Derived())(t)
-		if nc, err := testkit.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
+		if nc, err := testkit.Connect(one.NATS(), nats.UserInfo(access.Link, broker.LinkPassword(secret))); err == nil {
 			nc.Close()
 			t.Error("one deployment accepts a link from the other")
 		}

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"geomq/backup/store"
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
 	"geomq/internal/broker/snapshot"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -301,9 +301,9 @@ func (c *checker) loadDeletions(ctx context.Context) error {
 const deletionsStream = "GEOMQ-DELETIONS"
 
 // journal is a read-only logs.DeletionStore.
-type journal map[string]broker.Record
+type journal map[string]storage.Record
 
-func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
+func (j journal) RecordOf(_ context.Context, key string) (storage.Record, bool, error) {
 	record, ok := j[key]
 	return record, ok, nil
 }

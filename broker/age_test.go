@@ -9,6 +9,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -18,7 +20,7 @@ func TestAppendPreservesAgeAndHeaders(t *testing.T) {
 	t.Run("replica", func(t *testing.T) { checkAgesPreserved(t, openReplica(t, b, 1)) })
 	for _, id := range []geo.CommitLog{{Log: "SOLE", Queue: geo.SoleQueue, Origin: "us-east"}, {Log: "MANY", Queue: 0, Origin: "us-east"}} {
 		t.Run("origin "+id.Stream(), func(t *testing.T) {
-			cfg := LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(id.Log) + ".>"}, Fenced: true, MaxMsgSize: 1000, MaxAge: 24 * time.Hour}
+			cfg := streams.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(id.Log) + ".>"}, Fenced: true, MaxMsgSize: 1000, MaxAge: 24 * time.Hour}
 			if id.Queue == 0 {
 				cfg.Spread = geo.Spread{Queues: 2, Key: 2}
 			}
@@ -49,9 +51,9 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 			entries[i].Kept = now.Add(-ages[i]).UnixNano()
 		}
 	}
-	appendAll(t, l, AppendConfig{}, entries)
+	appendAll(t, l, storage.AppenderConfig{}, entries)
 	target := geo.CommitLog{Log: "NEXT-" + l.id.Log, Queue: geo.SoleQueue, Origin: geo.Region(l.broker.cfg.Cluster)}
-	if _, err := l.broker.OpenOrigin(deadline(t), LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.replicas}); err != nil {
+	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.replicas}); err != nil {
 		t.Fatal(err)
 	}
 	js, err := connect(t, l.broker).JetStream(nats.MaxWait(testkit.RequestTimeout))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestVisibleEntriesSurviveKill(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	l := openReplica(t, openBroker(t, cfg), 1)
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // benchEntries returns entries of 436 bytes on average, including headers.
@@ -30,7 +32,7 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1).as(w)
 			entries := benchEntries(b.N)
-			a, err := l.Appender(deadline(b), AppendConfig{})
+			a, err := l.Appender(deadline(b), storage.AppenderConfig{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -53,10 +55,10 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkRead(b *testing.B) {
-	for _, role := range []Role{Origin, Replica} {
+	for _, role := range []streams.Role{streams.Origin, streams.Replica} {
 		b.Run(string(role), func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-			appendAll(b, l, AppendConfig{}, benchEntries(b.N))
+			appendAll(b, l, storage.AppenderConfig{}, benchEntries(b.N))
 			read := *l
 			read.role = role // an origin's entries need no decoding
 			r, err := read.Read(deadline(b), 1, 16<<20)
@@ -87,7 +89,7 @@ var publishers = map[string]func(testing.TB, *Broker){
 		if err := b.Block([]geo.Topic{"orders.>"}); err != nil {
 			t.Fatal(err)
 		}
-		b.Admit([]geo.Topic{"orders.>"})
+		b.gate.Admit([]geo.Topic{"orders.>"})
 	},
 	"four queues":           func(t testing.TB, b *Broker) { spreadOrders(t, b) },
 	"four queues by header": func(t testing.TB, b *Broker) { openByCustomer(t, b) },

@@ -32,7 +32,7 @@ type Broadcaster struct {
 	stream      string
 	term        uint64
 	teamsOnly   bool
-	sender      *Sender
+	sender      *embedded.Sender
 	subscribers *embedded.Subscribers
 	guard       []byte // the first two lines of every header block
 

@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/streams"
 )
 
 func TestBroadcastHeaderKeepsTheProducersLines(t *testing.T) {
@@ -37,7 +38,7 @@ func TestBroadcastEntersNoStream(t *testing.T) {
 	east, west := openBroker(t, leafConfig(t, "us-east")), openBroker(t, leafConfig(t, "eu-west"))
 	origin := openOrigin(t, east)
 	openReplica(t, west, 1)
-	local, err := west.OpenOrigin(deadline(t), LogConfig{ID: geo.CommitLog{Log: orders.Log, Queue: geo.SoleQueue, Origin: "eu-west"}, Topics: []geo.Topic{"orders.>"}})
+	local, err := west.OpenOrigin(deadline(t), streams.LogConfig{ID: geo.CommitLog{Log: orders.Log, Queue: geo.SoleQueue, Origin: "eu-west"}, Topics: []geo.Topic{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -37,11 +36,11 @@ type Broker struct {
 	lock    io.Closer
 	api     *jsapi.Client
 
-	*inventory // set when the first server starts
-	reports    *cluster.Reports
-	gate       *gate.Gate
-	isolation  *cluster.Isolation
-	infos      access.Infos
+	*cluster.Inventory // set when the first server starts
+	reports            *cluster.Reports
+	gate               *gate.Gate
+	isolation          *cluster.Isolation
+	infos              access.Infos
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
@@ -54,17 +53,16 @@ type Broker struct {
 	seals         *storage.SealStreams // set when the first server starts
 	stopMigration func()               // nil unless seals are migrated
 
-	joined        atomic.Bool           // it has been a member of its cluster with this data directory
-	localSecret   []byte                // the secret for connections to this process's own server
-	logins        *access.Authenticator // nil if anyone may connect
-	members       *gate.HeldPulls       // holds back the requests of group members
-	consumers     *consumers.Manager
-	earlyAPI      gate.EarlyRequests // requests to jsapi.ConsumerEndpoints
-	serveAPI      nats.MsgHandler    // serves those; set when the first server starts
-	earlyPulls    gate.EarlyRequests
-	teams         *tenants.Teams
-	own           *tenants.ClientStreams // clients' streams; set when the first server starts
-	bucketStreams                        // set when the first server starts
+	joined      atomic.Bool           // it has been a member of its cluster with this data directory
+	localSecret []byte                // the secret for connections to this process's own server
+	logins      *access.Authenticator // nil if anyone may connect
+	members     *gate.HeldPulls       // holds back the requests of group members
+	consumers   *consumers.Manager
+	earlyAPI    gate.EarlyRequests // requests to jsapi.ConsumerEndpoints
+	serveAPI    nats.MsgHandler    // serves those; set when the first server starts
+	earlyPulls  gate.EarlyRequests
+	teams       *tenants.Teams
+	own         *tenants.ClientStreams // clients' streams; set when the first server starts
 
 	virtual     *virtual.Server // set when the first server starts
 	hasVirtual  atomic.Bool     // virtual has been set
@@ -112,7 +110,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	if err != nil {
 		b.Close()
-		if failure := b.Failing(); errors.Is(failure, datadir.ErrSyncFailed) {
+		if failure := b.engine.Failing(); errors.Is(failure, datadir.ErrSyncFailed) {
 			err = errors.Join(err, failure)
 		}
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
@@ -179,39 +177,38 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, Versions: b.consumers}
-	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
+	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
-		return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
+		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 	}
 	if err := b.memory.Start(ctx, b.api.System); err != nil {
-		return fmt.Errorf("%w: apply the memory budget: %w", ErrStart, err)
+		return fmt.Errorf("%w: apply the memory budget: %w", embedded.ErrStart, err)
 	}
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
 	b.consumers.Start(ctx, b.api)
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
-	b.bucketStreams = bucketStreams{tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}, b.own, b.engine}
 	var err error
 	b.serveAPI, err = b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup)
 	if err := errors.Join(err, b.gate.Serve(b.api.Conn), b.own.Serve(), b.teams.Serve(b.api.Conn, b.own)); err != nil {
-		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
+		return fmt.Errorf("%w: serve clients: %w", embedded.ErrStart, err)
 	}
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
 		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports)); err != nil {
-			return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
+			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {
-		return fmt.Errorf("%w: serve group members: %w", ErrStart, err)
+		return fmt.Errorf("%w: serve group members: %w", embedded.ErrStart, err)
 	}
 	b.stopVirtual = runVirtual(ctx, b, b.virtual) // last, because it releases the pull requests for all subscribers
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
 	b.joined.Store(true)
-	again, err := b.isolation.Join(ctx, b.api, b.inventory)
+	again, err := b.isolation.Join(ctx, b.api, b.Inventory)
 	if again {
 		err = b.engine.Restart(ctx)
 	}
@@ -235,16 +232,33 @@ func (b *Broker) applyTeamLimits() {
 // server returns the running server, or nil before the first start.
 func (b *Broker) server() *server.Server { return b.engine.Running() }
 
-// Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
-// server does not respond to producers until Restart. Failing is cheap to call.
-func (b *Broker) Failing() error { return b.engine.Failing() }
+// Engine returns the embedded server, which outlives restarts.
+func (b *Broker) Engine() *embedded.Server { return b.engine }
+
+// Gate returns the gate, which decides where clients may publish and what they may read.
+func (b *Broker) Gate() *gate.Gate { return b.gate }
+
+// Teams returns the accounts of teams.
+func (b *Broker) Teams() *tenants.Teams { return b.teams }
+
+// ClientStreams returns the streams that clients have created, and the topics that they may not capture.
+func (b *Broker) ClientStreams() *tenants.ClientStreams { return b.own }
+
+// Infos returns the filter of the stream infos that clients receive.
+func (b *Broker) Infos() *access.Infos { return &b.infos }
+
+// Virtual returns the server that presents each log as one stream.
+func (b *Broker) Virtual() *virtual.Server { return b.virtual }
+
+// Blocks returns this broker's block files.
+func (b *Broker) Blocks() *blocks.Manager { return b.blocks }
 
 // Await retries attempt on temporary errors, as occur while brokers start together. In a cluster it retries until ctx
 // is cancelled, and logs what it is waiting for.
 func (b *Broker) Await(ctx context.Context, what string, attempt func() error) error {
 	return b.api.Await(ctx, what, func() error {
 		err := attempt()
-		if failing := b.Failing(); err != nil && failing != nil {
+		if failing := b.engine.Failing(); err != nil && failing != nil {
 			return failing
 		}
 		return err
@@ -259,7 +273,7 @@ func (b *Broker) Await(ctx context.Context, what string, attempt func() error) e
 // After a failed fsync, the first call only stops the server and returns an error that wraps ErrEngine. Unsynced messages may
 // then be lost, as after a power failure.
 func (b *Broker) Restart(ctx context.Context) error {
-	if b.Failing() == nil {
+	if b.engine.Failing() == nil {
 		b.consumers.Cursors().Flush(ctx)
 	}
 	if err := b.engine.Restart(ctx); err != nil {
@@ -269,23 +283,13 @@ func (b *Broker) Restart(ctx context.Context) error {
 	return nil
 }
 
-// LocalURL returns the URL at which this process reaches the server. The advertised address may be a proxy or reachable
-// only from outside.
-func (b *Broker) LocalURL() string { return b.engine.LocalURL() }
-
-// LocalTLS returns the TLS configuration for LocalURL, or nil without TLS.
-func (b *Broker) LocalTLS() *tls.Config { return b.engine.LocalTLS() }
-
-// Secure returns cfg as a NATS connection option, or nil if cfg is nil.
-func Secure(cfg *tls.Config) nats.Option { return embedded.Secure(cfg) }
-
 // URL returns the client URL, such as nats://127.0.0.1:4222: the advertised address if there is one, otherwise the
 // listen address. Sinks in other regions use it with LinkUser and LinkPassword.
 func (b *Broker) URL() string {
 	if b.cfg.ClientAdvertise != "" {
 		return "nats://" + b.cfg.ClientAdvertise
 	}
-	return b.LocalURL()
+	return b.engine.LocalURL()
 }
 
 // ServerID returns the server's ID, which changes with every start.
@@ -367,6 +371,3 @@ func (b *Broker) Close() error {
 	})
 	return nil
 }
-
-// BlockFiles returns this broker's copy of a log, whether or not it leads it. It fails if there is none.
-func (b *Broker) BlockFiles(id geo.CommitLog) (*BlockFiles, error) { return b.blocks.Copy(id) }

@@ -10,6 +10,9 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -45,7 +48,7 @@ func deadline(t testing.TB) context.Context {
 
 func openOrigin(t testing.TB, b *Broker) *CommitLog {
 	t.Helper()
-	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
+	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +57,7 @@ func openOrigin(t testing.TB, b *Broker) *CommitLog {
 
 func openReplica(t testing.TB, b *Broker, first geo.Offset) *CommitLog {
 	t.Helper()
-	l, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: orders, First: first})
+	l, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, First: first})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +66,7 @@ func openReplica(t testing.TB, b *Broker, first geo.Offset) *CommitLog {
 
 func connect(t testing.TB, b *Broker, opts ...nats.Option) *nats.Conn {
 	t.Helper()
-	c, err := testkit.Connect(b.URL(), append(opts, Secure(b.LocalTLS()))...)
+	c, err := testkit.Connect(b.URL(), append(opts, embedded.Secure(b.engine.LocalTLS()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +126,7 @@ func printable(e entry.Entry) string {
 	return fmt.Sprintf("%d at %d %q header %.300q body %.100q (%d bytes)", e.Offset, e.Time, e.Subject, e.Header, e.Body, len(e.Body))
 }
 
-func appendAll(t testing.TB, l *CommitLog, cfg AppendConfig, entries []entry.Entry) {
+func appendAll(t testing.TB, l *CommitLog, cfg storage.AppenderConfig, entries []entry.Entry) {
 	t.Helper()
 	a, err := l.Appender(deadline(t), cfg)
 	if err != nil {

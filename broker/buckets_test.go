@@ -12,7 +12,10 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -24,8 +27,8 @@ func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog,
 	t.Helper()
 	log, err := open(deadline(t))
 	if err == nil {
-		b.Reserve("conf")
-		err = b.OpenBucket(deadline(t), conf)
+		b.own.Reserve([]geo.Topic{geo.Bucket("conf").Topic()})
+		err = b.Buckets().Open(deadline(t), conf)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +39,7 @@ func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog,
 func openHomeBucket(t *testing.T) (*Broker, *CommitLog) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	return b, openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
-		return b.OpenOrigin(ctx, LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
+		return b.OpenOrigin(ctx, streams.LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
 	})
 }
 
@@ -117,10 +120,10 @@ func TestBucketMirrorsReplica(t *testing.T) {
 	}
 	b := openBroker(t, testConfig(t, "eu-west"))
 	replica := openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
-		return b.OpenReplica(ctx, ReplicaConfig{ID: conf, History: 2, First: 3})
+		return b.OpenReplica(ctx, streams.ReplicaConfig{ID: conf, History: 2, First: 3})
 	})
 	entries := readTo(t, origin, 3, 5)
-	appendAll(t, replica, AppendConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
+	appendAll(t, replica, storage.AppenderConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
 		for _, e := range entries {
 			yield(e)
 		}
@@ -161,7 +164,7 @@ func TestClientsCannotChangeMultiRegionBucket(t *testing.T) {
 	if own, err := b.OwnStreams(deadline(t)); err != nil || len(own) > 0 {
 		t.Errorf("the stream is listed as a client's stream: %v, %v", own, err)
 	}
-	if err := b.CloseBucket(deadline(t), "conf"); err != nil {
+	if err := b.Buckets().Close(deadline(t), "conf"); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -175,21 +178,21 @@ func TestClientBucketConflictsWithMultiRegionBucket(t *testing.T) {
 		_, err = js.CreateKeyValue(deadline(t), jetstream.KeyValueConfig{Bucket: "conf"})
 	}
 	if err == nil {
-		_, err = b.OpenReplica(deadline(t), ReplicaConfig{ID: conf, History: 1})
+		_, err = b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: conf, History: 1})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.OpenBucket(deadline(t), conf); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nats kv del conf") {
+	if err := b.Buckets().Open(deadline(t), conf); !errors.Is(err, jsapi.ErrConflict) || !strings.Contains(err.Error(), "nats kv del conf") {
 		t.Errorf("open it: %v", err)
 	}
-	if err := b.CloseBucket(deadline(t), "conf"); err != nil {
+	if err := b.Buckets().Close(deadline(t), "conf"); err != nil {
 		t.Error(err)
 	}
 	if _, err := js.KeyValue(deadline(t), "conf"); err != nil {
 		t.Errorf("the client's is gone: %v", err)
 	}
-	b.Reserve("conf")
+	b.own.Reserve([]geo.Topic{geo.Bucket("conf").Topic()})
 	if err := js.DeleteKeyValue(deadline(t), "conf"); err != nil {
 		t.Errorf("a client cannot delete its conflicting bucket: %v", err)
 	}
@@ -228,19 +231,19 @@ func TestBucketHistoryLimitSurvivesFence(t *testing.T) {
 func bucketAfterGap(t *testing.T, brokers []*Broker) {
 	const first, gapEnd = 101, 200
 	l := openBucket(t, brokers[0], func(ctx context.Context) (*CommitLog, error) {
-		return brokers[0].OpenReplica(ctx, ReplicaConfig{ID: conf, First: first, Replicas: len(brokers)})
+		return brokers[0].OpenReplica(ctx, streams.ReplicaConfig{ID: conf, First: first, Replicas: len(brokers)})
 	})
 	await(t, func() bool {
-		state, err := brokers[0].Bucket(deadline(t), "conf")
+		state, err := brokers[0].Buckets().State(deadline(t), "conf")
 		return err == nil && state.Revision == first-1
 	})
 	l = atLeader(t, brokers, l)
 	skip(t, l, first-1, gapEnd)
-	appendAll(t, l, AppendConfig{Last: gapEnd}, []entry.Entry{{Offset: gapEnd + 1, Time: 1, Subject: []byte("$KV.conf.key")}})
+	appendAll(t, l, storage.AppenderConfig{Last: gapEnd}, []entry.Entry{{Offset: gapEnd + 1, Time: 1, Subject: []byte("$KV.conf.key")}})
 	await(t, func() bool {
 		current := true
 		for _, b := range brokers {
-			if err := b.Failing(); err != nil {
+			if err := b.engine.Failing(); err != nil {
 				t.Fatal(err)
 			}
 			current = current && localLastSeq(b, "KV_conf") == gapEnd+1
@@ -248,7 +251,7 @@ func bucketAfterGap(t *testing.T, brokers []*Broker) {
 				t.Log(err)
 			}
 		}
-		return brokers[0].OpenBucket(deadline(t), conf) == nil && current
+		return brokers[0].Buckets().Open(deadline(t), conf) == nil && current
 	})
 }
 

@@ -29,11 +29,11 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 	t.Helper()
 	b = openBroker(t, cfg)
 	origin = openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
 	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
@@ -190,11 +190,11 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		}
 	}
 	openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, makeEntries(1, 1500))
+	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 1500))
 	readTo(t, replica, 1, 1500)
 	if err := errors.Join(replica.PutSeal(deadline(t), sealOf(0)), replica.Trim(deadline(t), 3)); err != nil {
 		t.Fatal(err)
@@ -264,10 +264,10 @@ func TestLinksAndClientsAreIsolated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := testkit.Connect(b.URL(), nats.UserInfo(LinkUser, "wrong")); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := testkit.Connect(b.URL(), nats.UserInfo(access.Link, "wrong")); !errors.Is(err, nats.ErrAuthorization) {
 		t.Fatalf("a wrong password gave %v", err)
 	}
-	conn, err := wire.Dial(deadline(t), wire.Config{URL: b.URL(), User: LinkUser, Password: LinkPassword(secret)})
+	conn, err := wire.Dial(deadline(t), wire.Config{URL: b.URL(), User: access.Link, Password: LinkPassword(secret)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"math"
@@ -22,7 +21,6 @@ import (
 	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/gate"
 	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/broker/tenants"
 	"geomq/internal/broker/wire"
 )
@@ -60,14 +58,8 @@ func (b *Broker) DiscardQueued(id geo.CommitLog) error {
 	return storage.DiscardQueued(b.server(), id)
 }
 
-// Keep prevents clients' own streams from capturing topics that geomq subscribes to without a log.
-func (b *Broker) Keep(topics []geo.Topic) { b.own.Reserve(topics) }
-
-// OwnStream is a stream that a client has created.
-type OwnStream = tenants.ClientStream
-
 // OwnStreams lists the streams that clients, including teams, have created in this region.
-func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
+func (b *Broker) OwnStreams(ctx context.Context) ([]tenants.ClientStream, error) {
 	all, err := b.own.List(ctx)
 	for _, team := range b.teams.Names() {
 		teamStreams, failed := b.own.ListOf(ctx, team, tenants.Account(team))
@@ -78,59 +70,26 @@ func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 
 // BlockOwn prevents clients from creating streams and from publishing to the given ones. A client that tries to create
 // one receives why as the error.
-func (b *Broker) BlockOwn(why string, streams []OwnStream) error {
+func (b *Broker) BlockOwn(why string, streams []tenants.ClientStream) error {
 	b.own.Shut(why)
 	topics := topicsOf(streams)
 	return errors.Join(b.gate.Block(topics[""]), b.teams.Shut(topics))
 }
 
 // AdmitOwn undoes BlockOwn.
-func (b *Broker) AdmitOwn(streams []OwnStream) error {
+func (b *Broker) AdmitOwn(streams []tenants.ClientStream) error {
 	b.own.Shut("")
 	return errors.Join(b.gate.Admit(topicsOf(streams)[""]), b.teams.Shut(nil))
 }
 
 // topicsOf returns the streams' topics by team.
-func topicsOf(streams []OwnStream) map[string][]geo.Topic {
+func topicsOf(streams []tenants.ClientStream) map[string][]geo.Topic {
 	topics := map[string][]geo.Topic{}
 	for _, s := range streams {
 		topics[s.Team] = append(topics[s.Team], s.Subjects...)
 	}
 	return topics
 }
-
-// Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log with several
-// queues; after Admit, such a log has one queue. The error is that of Config.Permit.
-func (b *Broker) Admit(topics []geo.Topic) error { return b.gate.Admit(topics) }
-
-// Spread unblocks the topics of a log with several queues and routes each message to the queue that s selects. A
-// publish to a fenced or unavailable queue gets a "no responders" error. Messages without a key avoid the queues in
-// away. The routing applies until Shut or the next call.
-func (b *Broker) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ...geo.Queue) error {
-	return b.gate.Spread(log, topics, s, away...)
-}
-
-// Withhold replaces the set of streams that this broker's clients may not read. Clients receive reason as the error. It
-// takes effect with the next request.
-func (b *Broker) Withhold(streams []string, reason string) error {
-	return b.gate.Withhold(streams, reason)
-}
-
-// HoldMembers adds groups whose members must wait, on every log, until they are admitted. A standalone Broker starts with
-// Config.Groups. In a cluster it does nothing, because members wait at the paused consumers.
-func (b *Broker) HoldMembers(groups ...string) error { return b.gate.HoldMembers(groups...) }
-
-// ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
-func (b *Broker) ProtectGroup(name string) error {
-	b.gate.Protect(name)
-	return nil
-}
-
-// UnprotectGroup undoes ProtectGroup.
-func (b *Broker) UnprotectGroup(name string) { b.gate.Unprotect(name) }
-
-// ForgetGroups undoes ProtectGroup and HoldMembers for groups that no longer exist.
-func (b *Broker) ForgetGroups(names []string) { b.gate.Forget(names) }
 
 // LocalDurables lists the clients' durable consumers that this broker hosts on logs. It asks no other broker.
 func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
@@ -210,26 +169,10 @@ func (b *Broker) Subscriptions() (subjects []string, err error) {
 	return subjects, nil
 }
 
-// Reads reports whether the subscriber of inbox may read a log's stream.
-func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
-
-// TeamOf returns the team of the subscriber of inbox, or nil if it has all rights.
-func (b *Broker) TeamOf(inbox string) *users.Team { return b.teams.Of(inbox) }
-
-// FetchSubject, followed by a group name, receives the filtered fetch requests of group members. Pass them to
-// Broker.Fetch.
-const FetchSubject = access.FetchSubject
-
-// Sender delivers messages to clients as JetStream does.
-type Sender = embedded.Sender
-
 // Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
-func (b *Broker) Sender(streams []string) (*Sender, error) {
+func (b *Broker) Sender(streams []string) (*embedded.Sender, error) {
 	return b.senders.Get(b.server(), streams)
 }
-
-// About sets a function whose result is added to the metadata in each stream info response to clients.
-func (b *Broker) About(of func(stream string) map[string]string) { b.infos.SetMetadataFunc(of) }
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
@@ -237,20 +180,14 @@ func (b *Broker) Monitoring() http.Handler {
 	return access.Monitoring(b.server, b.virtual, b.consumers)
 }
 
-// Leaf is a NATS server that is attached as a leaf node.
-type Leaf = tenants.Leaf
-
 // Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.
-func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) {
+func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]tenants.Leaf, error) {
 	texts := make([]string, len(topics))
 	for i, topic := range topics {
 		texts[i] = string(topic)
 	}
 	return tenants.Leafs(ctx, b.api.Conn, b.server(), texts)
 }
-
-// ConfirmSubject, followed by a stream name, receives clients' confirmation requests. Responders must reply on Conn.
-const ConfirmSubject = access.ConfirmSubject
 
 // AskProducer asks the named producer for the outcome of a transactional message to subject. The request reaches the
 // whole cluster, including the accounts of teams that may publish to subject. It returns the first reply, and fails
@@ -280,20 +217,11 @@ func (b *Broker) AskProducer(ctx context.Context, name, subject string, request 
 	}
 }
 
-// LinkUser is the user name that goes with LinkPassword.
-const LinkUser = access.Link
-
 // LinkPassword returns the password with which sinks in other regions connect as LinkUser.
 func LinkPassword(secret []byte) string { return access.Password(secret, access.Link) }
 
 // OwnLinkPassword returns the password with which this process connects to its own broker as LinkUser.
 func (b *Broker) OwnLinkPassword() string { return access.Password(b.localSecret, access.Link) }
-
-// Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded
-// broker does.
-func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Spread, secret []byte) (string, error) {
-	return streams.Snippet(log, origin, topics, s, secret)
-}
 
 // MessagesReceived returns the number of messages that the logs' account has received since the server started. It sends no
 // request, so it can be polled ten times a second.
@@ -361,24 +289,15 @@ func (b *Broker) Plain(name string) wire.Config {
 
 // Login returns how this process connects with the rights of a listed user, or without credentials if user is empty.
 func (b *Broker) Login(user string) (url string, options []nats.Option) {
-	options = []nats.Option{embedded.Secure(b.LocalTLS()), nats.IgnoreDiscoveredServers()}
+	options = []nats.Option{embedded.Secure(b.engine.LocalTLS()), nats.IgnoreDiscoveredServers()}
 	if user != "" {
 		options = append(options, nats.UserInfo(user, access.LocalPassword(b.localSecret, user)))
 	}
-	return b.LocalURL(), options
+	return b.engine.LocalURL(), options
 }
-
-// Shown returns the address and certificate of the remote link that subscribes to subject. The certificate is nil if it
-// is unknown.
-func (b *Broker) Shown(subject string) (address string, cert *x509.Certificate) {
-	return b.engine.PeerCertificate(subject)
-}
-
-// UnlistedClient is a client that connected without being listed as a user.
-type UnlistedClient = access.UnlistedClient
 
 // UnlistedClients returns the unlisted clients of the last 24 hours, newest first.
-func (b *Broker) UnlistedClients() []UnlistedClient {
+func (b *Broker) UnlistedClients() []access.UnlistedClient {
 	if b.cfg.Users == nil {
 		return nil
 	}
@@ -391,10 +310,7 @@ func (b *Broker) SetBroadcast(logs map[geo.LogName]geo.Topics) error {
 	return b.redirects.Set(b.teams, logs)
 }
 
-// CanDeliver reports whether the broker has started far enough to serve Fetch.
-func (b *Broker) CanDeliver() bool { return b.virtual.Ready() }
-
 // Fetch serves a request that has arrived at FetchSubject. It does not wait for messages.
 func (b *Broker) Fetch(m *nats.Msg) {
-	b.virtual.Fetch(strings.TrimPrefix(m.Subject, FetchSubject), m.Reply, m.Data)
+	b.virtual.Fetch(strings.TrimPrefix(m.Subject, access.FetchSubject), m.Reply, m.Data)
 }

@@ -21,7 +21,10 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/broker/cluster"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -146,7 +149,7 @@ func TestCluster(t *testing.T) {
 		var all sync.WaitGroup
 		for _, b := range brokers {
 			all.Go(func() {
-				if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+				if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -182,7 +185,7 @@ func TestCluster(t *testing.T) {
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
 		t.Parallel()
-		l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
+		l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -217,7 +220,7 @@ func TestClusterQueuesSurviveRestarts(t *testing.T) {
 // checkLeaderReports leaves only one broker running.
 func checkLeaderReports(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,12 +234,12 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	knownToAll(l.broker, 10)
 	for first := l.broker; l.broker == first; l = atLeader(t, brokers, l) {
 		stepDown(first, id)
 	}
-	appendAll(t, l, AppendConfig{Last: 10}, makeEntries(11, 15))
+	appendAll(t, l, storage.AppenderConfig{Last: 10}, makeEntries(11, 15))
 	knownToAll(l.broker, 15)
 
 	for _, b := range brokers {
@@ -296,7 +299,7 @@ func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 	cfg := brokers[2].cfg
 	cfg.Data, cfg.Listen, cfg.LeafListen, cfg.ClusterListen, cfg.Routes = t.TempDir(), "127.0.0.1:0", "", "127.0.0.1:0", cfg.Routes[:2]
 	b, err := Open(deadline(t), cfg)
-	if !errors.Is(err, ErrNameInUse) {
+	if !errors.Is(err, embedded.ErrNameInUse) {
 		t.Errorf("a second %s: %v", cfg.Name, err)
 	}
 	if err == nil {
@@ -317,7 +320,7 @@ func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 // after each failure.
 func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 	id := geo.CommitLog{Log: geo.LogName(fmt.Sprintf("R%d", len(name))), Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: 3})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -333,7 +336,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 		if w == direct {
 			l = atLeader(t, brokers, l)
 		}
-		a, err := l.Appender(deadline(t), AppendConfig{Last: end})
+		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: end})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -361,7 +364,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 // renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
 // of copies while the first rebuilds them.
 func renewWhileOpening(t *testing.T, brokers []*Broker) {
-	cfg := LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
+	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -389,14 +392,14 @@ func renewWhileOpening(t *testing.T, brokers []*Broker) {
 func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 	const through = 1_000_000_000
 	id := geo.CommitLog{Log: "LEAPS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, through)
-	appendAll(t, l, AppendConfig{Last: through}, makeEntries(through+1, through+5))
+	appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 	skip(t, l, through+5, through+8)
 	for _, b := range brokers {
 		await(t, func() bool {
@@ -410,7 +413,7 @@ func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 
 func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "LAGS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -425,11 +428,11 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
 	})
 	defer raft.ResumeApply()
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 3))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
 	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
 	await(t, func() bool { return !eligible(follower.Name()) })
 
-	var r *Reader
+	var r *storage.Reader
 	await(t, func() bool { // the cluster places consumers at random
 		if r != nil {
 			r.Close()
@@ -465,12 +468,12 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 // A follower's copy has a hole that the others do not have.
 func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 9))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 9))
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
 	var local private.Copy
 	await(t, func() (ok bool) {
@@ -489,12 +492,12 @@ func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
 			t.Errorf("offset %d has the time %v, %v, want %v", e.Offset, when, err, e.When())
 		}
 	}
-	var r *Replay
+	var r *storage.Replay
 	await(t, func() bool { // the cluster places the Reader's consumer at random
 		r = replayed(t, at, 1)
 		return len(upTo(t, r, 9)) == 9
 	})
-	appendAll(t, l, AppendConfig{Last: 9}, makeEntries(10, 11))
+	appendAll(t, l, storage.AppenderConfig{Last: 9}, makeEntries(10, 11))
 	sameEntries(t, upTo(t, r, 11), makeEntries(10, 11))
 }
 

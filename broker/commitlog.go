@@ -24,7 +24,7 @@ type CommitLog struct {
 	holeLog
 	broker   *Broker
 	id       geo.CommitLog
-	role     Role
+	role     streams.Role
 	replicas int // desired number of copies
 
 	reading   storage.ReadSource
@@ -35,7 +35,7 @@ type CommitLog struct {
 func (l *CommitLog) ID() geo.CommitLog { return l.id }
 
 // Role reports whether this cluster holds the origin or a replica.
-func (l *CommitLog) Role() Role { return l.role }
+func (l *CommitLog) Role() streams.Role { return l.role }
 
 // Extent returns the log's current extent according to the stream's leader. It includes the offsets of an oldest block file
 // that was lost, until they are restored or trimmed.
@@ -121,7 +121,7 @@ func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress 
 			return err
 		}
 		if first > have.Last+1 {
-			return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, ErrBeyondEnd, have.Last)
+			return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, storage.ErrBeyondEnd, have.Last)
 		}
 		if first <= have.First {
 			break

@@ -11,6 +11,8 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -25,7 +27,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 				t.Fatalf("new replica holds %+v", e)
 			}
 			want := makeEntries(1_000_001, 1_000_500)
-			appendAll(t, l, AppendConfig{Last: 1_000_000}, want)
+			appendAll(t, l, storage.AppenderConfig{Last: 1_000_000}, want)
 			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
 			// The first offset applies only at creation.
 			again := openReplica(t, b, 2_000_000)
@@ -41,7 +43,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 
 func TestTrimRemovesFromTheFront(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
 	for _, step := range []struct{ trim, first geo.Offset }{{1, 1}, {41, 41}, {20, 41}, {101, 101}} {
 		if err := l.Trim(deadline(t), step.trim); err != nil {
 			t.Fatal(err)
@@ -50,10 +52,10 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 			t.Fatalf("after trimming to %d the extent is %+v", step.trim, e)
 		}
 	}
-	if err := l.Trim(deadline(t), 102); !errors.Is(err, ErrBeyondEnd) {
+	if err := l.Trim(deadline(t), 102); !errors.Is(err, storage.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
-	appendAll(t, l, AppendConfig{Last: 100}, makeEntries(101, 110))
+	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 110))
 	sameEntries(t, readTo(t, l, 101, 110), makeEntries(101, 110))
 }
 
@@ -77,7 +79,7 @@ func TestTrimLiveOrigin(t *testing.T) {
 	if e := extentOf(t, origin); e.First != 11 || e.Last != 11 {
 		t.Fatalf("after trimming to 11 and one write the extent is %+v", e)
 	}
-	if err := origin.Trim(deadline(t), 13); !errors.Is(err, ErrBeyondEnd) {
+	if err := origin.Trim(deadline(t), 13); !errors.Is(err, storage.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -89,7 +91,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 			cfg.SyncAlways = sync
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, AppendConfig{}, makeEntries(1, 700))
+			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 700))
 			epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 700, First: 10_701}}
 			if err := l.SetEpochs(deadline(t), epochs); err != nil {
 				t.Fatal(err)
@@ -103,13 +105,13 @@ func TestRestartKeepsEverything(t *testing.T) {
 				t.Fatal("a restart shows another server id")
 			}
 			l, err := b.Lookup(deadline(t), orders)
-			if err != nil || l.Role() != Replica {
+			if err != nil || l.Role() != streams.Replica {
 				t.Fatalf("got %v, %v", l, err)
 			}
 			if e := extentOf(t, l); e.Last != 700 || e.Entries != 700 || e.Epochs.String() != epochs.String() {
 				t.Fatalf("the log holds %+v", e)
 			}
-			appendAll(t, l, AppendConfig{Last: 700}, makeEntries(701, 710))
+			appendAll(t, l, storage.AppenderConfig{Last: 700}, makeEntries(701, 710))
 			sameEntries(t, readTo(t, l, 1, 710), makeEntries(1, 710))
 		})
 	}
@@ -134,19 +136,19 @@ func TestLookupAndList(t *testing.T) {
 	}
 	openOrigin(t, b)
 	other := geo.CommitLog{Log: "ORDERS", Queue: 3, Origin: "ap-south"}
-	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: other})
+	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: other})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, makeEntries(1, 5))
+	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 5))
 	held, err := b.CommitLogs(deadline(t))
 	if err != nil || len(held) != 2 {
 		t.Fatalf("got %+v, %v", held, err)
 	}
-	if h := held[0]; h.ID != other || h.Role != Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
+	if h := held[0]; h.ID != other || h.Role != streams.Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
 		t.Errorf("got %+v", h)
 	}
-	if h := held[1]; h.ID != orders || h.Role != Origin || h.Extent.Epochs.Latest().Number != 1 {
+	if h := held[1]; h.ID != orders || h.Role != streams.Origin || h.Extent.Epochs.Latest().Number != 1 {
 		t.Errorf("got %+v", h)
 	}
 	if _, err := held, replica.SetEpochs(deadline(t), geo.FirstEpochs()); err != nil {
@@ -159,7 +161,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+			if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -173,7 +175,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 func TestOpenOriginUpdatesSettings(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	cfg := LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
+	cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
 		MaxEntries: 1000, DedupeWindow: time.Minute, MaxMsgSize: 1000}
 	if _, err := b.OpenOrigin(deadline(t), cfg); err != nil {
 		t.Fatal(err)
@@ -235,7 +237,7 @@ func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
 			if err := b.api.CreateStream(deadline(t), s); err != nil {
 				t.Fatal(err)
 			}
-			_, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
+			_, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
 			if len(c.reason) == 0 {
 				if err != nil {
 					t.Fatal(err)
@@ -249,7 +251,7 @@ func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
 
 func refusedFor(t *testing.T, err error, reasons []string) {
 	t.Helper()
-	var conflict *ConflictError
+	var conflict *jsapi.ConflictError
 	if !errors.As(err, &conflict) || conflict.Stream != orders.Stream() || len(conflict.Differences) != len(reasons) {
 		t.Fatalf("got %v", err)
 	}
@@ -263,13 +265,13 @@ func refusedFor(t *testing.T, err error, reasons []string) {
 func TestReplicasAreNotAdopted(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	_, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: orders})
-	var conflict *ConflictError
+	_, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders})
+	var conflict *jsapi.ConflictError
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), `"origin", not "replica"`) {
 		t.Fatalf("got %v", err)
 	}
 	overlap := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	_, err = b.OpenOrigin(deadline(t), LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
+	_, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), "orders.created") {
 		t.Fatalf("got %v", err)
 	}

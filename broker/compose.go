@@ -31,7 +31,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	home := info.Config.Placement
 	stream := l.stream()
 	openSeals := func(ctx context.Context, copies int) error { return b.openSeals(ctx, id, copies, home) }
-	written := &storage.Ingest{Stream: stream, ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret}
+	written := &storage.Ingest{Stream: stream, ID: id, Replica: l.role == streams.Replica, API: b.api, Secret: b.cfg.Secret}
 	l.placementLog = cluster.NewPlacement(cluster.PlacementConfig{
 		Stream: stream, ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
@@ -41,7 +41,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.sealLog = storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
-		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: stream.End,
+		ID: id, Replica: l.role == streams.Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: stream.End,
 		Unreadable: func(offset geo.Offset) { b.blocks.Suspect(id.Stream(), offset) },
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
 			info, err := stream.Info(ctx)
@@ -54,7 +54,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.holeLog = storage.NewHoles(storage.HolesConfig{Stream: stream, ID: id, API: b.api, Reading: l.reading})
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
-		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
+		Standalone: l.role == streams.Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
 		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, PlainFormat: b.cfg.Plain,
 	}
 }

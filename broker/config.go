@@ -10,19 +10,12 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/base/membudget"
 	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/streams"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/virtual"
 )
 
 // DefaultMaxPayload is the default of Config.MaxPayload.
 const DefaultMaxPayload = 1 << 20
-
-const (
-	// Reserve is the part of max_payload that an origin leaves free for the headers that a replica adds.
-	Reserve = streams.Reserve
-	// LeastReserve is the maximum size of those headers. Entries that geomq derives from others may use the rest of
-	// Reserve for additional headers.
-	LeastReserve = streams.LeastReserve
-)
 
 // Config describes one server of a region's cluster.
 type Config struct {
@@ -69,7 +62,7 @@ type Config struct {
 	PublishLatency func(geo.CommitLog) func(time.Duration)
 	// Confirmer, if not nil, returns the Confirmer of a log that this region writes, or nil. It must return the same one for
 	// as long as the log's stream exists, and may be called before Open returns.
-	Confirmer func(geo.CommitLog) Confirmer
+	Confirmer func(geo.CommitLog) storage.Confirmer
 	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
 	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
 	// Looking up such a log fails while the broker cannot enforce this.
@@ -80,10 +73,10 @@ type Config struct {
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error
-	// RepairsInPlace indicates that the caller restores damaged entries through BlockFiles. Consumers then wait for that, and a start
+	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. Consumers then wait for that, and a start
 	// removes the corrupt entries of the newest file even if the server would not truncate it.
 	RepairsInPlace bool
-	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.
+	// Shut lists the topics that are blocked from the start until gate.Gate.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
 	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
@@ -110,14 +103,14 @@ type Config struct {
 	NoOwn string
 	// Users lists who may connect. If it is nil, anyone may connect, with equal permissions. See Broker.SetUsers.
 	Users *users.Directory
-	// Groups lists the consumer groups whose members wait for admission. See Broker.HoldMembers.
+	// Groups lists the consumer groups whose members wait for admission. See gate.Gate.HoldMembers.
 	Groups []string
-	// Protected are the groups that are protected from the start: see Broker.ProtectGroup. IsGroup
+	// Protected are the groups that are protected from the start: see gate.Gate.Protect. IsGroup
 	// reports whether the consumer of such a name on a stream belongs to the group.
 	Protected []string
 	IsGroup   func(stream, name string) bool
 	// Catalog provides the virtual streams; nil: there are none.
-	Catalog Catalog
+	Catalog virtual.Catalog
 	// Secret is the input from which passwords and ingest subjects are derived. It is the same on all servers in all
 	// regions.
 	Secret []byte

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -17,13 +18,16 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/blocks"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/gate"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 
-var billing = ConsumerConfig{Name: "BILLING", Topic: "orders.>", AckWait: time.Minute, MaxAckPending: 1000}
+var billing = consumers.Config{Name: "BILLING", Topic: "orders.>", AckWait: time.Minute, MaxAckPending: 1000}
 
 // member fetches up to n entries from a group's consumer with a standard NATS client.
 func member(t *testing.T, b *Broker, log geo.CommitLog, n int) []jetstream.Msg {
@@ -69,7 +73,7 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 	if err := errOf(replica.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
 	}
-	state := func() Consumer {
+	state := func() consumers.Consumer {
 		t.Helper()
 		all, err := replica.Consumers(deadline(t))
 		if err != nil || len(all) != 1 {
@@ -77,18 +81,18 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 		}
 		return all[billing.Name]
 	}
-	if c := state(); !c.Paused || c.Marks != (Marks{}) || c.Pending != 10 {
+	if c := state(); !c.Paused || c.Marks != (consumers.Marks{}) || c.Pending != 10 {
 		t.Errorf("just made: %+v", c)
 	}
 	if got := member(t, b, foreign, 5); len(got) != 0 {
 		t.Errorf("a paused consumer delivers %d entries", len(got))
 	}
-	if err := replica.ResetConsumer(deadline(t), billing.Name, 11); !errors.Is(err, ErrBeyondEnd) {
+	if err := replica.ResetConsumer(deadline(t), billing.Name, 11); !errors.Is(err, storage.ErrBeyondEnd) {
 		t.Errorf("a floor beyond the end: %v", err)
 	}
 	steps := []error{
 		replica.ResetConsumer(deadline(t), billing.Name, 3),
-		replica.MarkConsumer(deadline(t), billing.Name, Marks{Life: 7, Turn: 2}),
+		replica.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 7, Turn: 2}),
 		errOf(replica.MakeConsumer(deadline(t), billing)), // updates only the settings
 		replica.ResumeConsumer(deadline(t), billing.Name),
 	}
@@ -102,7 +106,7 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 	if err := errors.Join(got[0].DoubleAck(deadline(t)), got[2].DoubleAck(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	if c := state(); c.Paused || c.Marks != (Marks{Life: 7, Turn: 2}) || c.Open != 2 || c.Pending != 3 || c.Active.IsZero() {
+	if c := state(); c.Paused || c.Marks != (consumers.Marks{Life: 7, Turn: 2}) || c.Open != 2 || c.Pending != 3 || c.Active.IsZero() {
 		t.Errorf("after two acknowledgements of four: %+v", c)
 	}
 	await(t, func() bool {
@@ -135,7 +139,7 @@ func TestMakeConsumerRejectsForeignConsumer(t *testing.T) {
 	if _, err := js.CreateConsumer(deadline(t), foreign.Stream(), jetstream.ConsumerConfig{Durable: billing.Name}); err != nil {
 		t.Fatal(err)
 	}
-	if err := errOf(replica.MakeConsumer(deadline(t), billing)); !errors.Is(err, ErrConflict) {
+	if err := errOf(replica.MakeConsumer(deadline(t), billing)); !errors.Is(err, jsapi.ErrConflict) {
 		t.Errorf("got %v", err)
 	}
 	if all, err := replica.Consumers(deadline(t)); err != nil || len(all) != 0 {
@@ -187,7 +191,7 @@ func TestAckedMatchesClientAcks(t *testing.T) {
 	if last != 405 {
 		t.Fatalf("400 entries after 5 end at %d", last)
 	}
-	var acked Acked
+	var acked consumers.Acked
 	await(t, func() bool {
 		if acked, err = origin.Acked(billing.Name); err != nil {
 			t.Fatal(err)
@@ -449,7 +453,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 		b := openBroker(t, cfg)
 		log := openOrigin(t, b)
 		if later {
-			if err := b.HoldMembers(billing.Name); err != nil {
+			if err := b.gate.HoldMembers(billing.Name); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -482,7 +486,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 			if err := b.Block([]geo.Topic{"orders.>"}); err != nil { // removing a mapping reorders the others
 				t.Fatal(err)
 			}
-			b.Admit([]geo.Topic{"orders.>"})
+			b.gate.Admit([]geo.Topic{"orders.>"})
 		}
 	}
 }
@@ -513,7 +517,7 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 		if err := os.WriteFile(state, []byte(torn), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := DropIndexes(cfg.Data); err != nil { // as a node does after a power cut
+		if _, err := blocks.RecoverIndexes(cfg.Data, "", slog.New(slog.DiscardHandler)); err != nil { // as a node does after a power cut
 			t.Fatal(err)
 		}
 		b = openBroker(t, cfg)

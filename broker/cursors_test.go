@@ -19,10 +19,13 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/base/pipeline"
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/broker/consumers/cursors"
 	"geomq/internal/broker/consumers/driver"
 	"geomq/internal/broker/consumers/legacy"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
+	"geomq/internal/broker/virtual"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -62,7 +65,7 @@ func openGroupRegion(t *testing.T, clustered bool) *groupRegion {
 	return openGroupRegionOf(t, clustered, node, node)
 }
 
-func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Catalog) *groupRegion {
+func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog virtual.Catalog) *groupRegion {
 	r := &groupRegion{t: t, node: node}
 	cfgs := []Config{testConfig(t, "us-east")}
 	if clustered {
@@ -74,7 +77,7 @@ func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Cat
 	r.brokers = openBrokers(t, cfgs)
 	var err error
 	for _, b := range slices.Backward(r.brokers) {
-		r.log, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
+		r.log, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
 		must.NoError(r.t, err)
 	}
 	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))
@@ -82,14 +85,14 @@ func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog Cat
 	cfg := billing
 	cfg.AckWait = time.Hour
 	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), cfg)) == nil })
-	r.await(func(c Consumer) bool { return c.Cursor })
+	r.await(func(c consumers.Consumer) bool { return c.Cursor })
 	await(t, func() bool {
-		return errors.Join(r.log.MarkConsumer(deadline(t), cfg.Name, Marks{Life: 3, Turn: 4}), r.log.ResumeConsumer(deadline(t), cfg.Name)) == nil
+		return errors.Join(r.log.MarkConsumer(deadline(t), cfg.Name, consumers.Marks{Life: 3, Turn: 4}), r.log.ResumeConsumer(deadline(t), cfg.Name)) == nil
 	})
 	return r
 }
 
-func (r *groupRegion) await(condition func(Consumer) bool) {
+func (r *groupRegion) await(condition func(consumers.Consumer) bool) {
 	r.t.Helper()
 	testkit.Await(r.t, time.Minute, func(ctx context.Context) error {
 		if c, err := r.log.Consumer(ctx, billing.Name); err != nil || !condition(c) {
@@ -175,14 +178,16 @@ func TestConversionKeepsMembersAndPendingMessages(t *testing.T) {
 			held, pending := r.leavePending(messages)
 			for i, cursor := range []bool{false, true} {
 				r.node.downgrading.Store(!cursor)
-				r.await(func(c Consumer) bool { return c.Cursor == cursor && !c.Paused && c.Marks == Marks{Life: 3, Turn: 4} })
+				r.await(func(c consumers.Consumer) bool {
+					return c.Cursor == cursor && !c.Paused && c.Marks == consumers.Marks{Life: 3, Turn: 4}
+				})
 				r.checkPending(pending)
 				r.publish(uint64(3 + i))
 				must.NoError(r.t, r.expect(messages, uint64(3+i), 1).DoubleAck(deadline(t)))
 			}
 			must.NoError(r.t, held.Nak())
 			r.expect(messages, 1, 3)
-			if _, err := r.brokers[0].consumers.JetStreamInfo(deadline(t), orders, billing.Name); !errors.Is(err, ErrNoConsumer) {
+			if _, err := r.brokers[0].consumers.JetStreamInfo(deadline(t), orders, billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
 				t.Errorf("looking up the JetStream consumer: %v", err)
 			}
 		})
@@ -203,11 +208,11 @@ func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
 	b := openBroker(t, bare)
 	old := legacy.New(orders, b.api)
 	must.NoError(r.t, errOf(old.Create(deadline(t), billing)))
-	must.NoError(r.t, old.Mark(deadline(t), billing.Name, Marks{Life: 9}))
+	must.NoError(r.t, old.Mark(deadline(t), billing.Name, consumers.Marks{Life: 9}))
 	b.Close()
 
 	r.log = openOrigin(t, openBroker(t, cfg))
-	r.await(func(c Consumer) bool {
+	r.await(func(c consumers.Consumer) bool {
 		if c.Delivered > 0 {
 			t.Errorf("the stale cursor is in use: %+v", c)
 		}
@@ -274,7 +279,7 @@ func TestHandOverKeepsAcknowledgementsOfCursors(t *testing.T) {
 		})
 	}
 	acking.Wait()
-	r.await(func(c Consumer) bool { return c.Open == 0 && c.Deliveries == 300 })
+	r.await(func(c consumers.Consumer) bool { return c.Open == 0 && c.Deliveries == 300 })
 }
 
 func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
@@ -284,7 +289,7 @@ func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
 	must.NoError(r.t, r.log.DeleteEntries(deadline(t), []geo.Offset{2}))
 	messages := r.consume()
 	r.expect(messages, 1, 1)
-	r.await(func(c Consumer) bool { return c.Unreadable == 2 && c.Delivered == 1 })
+	r.await(func(c consumers.Consumer) bool { return c.Unreadable == 2 && c.Delivered == 1 })
 	r.node.deleted.Store(2)
 	r.expect(messages, 3, 1)
 }
@@ -292,7 +297,7 @@ func TestCursorWaitsAtAnOffsetThatIsMissingWithoutAReason(t *testing.T) {
 func TestMessageChangesOnlyMatchingCursors(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
-	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "REFUNDS", Topic: "orders.refunded"})))
+	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), consumers.Config{Name: "REFUNDS", Topic: "orders.refunded"})))
 	must.NoError(r.t, r.log.ResumeConsumer(deadline(t), "REFUNDS"))
 	matching, other := r.log.AckedStamp(billing.Name), r.log.AckedStamp("REFUNDS")
 	r.publish(1)
@@ -306,14 +311,14 @@ func TestSnapshotsBoundTheStateStream(t *testing.T) {
 	r := openGroupRegion(t, false)
 	const writes = 1000
 	for turn := range uint64(writes) {
-		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
 	await(t, func() bool {
 		info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
 		return err == nil && info.State.Msgs < writes/3
 	})
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
-	r.await(func(c Consumer) bool { return c.Marks.Turn == writes })
+	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == writes })
 }
 
 func TestNewLogDoesNotInheritCursors(t *testing.T) {
@@ -322,7 +327,7 @@ func TestNewLogDoesNotInheritCursors(t *testing.T) {
 	cfg := r.brokers[0].cfg
 	r.brokers[0].Close()
 	must.NoError(r.t, Discard(cfg.Data, orders))
-	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, ErrNoConsumer) {
+	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
 		t.Errorf("the new log has %+v: %v", c, err)
 	}
 }
@@ -420,11 +425,11 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	r := openGroupRegion(t, false)
 	const changes = 1000
 	for turn := range uint64(changes) {
-		must.NoError(r.t, r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, Marks{Life: 1, Turn: turn + 1}))
+		must.NoError(r.t, r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
 	must.NoError(r.t, r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
-	r.await(func(c Consumer) bool { return c.Marks.Turn == changes })
+	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
 	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
 	must.NoError(r.t, err)
 	if info.State.LastSeq >= changes {
@@ -444,14 +449,14 @@ func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, pipeline.ErrBroken) {
 		t.Errorf("resuming after the restart: %v", err)
 	}
-	r.await(func(c Consumer) bool { return c.Paused })
+	r.await(func(c consumers.Consumer) bool { return c.Paused })
 }
 
 func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	topics := geo.Topics{"orders.0"}
-	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), ConsumerConfig{Name: "SOME", Topics: topics})))
+	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), consumers.Config{Name: "SOME", Topics: topics})))
 	const count = 300 // more matches than a cursor remembers
 	for i := range count {
 		must.NoError(r.t, errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))

@@ -6,11 +6,13 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 )
 
 func TestSupersededAppenderCannotWrite(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	first, err := l.Appender(deadline(t), AppendConfig{})
+	first, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +23,7 @@ func TestSupersededAppenderCannotWrite(t *testing.T) {
 	if !writesDirectly(l) {
 		t.Fatal("it writes over a connection")
 	}
-	second, err := l.Appender(deadline(t), AppendConfig{Last: 20})
+	second, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,8 +31,8 @@ func TestSupersededAppenderCannotWrite(t *testing.T) {
 	if err := second.Append(deadline(t), makeEntries(21, 21), true); err != nil {
 		t.Fatal(err)
 	}
-	var end *FencedError // would mean that it passed the owner check
-	if err := first.Append(deadline(t), makeEntries(21, 21), true); !errors.Is(err, ErrFenced) || errors.As(err, &end) {
+	var end *jsapi.FencedError // would mean that it passed the owner check
+	if err := first.Append(deadline(t), makeEntries(21, 21), true); !errors.Is(err, jsapi.ErrFenced) || errors.As(err, &end) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 21 {
@@ -46,7 +48,7 @@ func TestDirectWritesNotifyConsumers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,12 +3,12 @@
 //
 // # Structure
 //
-// A Broker starts the server and opens logs. The packages under internal/broker do the work, and document their own
-// guarantees. A CommitLog embeds the per-log components, which compose.go wires up.
+// A Broker starts the server and opens logs. The packages below this directory do the work, and document their own
+// guarantees. Broker.Gate, Broker.Teams and similar methods return them. A CommitLog embeds the per-log components, which compose.go wires up.
 //
 // # Guarantees
 //
-// Two mechanisms control publishing. The gate (Config.Shut, Broker.Block, Admit) blocks client publishes to topics, from
+// Two mechanisms control publishing. The gate (Config.Shut, Broker.Block, Broker.Gate) blocks client publishes to topics, from
 // the moment a server starts. The fence (CommitLog.Fence) removes the topics from the stream and returns its exact end.
 // While an origin is fenced, an Appender can restore entries that it has lost and create holes (Appender.Skip).
 // Restored entries are stored in a different format. Their offsets are durably recorded in the stream's metadata before
@@ -41,8 +41,8 @@
 // # Failure
 //
 // Readers and Appenders do not reconnect. One that loses its connection, consumer, leader or ordering fails, and the
-// caller opens a new one from the last entry returned or from the replica's Extent. The sentinel errors are in
-// errors.go. If a server fails to start, the error contains its last logged error.
+// caller opens a new one from the last entry returned or from the replica's Extent. Packages storage and jsapi have
+// the sentinel errors. If a server fails to start, the error contains its last logged error.
 //
 // # Testing
 //

@@ -15,6 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -51,7 +54,7 @@ func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Failing(); err != nil {
+	if err := b.engine.Failing(); err != nil {
 		t.Fatal("before anything is wrong:", err)
 	}
 	free := fullDisk(t, 4<<20)
@@ -64,20 +67,20 @@ func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
 	if err == nil || acked == 0 {
 		t.Fatalf("%d messages were stored, then %v", acked, err)
 	}
-	why := b.Failing()
-	if !errors.Is(why, ErrEngine) || !strings.Contains(why.Error(), "file too large") || !strings.Contains(why.Error(), orders.Stream()) {
+	why := b.engine.Failing()
+	if !errors.Is(why, embedded.ErrEngine) || !strings.Contains(why.Error(), "file too large") || !strings.Contains(why.Error(), orders.Stream()) {
 		t.Fatalf("the failure is reported as %v", why)
 	}
 	free()
 	if _, err := js.Publish("orders.a", nil); err == nil {
 		t.Fatal("the engine recovered by itself: then no restart is needed any more")
 	}
-	server, url := b.ServerID(), b.LocalURL()
+	server, url := b.ServerID(), b.engine.LocalURL()
 	if err := b.Restart(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Failing(); err != nil || b.ServerID() == server || b.LocalURL() != url {
-		t.Fatalf("after the restart: %v, server %s, %s", err, b.ServerID(), b.LocalURL())
+	if err := b.engine.Failing(); err != nil || b.ServerID() == server || b.engine.LocalURL() != url {
+		t.Fatalf("after the restart: %v, server %s, %s", err, b.ServerID(), b.engine.LocalURL())
 	}
 	await(t, func() bool { _, err = js.Publish("orders.a", []byte("after")); return err == nil })
 	if e := extentOf(t, l); e.Last < acked+1 || e.First != 1 || e.Entries != uint64(e.Last) {
@@ -90,7 +93,7 @@ func TestJournalReportsFullDisk(t *testing.T) {
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
-	j := openJournal(t, b, JournalConfig{})
+	j := openJournal(t, b, storage.JournalConfig{})
 	free := fullDisk(t, 1<<20)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -99,7 +102,7 @@ func TestJournalReportsFullDisk(t *testing.T) {
 	for i := 0; err == nil && i < 100; i++ {
 		_, err = j.Put(ctx, fmt.Sprint(i), large)
 	}
-	if !errors.Is(err, ErrEngine) || !strings.Contains(err.Error(), "file too large") {
+	if !errors.Is(err, embedded.ErrEngine) || !strings.Contains(err.Error(), "file too large") {
 		t.Fatalf("got %v", err)
 	}
 	free()
@@ -114,7 +117,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +133,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	if err := b.Restart(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Next(deadline(t)); !errors.Is(err, ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
 		t.Errorf("the reader ends with %v", err)
 	}
 	<-a.Done()
@@ -140,7 +143,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	if e := extentOf(t, l); e.Last != 1000 || e.Entries != 1000 {
 		t.Fatalf("the replica holds %+v", e)
 	}
-	appendAll(t, l, AppendConfig{Last: 1000}, makeEntries(1001, 2000))
+	appendAll(t, l, storage.AppenderConfig{Last: 1000}, makeEntries(1001, 2000))
 	sameEntries(t, readTo(t, l, 1, 2000), makeEntries(1, 2000))
 }
 
@@ -148,7 +151,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 func TestRestartDuringJournalWrites(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
-	j := openJournal(t, b, JournalConfig{})
+	j := openJournal(t, b, storage.JournalConfig{})
 	const many = 3000
 	restarted := make(chan error, 1)
 	err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) {
@@ -167,7 +170,7 @@ func TestRestartDuringJournalWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}
-	err = j.Each(deadline(t), 0, func(r Record) error {
+	err = j.Each(deadline(t), 0, func(r storage.Record) error {
 		if seen[r.Key] || string(r.Data) != r.Key {
 			return fmt.Errorf("record %d is %s: %s, seen %t", r.Seq, r.Key, r.Data, seen[r.Key])
 		}
@@ -217,17 +220,17 @@ func TestFailedRestartCanBeRetried(t *testing.T) {
 	if err := os.WriteFile(store, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Restart(deadline(t)); !errors.Is(err, ErrStart) {
+	if err := b.Restart(deadline(t)); !errors.Is(err, embedded.ErrStart) {
 		t.Fatalf("got %v", err)
 	}
-	if err := b.Failing(); !errors.Is(err, ErrEngine) {
+	if err := b.engine.Failing(); !errors.Is(err, embedded.ErrEngine) {
 		t.Fatalf("without a server: %v", err)
 	}
-	if err := errors.Join(os.Remove(store), os.Rename(store+".away", store), b.Restart(deadline(t)), b.Failing()); err != nil {
+	if err := errors.Join(os.Remove(store), os.Rename(store+".away", store), b.Restart(deadline(t)), b.engine.Failing()); err != nil {
 		t.Fatal(err)
 	}
 	b.Close()
-	if err := b.Restart(deadline(t)); !errors.Is(err, ErrClosed) {
+	if err := b.Restart(deadline(t)); !errors.Is(err, jsapi.ErrClosed) {
 		t.Fatalf("after Close: %v", err)
 	}
 }

@@ -11,28 +11,14 @@ import (
 	"geomq/internal/broker/storage"
 )
 
-type (
-	// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas.
-	Reader = storage.Reader
-	// Replay is like Reader, but much cheaper, because it reads the local store where possible.
-	Replay = storage.Replay
-)
-
-type (
-	// AppendConfig describes an Appender.
-	AppendConfig = storage.AppenderConfig
-	// Appender writes a replica or a fenced origin.
-	Appender = storage.Appender
-)
-
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
 // next offset to be written. window is in bytes.
-func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*Reader, error) {
+func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
 	return storage.OpenReader(ctx, l.reading, from, window)
 }
 
 // Replay is like Read, but opens a Replay. window limits its memory use in bytes.
-func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*Replay, error) {
+func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*storage.Replay, error) {
 	return storage.OpenReplay(ctx, l.reading, from, window)
 }
 
@@ -79,6 +65,6 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo
 // end at cfg.Last. If it does not, the first entry fails with ErrFenced. Another open Appender of the same replica may
 // also fail with that error. Fillers left by a crash are removed. The Appender connects only when it has an entry to
 // write.
-func (l *CommitLog) Appender(ctx context.Context, cfg AppendConfig) (*Appender, error) {
+func (l *CommitLog) Appender(ctx context.Context, cfg storage.AppenderConfig) (*storage.Appender, error) {
 	return storage.OpenAppender(ctx, &l.appending, cfg)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 )
 
@@ -121,7 +123,7 @@ func TestFenceReturnsExactEnd(t *testing.T) {
 func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	want := LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, MaxEntries: 100, MaxBytes: 1 << 20, MaxMsgSize: 5000}
+	want := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, MaxEntries: 100, MaxBytes: 1 << 20, MaxMsgSize: 5000}
 	l, err := b.OpenOrigin(deadline(t), want)
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +176,7 @@ func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 func TestFenceOnReplica(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 77))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 77))
 	fenced, err := l.Fenced(deadline(t))
 	end, failed := l.Fence(deadline(t))
 	if err != nil || failed != nil || !fenced || end != 77 {
@@ -184,11 +186,11 @@ func TestFenceOnReplica(t *testing.T) {
 		"unfencing": l.Unfence(deadline(t), []geo.Topic{"orders.>"}),
 		"restoring": l.BeginRestore(deadline(t), 100), "ending": l.EndRestore(deadline(t)),
 	} {
-		if !errors.Is(err, ErrRole) {
+		if !errors.Is(err, streams.ErrRole) {
 			t.Errorf("%s a replica: %v", what, err)
 		}
 	}
-	appendAll(t, l, AppendConfig{Last: 77}, makeEntries(78, 80))
+	appendAll(t, l, storage.AppenderConfig{Last: 77}, makeEntries(78, 80))
 }
 
 // Another stream has captured the topics in the meantime.
@@ -199,11 +201,11 @@ func TestUnfenceFailsOnSubjectOverlap(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: other, Topics: []geo.Topic{"orders.created"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: other, Topics: []geo.Topic{"orders.created"}}); err != nil {
 		t.Fatal(err)
 	}
 	err := l.Unfence(deadline(t), []geo.Topic{"orders.>"})
-	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "orders.>") {
+	if !errors.Is(err, jsapi.ErrConflict) || !strings.Contains(err.Error(), "orders.>") {
 		t.Fatalf("got %v", err)
 	}
 	if fenced, err := l.Fenced(deadline(t)); !fenced || err != nil {

@@ -16,6 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
@@ -23,7 +24,7 @@ import (
 
 func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	a, err := l.Appender(deadline(t), AppendConfig{Last: 0})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 0})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +36,7 @@ func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 		"swapped":  swapped,
 		"repeated": append(makeEntries(1, 2), makeEntries(2, 3)...),
 	} {
-		if err := a.Append(deadline(t), entries, false); !errors.Is(err, ErrSequence) {
+		if err := a.Append(deadline(t), entries, false); !errors.Is(err, storage.ErrSequence) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -77,20 +78,20 @@ func TestSecondWriterIsFenced(t *testing.T) {
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
-			appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
+			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
 			connection := lastDialled(l)
-			late, err := l.Appender(deadline(t), AppendConfig{Last: 40})
+			late, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 40})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer late.Close()
 			err = errors.Join(late.Append(deadline(t), makeEntries(41, 1500), false), late.Settle(deadline(t)))
-			var fenced *FencedError
+			var fenced *jsapi.FencedError
 			if !errors.As(err, &fenced) || fenced.Last != 100 || fenced.Offset != 41 {
 				t.Fatalf("got %v", err)
 			}
 			<-late.Done()
-			if err := late.Append(deadline(t), makeEntries(1501, 1501), false); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrSequence) {
+			if err := late.Append(deadline(t), makeEntries(1501, 1501), false); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, storage.ErrSequence) {
 				t.Fatalf("a fenced appender continued: %v", err)
 			}
 			if w == direct { // it checks the end before its first entry
@@ -133,7 +134,7 @@ func probedEnd(t *testing.T, l *CommitLog) geo.Offset {
 	if err := json.Unmarshal(answer.Data, &resp); err != nil {
 		t.Fatal(err)
 	}
-	var fenced *FencedError
+	var fenced *jsapi.FencedError
 	if !errors.As(jsapi.Refusal("", 0, resp.Error), &fenced) {
 		t.Fatalf("the probe was answered %s", answer.Data)
 	}
@@ -177,7 +178,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 			conn.Close()
 		}
 	}
-	a, err := l.Appender(deadline(t), AppendConfig{
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{
 		Last: entries[0].Offset - 1, OnApplied: func(o geo.Offset) { reported.Store(uint64(o)) },
 	})
 	if err != nil {
@@ -204,7 +205,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 func TestEntriesAreAppliedWithoutSettle(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	applied := make(chan geo.Offset, 10)
-	a, err := l.Appender(deadline(t), AppendConfig{OnApplied: func(o geo.Offset) { applied <- o }})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied <- o }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func TestClientsCannotWriteFencedLog(t *testing.T) {
 	if err := origin.BeginRestore(deadline(t), 20); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, origin, AppendConfig{Last: 10}, makeEntries(11, 20))
+	appendAll(t, origin, storage.AppenderConfig{Last: 10}, makeEntries(11, 20))
 	skip(t, origin, 20, 600)
 
 	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
@@ -82,7 +82,7 @@ func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
 	other := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: other, Topics: []geo.Topic{"other.>"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: other, Topics: []geo.Topic{"other.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	c := connect(t, b)

@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -19,13 +20,13 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	s, topics := geo.Spread{Queues: 2, Key: 3}, []geo.Topic{"keyed.>"}
 	var queues []*CommitLog
 	for _, id := range s.CommitLogs("KEYED", "us-east") {
-		l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: id, Topics: topics, Spread: s, Replicas: len(brokers)})
+		l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Spread: s, Replicas: len(brokers)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		queues = append(queues, l)
 	}
-	if err := brokers[0].Spread("KEYED", topics, s); err != nil {
+	if err := brokers[0].gate.Spread("KEYED", topics, s); err != nil {
 		t.Fatal(err)
 	}
 	js, err := connect(t, brokers[0]).JetStream(nats.MaxWait(testkit.RequestTimeout))

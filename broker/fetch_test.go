@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/group"
+	"geomq/internal/broker/access"
 	"geomq/internal/testkit"
 )
 
@@ -13,7 +14,7 @@ import (
 func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
-	asked, err := b.Conn().SubscribeSync(FetchSubject + "*")
+	asked, err := b.Conn().SubscribeSync(access.FetchSubject + "*")
 	if err == nil {
 		err = b.Conn().Flush()
 	}
@@ -39,7 +40,7 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 		if err != nil || string(m.Data) != "shop" {
 			t.Fatalf("%+v, %v", m, err)
 		}
-		if !b.Reads(m.Reply, orders.Stream()) || b.Reads(m.Reply, "STOCK@us-east") || !b.Reads("_INBOX.anybody", "STOCK@us-east") {
+		if !b.teams.Reads(m.Reply, orders.Stream()) || b.teams.Reads(m.Reply, "STOCK@us-east") || !b.teams.Reads("_INBOX.anybody", "STOCK@us-east") {
 			t.Error("a team reads other logs than its own")
 		}
 		sender, err := b.Sender([]string{"NOTHING", orders.Stream()})

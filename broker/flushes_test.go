@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/storage"
 )
 
 // flushSpy records a store's last sequence at each flush.
@@ -40,7 +41,7 @@ func TestAppenderUsesGroupCommit(t *testing.T) {
 				f.Store = flushSpy{f.Store, &flushed}
 				return f
 			}
-			a, err := l.Appender(deadline(t), AppendConfig{OnApplied: func(o geo.Offset) {
+			a, err := l.Appender(deadline(t), storage.AppenderConfig{OnApplied: func(o geo.Offset) {
 				if reported.Store(uint64(o)); uint64(o) > flushed.Load() {
 					t.Errorf("%d is reported as applied, but only up to %d is flushed", o, flushed.Load())
 				}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -29,7 +30,7 @@ func publishes(c *nats.Conn, subject string) error {
 // It covers existing connections, all forms of topics, and a wildcard subscriber.
 func TestBlockedTopicRejectsPublishes(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: wildTopics})
+	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: wildTopics})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +59,8 @@ func TestBlockedTopicRejectsPublishes(t *testing.T) {
 		if e := extentOf(t, l); e.Last != stored {
 			t.Fatalf("round %d: %d are stored, %d were admitted", round, e.Last, stored)
 		}
-		b.Admit(wildTopics)
-		b.Admit(wildTopics)
+		b.gate.Admit(wildTopics)
+		b.gate.Admit(wildTopics)
 	}
 	if received := bodies(everything); received != int(stored) {
 		t.Fatalf("%d messages were received, %d admitted", received, stored)
@@ -142,7 +143,7 @@ func TestTopicsAreBlockedFromStartup(t *testing.T) {
 		if e := extentOf(t, l); e.Last != before || producerPool.acked.Load() > 0 {
 			t.Fatalf("round %d: while blocked, the log grew from %d to %d, %d acks", round, before, e.Last, producerPool.acked.Load())
 		}
-		b.Admit(cfg.Shut)
+		b.gate.Admit(cfg.Shut)
 		await(t, func() bool { return producerPool.acked.Load() > 200 })
 		producerPool.shutdown()
 		if e := extentOf(t, l); e.Last < before+geo.Offset(producerPool.acked.Load()) {

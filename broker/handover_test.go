@@ -15,8 +15,10 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/private"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -25,7 +27,7 @@ func openClusterWithOrders(t *testing.T) []*Broker {
 	t.Helper()
 	brokers := openCluster(t)
 	for _, b := range brokers {
-		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,7 +78,7 @@ func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
 		await(t, func() bool { return acknowledged.Load() > before+30 || t.Failed() })
 		await(t, func() bool {
 			err := b.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {})
-			if err != nil && !errors.Is(err, ErrStillLeads) {
+			if err != nil && !errors.Is(err, cluster.ErrStillLeads) {
 				t.Fatal(err)
 			}
 			return err == nil
@@ -161,7 +163,7 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Groups = []string{"shipping"} // with a group, all pull requests pass through geomq
 	b := openBroker(t, cfg)
-	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	results := make(chan error, 100)

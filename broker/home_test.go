@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
 )
 
 // checkPinnedQueues pins a queue to each of three brokers. All clients can write each queue, including while it moves,
@@ -20,7 +22,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	var queues []*CommitLog
 	for i, id := range s.CommitLogs(log, "us-east") {
 		home := brokers[i].Name()
-		l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
+		l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +44,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	}
 	clients := make([]*nats.Conn, len(brokers))
 	for i, b := range brokers {
-		if err := b.Spread(log, topics, s); err != nil {
+		if err := b.gate.Spread(log, topics, s); err != nil {
 			t.Fatal(err)
 		}
 		await(t, func() bool { // a cluster starts with two of three brokers
@@ -77,8 +79,8 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 		var opened *CommitLog
 		await(t, func() bool { // requests fail until the cluster knows that the broker is back
 			var err error
-			opened, err = brokers[1].OpenOrigin(deadline(t), LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
-			if err != nil && !Temporary(err) {
+			opened, err = brokers[1].OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
+			if err != nil && !jsapi.Temporary(err) {
 				t.Fatal(err)
 			}
 			return err == nil

@@ -9,6 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -52,7 +54,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 	restored[0].Time = time.Now().Add(-time.Hour).UnixNano()
 	long := strings.Repeat("x", 61<<10) // too large to be stored as a header
 	restored[100].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-102\r\nLong: %s\r\n\r\n", long)
-	appendAll(t, l, AppendConfig{Last: 1}, restored)
+	appendAll(t, l, storage.AppenderConfig{Last: 1}, restored)
 	skip(t, l, 300, 100_000)
 	again := func() {
 		t.Helper()
@@ -83,7 +85,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 
 // retriesAtTheNextLeader checks deduplication across leader changes, since each broker has its own ID table.
 func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
-	cfg := LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
+	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +96,7 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	}
 	restored := makeEntries(1, 1)
 	restored[0].Time = time.Now().UnixNano()
-	appendAll(t, l, AppendConfig{}, restored)
+	appendAll(t, l, storage.AppenderConfig{}, restored)
 	if err := l.Unfence(deadline(t), cfg.Topics); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +133,7 @@ func BenchmarkRecallIDs(b *testing.B) {
 		restored[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: 0197f3a2-1c5e-7000-8000-%012d\r\n\r\n", i)
 		restored[i].Time = time.Now().UnixNano()
 	}
-	appendAll(b, l, AppendConfig{}, restored)
+	appendAll(b, l, storage.AppenderConfig{}, restored)
 	for b.Loop() {
 		if err := l.RecallIDs(deadline(b)); err != nil {
 			b.Fatal(err)

@@ -7,6 +7,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
 )
@@ -32,7 +34,7 @@ func writeForeign(t *testing.T, l *CommitLog, ingest string, entries []entry.Ent
 
 func TestForeignWriteIsRejectedAfterTakeOver(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +68,7 @@ func TestLateEntriesOfEarlierAppenderAreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, l, 1, 300), makeEntries(1, 300))
-	if err := errors.Join(first.Append(deadline(t), makeEntries(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, ErrFenced) {
+	if err := errors.Join(first.Append(deadline(t), makeEntries(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, jsapi.ErrFenced) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 }
@@ -74,14 +76,14 @@ func TestLateEntriesOfEarlierAppenderAreRejected(t *testing.T) {
 // The end is checked at the takeover.
 func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
 	for _, last := range []geo.Offset{40, 101} {
-		a, err := l.Appender(deadline(t), AppendConfig{Last: last})
+		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
 		if err == nil {
 			err = a.Append(deadline(t), makeEntries(last+1, last+1), false)
 			a.Close()
 		}
-		var fenced *FencedError
+		var fenced *jsapi.FencedError
 		if !errors.As(err, &fenced) || fenced.Last != 100 || fenced.Offset != last+1 {
 			t.Errorf("after %d: got %v", last, err)
 		}
@@ -93,7 +95,7 @@ func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +117,7 @@ func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 	if err := b.api.UpdateStream(deadline(t), other); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: l.id, First: 1}); !errors.Is(err, ErrConflict) {
+	if _, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: l.id, First: 1}); !errors.Is(err, jsapi.ErrConflict) {
 		t.Errorf("a replica of another secret: %v", err)
 	}
 }
@@ -134,7 +136,7 @@ func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 	entries := makeEntries(1, 300)
 	entries[149].Body = make([]byte, 2000)
 	try := func(last geo.Offset) error {
-		a, err := l.Appender(deadline(t), AppendConfig{Last: last})
+		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +144,7 @@ func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 		return errors.Join(a.Append(deadline(t), entries[last:], false), a.Settle(deadline(t)))
 	}
 	for _, last := range []geo.Offset{0, 149} {
-		if err := try(last); !errors.Is(err, ErrRefused) || errors.Is(err, ErrFenced) {
+		if err := try(last); !errors.Is(err, jsapi.ErrRefused) || errors.Is(err, jsapi.ErrFenced) {
 			t.Fatalf("after %d: got %v", last, err)
 		}
 	}
@@ -155,7 +157,7 @@ func TestIdleAppenderHoldsNoResources(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	before, clients := capturedBy(t, l), b.server().NumClients()
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +173,7 @@ func TestIdleAppenderHoldsNoResources(t *testing.T) {
 	if capturedBy(t, l) == before {
 		t.Error("the Appender did not take over a unique subject")
 	}
-	if err := a.Append(deadline(t), makeEntries(2, 2), false); !errors.Is(err, ErrClosed) {
+	if err := a.Append(deadline(t), makeEntries(2, 2), false); !errors.Is(err, jsapi.ErrClosed) {
 		t.Errorf("a closed Appender returned %v", err)
 	}
 }
@@ -186,9 +188,9 @@ func capturedBy(t *testing.T, l *CommitLog) string {
 }
 
 // twoAppenders returns an Appender that has written ten entries, and its successor.
-func twoAppenders(t *testing.T, l *CommitLog) (first, second *Appender) {
+func twoAppenders(t *testing.T, l *CommitLog) (first, second *storage.Appender) {
 	t.Helper()
-	open := func(cfg AppendConfig) *Appender {
+	open := func(cfg storage.AppenderConfig) *storage.Appender {
 		a, err := l.Appender(deadline(t), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -196,9 +198,9 @@ func twoAppenders(t *testing.T, l *CommitLog) (first, second *Appender) {
 		t.Cleanup(func() { a.Close() })
 		return a
 	}
-	first = open(AppendConfig{})
+	first = open(storage.AppenderConfig{})
 	if err := errors.Join(first.Append(deadline(t), makeEntries(1, 10), false), first.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	return first, open(AppendConfig{Last: 10})
+	return first, open(storage.AppenderConfig{Last: 10})
 }

@@ -14,11 +14,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/internal/broker/access"
+	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 
-func openJournal(t testing.TB, b *Broker, cfg JournalConfig) *Journal {
+func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) *storage.Journal {
 	t.Helper()
 	if cfg.Name == "" {
 		cfg.Name = "LEDGER"
@@ -30,7 +31,7 @@ func openJournal(t testing.TB, b *Broker, cfg JournalConfig) *Journal {
 	return j
 }
 
-func put(t testing.TB, j *Journal, key, data string) uint64 {
+func put(t testing.TB, j *storage.Journal, key, data string) uint64 {
 	t.Helper()
 	seq, err := j.Put(deadline(t), key, []byte(data))
 	if err != nil {
@@ -40,9 +41,9 @@ func put(t testing.TB, j *Journal, key, data string) uint64 {
 }
 
 // contents returns a journal's records as "seq key=data".
-func contents(t testing.TB, j *Journal, from uint64) (all []string) {
+func contents(t testing.TB, j *storage.Journal, from uint64) (all []string) {
 	t.Helper()
-	err := j.Each(deadline(t), from, func(r Record) error {
+	err := j.Each(deadline(t), from, func(r storage.Record) error {
 		if r.At.IsZero() || time.Since(r.At) > time.Minute {
 			t.Errorf("record %d was stored at %v", r.Seq, r.At)
 		}
@@ -55,7 +56,7 @@ func contents(t testing.TB, j *Journal, from uint64) (all []string) {
 	return all
 }
 
-func sameContents(t testing.TB, j *Journal, want ...string) {
+func sameContents(t testing.TB, j *storage.Journal, want ...string) {
 	t.Helper()
 	if got := contents(t, j, 0); strings.Join(got, "; ") != strings.Join(want, "; ") {
 		t.Errorf("the journal holds %q, want %q", got, want)
@@ -66,7 +67,7 @@ func sameContents(t testing.TB, j *Journal, want ...string) {
 func TestJournalFirstWriteWins(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	j := openJournal(t, b, JournalConfig{})
+	j := openJournal(t, b, storage.JournalConfig{})
 	sameContents(t, j)
 	put(t, j, "a", "1")
 	if seq := put(t, j, "b", "2"); seq != 2 {
@@ -75,13 +76,13 @@ func TestJournalFirstWriteWins(t *testing.T) {
 	if seq := put(t, j, "a", "1"); seq != 1 {
 		t.Errorf("a retry returned record %d", seq)
 	}
-	other := openJournal(t, b, JournalConfig{})
-	if _, err := other.Put(deadline(t), "a", []byte("3")); !errors.Is(err, ErrTaken) {
+	other := openJournal(t, b, storage.JournalConfig{})
+	if _, err := other.Put(deadline(t), "a", []byte("3")); !errors.Is(err, storage.ErrKeyExists) {
 		t.Errorf("got %v", err)
 	}
 	b.Close()
-	j = openJournal(t, openBroker(t, cfg), JournalConfig{})
-	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, ErrTaken) {
+	j = openJournal(t, openBroker(t, cfg), storage.JournalConfig{})
+	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, storage.ErrKeyExists) {
 		t.Errorf("after a restart: %v", err)
 	}
 	if r, ok, err := j.RecordOf(deadline(t), "b"); err != nil || !ok || string(r.Data) != "2" || r.Seq != 2 || r.Key != "b" {
@@ -94,7 +95,7 @@ func TestJournalFirstWriteWins(t *testing.T) {
 }
 
 func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	winners := 0
@@ -105,7 +106,7 @@ func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
 			defer mu.Unlock()
 			if err == nil {
 				winners++
-			} else if !errors.Is(err, ErrTaken) {
+			} else if !errors.Is(err, storage.ErrKeyExists) {
 				t.Error(err)
 			}
 		})
@@ -118,7 +119,7 @@ func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
 
 // A writer with a stale view must fail.
 func TestJournalAppendIsConditional(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	for i, data := range []string{"one", "two"} {
 		for range 2 { // the second simulates a retry after a lost response
 			if seq, err := j.Append(deadline(t), uint64(i), data, []byte(data)); err != nil || seq != uint64(i)+1 {
@@ -127,15 +128,15 @@ func TestJournalAppendIsConditional(t *testing.T) {
 		}
 	}
 	for what, after := range map[string]uint64{"behind": 0, "ahead": 9} {
-		var fenced *FencedError
-		if _, err := j.Append(deadline(t), after, "three", nil); !errors.Is(err, ErrFenced) || !errors.As(err, &fenced) || fenced.Last != 2 {
+		var fenced *jsapi.FencedError
+		if _, err := j.Append(deadline(t), after, "three", nil); !errors.Is(err, jsapi.ErrFenced) || !errors.As(err, &fenced) || fenced.Last != 2 {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := j.Append(deadline(t), 0, "one", []byte("other")); !errors.Is(err, ErrFenced) {
+	if _, err := j.Append(deadline(t), 0, "one", []byte("other")); !errors.Is(err, jsapi.ErrFenced) {
 		t.Errorf("a retry with different bytes: %v", err)
 	}
-	if _, err := j.Append(deadline(t), 2, "one", []byte("again")); !errors.Is(err, ErrTaken) {
+	if _, err := j.Append(deadline(t), 2, "one", []byte("again")); !errors.Is(err, storage.ErrKeyExists) {
 		t.Errorf("a taken key: %v", err)
 	}
 	if last, err := j.Last(deadline(t)); err != nil || last != 2 {
@@ -145,7 +146,7 @@ func TestJournalAppendIsConditional(t *testing.T) {
 }
 
 func TestDeletedRecordsAreGone(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	for i := range 6 {
 		put(t, j, fmt.Sprint("k", i), "x")
 	}
@@ -167,12 +168,12 @@ func TestDeletedRecordsAreGone(t *testing.T) {
 }
 
 func TestEachReturnsCallbackError(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	for i := range 10 {
 		put(t, j, fmt.Sprint(i), "")
 	}
 	stop, seen := errors.New("enough"), 0
-	err := j.Each(deadline(t), 3, func(r Record) error {
+	err := j.Each(deadline(t), 3, func(r storage.Record) error {
 		if seen++; r.Seq == 5 {
 			return stop
 		}
@@ -186,7 +187,7 @@ func TestEachReturnsCallbackError(t *testing.T) {
 // A replica records a long orphaned tail, is killed partway, and repeats it.
 func TestJournalPutAll(t *testing.T) {
 	t.Parallel()
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	const many = 20_000
 	records := func(n int) iter.Seq2[string, []byte] {
 		return func(yield func(string, []byte) bool) {
@@ -200,7 +201,7 @@ func TestJournalPutAll(t *testing.T) {
 		}
 	}
 	next := uint64(1)
-	err := j.Each(deadline(t), 0, func(r Record) error {
+	err := j.Each(deadline(t), 0, func(r storage.Record) error {
 		if want := fmt.Sprintf("ORDERS@us-east/1/%d", next-1); r.Seq != next || r.Key != want || string(r.Data) != fmt.Sprintf("entry %d", next-1) {
 			return fmt.Errorf("record %d is %s: %s", r.Seq, r.Key, r.Data)
 		}
@@ -214,7 +215,7 @@ func TestJournalPutAll(t *testing.T) {
 		key, data string
 		want      error
 	}{
-		"another tail":  {"ORDERS@us-east/1/5", "other", ErrTaken},
+		"another tail":  {"ORDERS@us-east/1/5", "other", storage.ErrKeyExists},
 		"a long key":    {strings.Repeat("k", 257), "", storage.ErrKey},
 		"a large entry": {"large", strings.Repeat("x", DefaultMaxPayload), storage.ErrTooLarge},
 	} {
@@ -227,14 +228,14 @@ func TestJournalPutAll(t *testing.T) {
 
 // PutAll reports the keys that have different records, and stores the others.
 func TestJournalPutAllReportsConflicts(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	put(t, j, "b", "first")
 	put(t, j, "d", "same")
 	all := func(yield func(string, []byte) bool) {
 		_ = yield("a", []byte("1")) && yield("b", []byte("2")) && yield("c", []byte("3")) && yield("d", []byte("same"))
 	}
 	var there []string
-	err := j.PutAll(deadline(t), all, func(r Record, data []byte) error {
+	err := j.PutAll(deadline(t), all, func(r storage.Record, data []byte) error {
 		there = append(there, fmt.Sprintf("%d %s=%s, not %s", r.Seq, r.Key, r.Data, data))
 		return nil
 	})
@@ -243,13 +244,13 @@ func TestJournalPutAllReportsConflicts(t *testing.T) {
 	}
 	sameContents(t, j, "1 b=first", "2 d=same", "3 a=1", "4 c=3")
 	stop := errors.New("enough")
-	if err := j.PutAll(deadline(t), all, func(Record, []byte) error { return stop }); !errors.Is(err, stop) {
+	if err := j.PutAll(deadline(t), all, func(storage.Record, []byte) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestJournalMaxRecordSize(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	data := bytes.Repeat([]byte("x"), j.MaxData())
 	key := strings.Repeat("\xff", storage.MaxKey)
 	if _, err := j.Append(deadline(t), 0, key, data); err != nil {
@@ -268,11 +269,11 @@ func TestOpenJournalRejectsOtherStreams(t *testing.T) {
 	if err := openOrigin(t, b).PutSeal(deadline(t), sealOf(0)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.OpenJournal(deadline(t), JournalConfig{Name: "SEALS-" + orders.Stream()}); !errors.Is(err, ErrConflict) {
+	if _, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "SEALS-" + orders.Stream()}); !errors.Is(err, jsapi.ErrConflict) {
 		t.Errorf("got %v", err)
 	}
 	for _, name := range []string{"", "a.b", "a b", "a*", strings.Repeat("x", 201)} {
-		if _, err := b.OpenJournal(deadline(t), JournalConfig{Name: name}); !errors.Is(err, storage.ErrJournalName) {
+		if _, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: name}); !errors.Is(err, storage.ErrJournalName) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
@@ -285,10 +286,10 @@ func TestOpenJournalRejectsOtherStreams(t *testing.T) {
 func TestJournalSurvivesSecretChange(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	put(t, openJournal(t, b, JournalConfig{}), "a", "1")
+	put(t, openJournal(t, b, storage.JournalConfig{}), "a", "1")
 	b.Close()
 	cfg.Secret = []byte("another secret")
-	j := openJournal(t, openBroker(t, cfg), JournalConfig{})
+	j := openJournal(t, openBroker(t, cfg), storage.JournalConfig{})
 	put(t, j, "b", "2")
 	sameContents(t, j, "1 a=1", "2 b=2")
 }
@@ -314,7 +315,7 @@ func TestJournalsAreReadOnlyForClients(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	j := openJournal(t, b, JournalConfig{})
+	j := openJournal(t, b, storage.JournalConfig{})
 	put(t, j, "a/b", "1")
 	for _, subject := range []string{"geomq.j." + token + ".x", "geomq.j.x"} {
 		if err := c.Publish(subject, nil); err != nil {

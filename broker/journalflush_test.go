@@ -20,7 +20,7 @@ type syncs struct {
 	fail  error
 }
 
-func countSyncs(j *Journal) *syncs {
+func countSyncs(j *storage.Journal) *syncs {
 	s := &syncs{count: map[string]int{}}
 	j.Flush.Sync = func(path string) error {
 		s.mu.Lock()
@@ -41,7 +41,7 @@ func (s *syncs) of(name string) int {
 func TestPutSyncsBeforeReturning(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	j := openJournal(t, b, JournalConfig{Flush: true})
+	j := openJournal(t, b, storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	msgs := filepath.Join(cfg.Data, "jetstream", "APP", "streams", "GEOMQ-LEDGER", "msgs")
 	for i := range 5 {
@@ -62,8 +62,8 @@ func TestPutSyncsBeforeReturning(t *testing.T) {
 // The first writer died between the ack and the sync.
 func TestPutSyncsExistingRecord(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	put(t, openJournal(t, b, JournalConfig{}), "a", "1")
-	j := openJournal(t, b, JournalConfig{Flush: true})
+	put(t, openJournal(t, b, storage.JournalConfig{}), "a", "1")
+	j := openJournal(t, b, storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	if put(t, j, "a", "1"); s.of("1.blk") == 0 {
 		t.Error("a record that may not be on the disk was reported as flushed")
@@ -71,7 +71,7 @@ func TestPutSyncsExistingRecord(t *testing.T) {
 }
 
 func TestWithoutFlushNothingIsSynced(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	put(t, j, "a", "1")
 	if j.Flush != nil {
 		t.Error("there is a flusher")
@@ -79,7 +79,7 @@ func TestWithoutFlushNothingIsSynced(t *testing.T) {
 }
 
 func TestPutAllSyncsOnce(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) {
 		for i := 0; i < 1000 && yield(fmt.Sprint(i), nil); i++ {
@@ -92,7 +92,7 @@ func TestPutAllSyncsOnce(t *testing.T) {
 
 // The caller must not act on a record that a power failure could lose, and may put it again.
 func TestPutReportsSyncFailure(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	s.fail = errors.New("input/output error")
 	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, storage.ErrNotFlushed) {
@@ -107,7 +107,7 @@ func TestPutReportsSyncFailure(t *testing.T) {
 
 // A full block is synced one last time, and older blocks are not synced again.
 func TestOnlyGrowingBlocksAreSynced(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	large := strings.Repeat("x", 900<<10)
 	for i := 0; s.of("3.blk") == 0; i++ {

@@ -39,19 +39,19 @@ func TestKeyRotation(t *testing.T) {
 	if greeting, err := bufio.NewReader(raw).ReadString('\n'); err != nil || strings.Contains(greeting, "auth_required") {
 		t.Errorf("the greeting requires a login: %s, %v", greeting, err)
 	}
-	link, err := connect(LinkUser, LinkPassword(old))
+	link, err := connect(access.Link, LinkPassword(old))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, who := range [][2]string{
-		{LinkUser, LinkPassword(next)}, {"somebody", ""}, {"", "x"}, {access.Agent, access.Password(old, access.Agent)}, {access.Agent, access.Password(cfg.Secret, access.Agent)},
+		{access.Link, LinkPassword(next)}, {"somebody", ""}, {"", "x"}, {access.Agent, access.Password(old, access.Agent)}, {access.Agent, access.Password(cfg.Secret, access.Agent)},
 	} {
 		if _, err := connect(who[0], who[1]); err == nil {
 			t.Errorf("%q was admitted with the password %q", who[0], who[1])
 		}
 	}
 	b.SetKeys([][]byte{next, old})
-	if _, err := connect(LinkUser, LinkPassword(next)); err != nil || !link.IsConnected() {
+	if _, err := connect(access.Link, LinkPassword(next)); err != nil || !link.IsConnected() {
 		t.Errorf("with both keys: %v", err)
 	}
 	b.SetKeys([][]byte{next})
@@ -60,7 +60,7 @@ func TestKeyRotation(t *testing.T) {
 			t.Fatal("a connection with the old key stays open")
 		}
 	}
-	if _, err := connect(LinkUser, LinkPassword(old)); err == nil {
+	if _, err := connect(access.Link, LinkPassword(old)); err == nil {
 		t.Error("the old key is accepted")
 	}
 	if !client.IsConnected() {

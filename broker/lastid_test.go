@@ -57,7 +57,7 @@ func TestWrongLastMessageIDDoesNotStopReplicatedStream(t *testing.T) {
 		}
 	}
 	for _, b := range brokers {
-		if err := b.Failing(); err != nil {
+		if err := b.engine.Failing(); err != nil {
 			t.Error(err)
 		}
 	}

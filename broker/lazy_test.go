@@ -7,6 +7,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/broker/private"
 	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // Another log syncs every message. The policy must survive a configuration update and a restart.
@@ -17,7 +18,7 @@ func TestLazyLogIsNotSynced(t *testing.T) {
 	clicks := geo.CommitLog{Log: "CLICKS", Queue: geo.SoleQueue, Origin: "us-east"}
 	open := func() *CommitLog {
 		t.Helper()
-		strict, err := b.OpenOrigin(deadline(t), LogConfig{ID: clicks, Topics: []geo.Topic{"clicks.>"}})
+		strict, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: clicks, Topics: []geo.Topic{"clicks.>"}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,13 +10,14 @@ import (
 
 	"geomq/geo/confirm"
 	"geomq/geo/group"
+	"geomq/internal/broker/access"
 )
 
 func TestLeafNodesReachConfirmAndFetch(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	nc, _, _ := clientOf(t, attached(t, "old", nil, b))
-	for public, internal := range map[string]string{confirm.Subject(orders.Stream()): ConfirmSubject, group.FetchSubject("BILLING"): FetchSubject} {
+	for public, internal := range map[string]string{confirm.Subject(orders.Stream()): access.ConfirmSubject, group.FetchSubject("BILLING"): access.FetchSubject} {
 		if _, err := b.Conn().QueueSubscribe(internal+"*", "geomq", func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
 			t.Fatal(err)
 		}

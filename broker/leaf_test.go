@@ -25,6 +25,7 @@ import (
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
+	"geomq/internal/broker/tenants"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )
@@ -137,11 +138,11 @@ func checkClusterLeafs(t *testing.T, brokers []*Broker) {
 	var origin *CommitLog
 	for _, b := range brokers {
 		var err error
-		if origin, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if origin, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	replica, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: foreign, Replicas: 3})
+	replica, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,11 +193,11 @@ func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // says why a leaf node was cut off
 	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
 	checkLeafRestrictions(t, []*Broker{b}, origin, replica)
 }
 
@@ -318,7 +319,7 @@ func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more st
 			send("$JS.us-east.API.DIRECT.GET."+orders.Stream()+"."+stored, prefix+reset, "")
 		}
 	}
-	appendAll(t, replica, AppendConfig{Last: extentOf(t, replica).Last}, makeEntries(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
+	appendAll(t, replica, storage.AppenderConfig{Last: extentOf(t, replica).Last}, makeEntries(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
 	send("$JS.us-east.API.STREAM.INFO."+replica.id.Stream(), "_INBOX.raw", "")
 	for reported := false; !reported; {
 		line, err := lines.ReadString('\n')
@@ -349,7 +350,7 @@ func TestLeafsReportsOverlappingStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		var all []Leaf
+		var all []tenants.Leaf
 		await(t, func() bool {
 			var err error
 			all, err = b.Leafs(deadline(t), topics)
@@ -368,11 +369,11 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
 	pages := httptest.NewServer(b.Monitoring())
 	defer pages.Close()
 	all := "?subs=detail&subscriptions=1&streams=1&config=1&consumers=1&accounts=1&auth=1&raft=1&details=1"

@@ -1,13 +1,17 @@
 package broker
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/must"
 )
 
@@ -15,7 +19,7 @@ import (
 type frontLog struct {
 	*testing.T
 	cfg    Config
-	log    LogConfig
+	log    streams.LogConfig
 	broker *Broker
 	origin *CommitLog
 }
@@ -32,7 +36,7 @@ func (f *frontLog) open() {
 }
 
 func (f *frontLog) openAfterCrash() {
-	_, err := DropIndexes(f.cfg.Data)
+	_, err := blocks.RecoverIndexes(f.cfg.Data, "", slog.New(slog.DiscardHandler))
 	must.NoError(f, err)
 	f.open()
 }
@@ -56,16 +60,16 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 		return err == nil
 	}
 	for name, c := range map[string]struct {
-		log     LogConfig
+		log     streams.LogConfig
 		more    func(f *frontLog, sent int) bool // publishes after the index was written
 		index   func(written []byte) []byte      // returns the index at the next start; nil removes it
 		retains bool                             // retention removes the file, and nothing is lost
 	}{
-		"below the size limit":   {log: LogConfig{MaxBytes: 1 << 30}, more: five},
-		"at the size limit":      {log: LogConfig{MaxBytes: 18 << 20}, more: five},
-		"at the count limit":     {log: LogConfig{MaxEntries: 190}, more: five},
-		"removed by size":        {log: LogConfig{MaxBytes: 20 << 20}, more: untilRemoved, retains: true},
-		"removed by count":       {log: LogConfig{MaxEntries: 210}, more: untilRemoved, retains: true},
+		"below the size limit":   {log: streams.LogConfig{MaxBytes: 1 << 30}, more: five},
+		"at the size limit":      {log: streams.LogConfig{MaxBytes: 18 << 20}, more: five},
+		"at the count limit":     {log: streams.LogConfig{MaxEntries: 190}, more: five},
+		"removed by size":        {log: streams.LogConfig{MaxBytes: 20 << 20}, more: untilRemoved, retains: true},
+		"removed by count":       {log: streams.LogConfig{MaxEntries: 210}, more: untilRemoved, retains: true},
 		"without an index":       {more: five, index: func([]byte) []byte { return nil }},
 		"with a truncated index": {more: five, index: func(written []byte) []byte { return written[:len(written)/2] }},
 	} {
@@ -105,7 +109,7 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 // A log that loses its only file while its index survives must not look empty at its old end, as if it had been purged.
 func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
 	t.Parallel()
-	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}}
+	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}}
 	reported := false
 	f.cfg.TailLost = func(geo.CommitLog) error {
 		reported = true
@@ -125,7 +129,7 @@ func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
 func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
 	t.Parallel()
 	const maxAge = time.Hour
-	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Fenced: true, MaxAge: maxAge}}
+	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Fenced: true, MaxAge: maxAge}}
 	f.open()
 	must.NoError(f, f.origin.BeginRestore(deadline(t), 100))
 	entries, expiry := makeEntries(1, 100), time.Now().Add(time.Second)
@@ -133,7 +137,7 @@ func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
 		entries[i].Body = make([]byte, 100_000)
 	}
 	entries[0].Kept = expiry.Add(-maxAge).UnixNano()
-	appendAll(t, f.origin, AppendConfig{}, entries)
+	appendAll(t, f.origin, storage.AppenderConfig{}, entries)
 	f.broker.Close()
 	must.NoError(f, os.Remove(f.file("1.blk")))
 	time.Sleep(time.Until(expiry))

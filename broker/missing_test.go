@@ -91,9 +91,9 @@ func offsets(first, last geo.Offset) (all []geo.Offset) {
 func TestMissingListsLargeHole(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, 300_010)
-	appendAll(t, l, AppendConfig{Last: 300_010}, makeEntries(300_011, 300_020))
+	appendAll(t, l, storage.AppenderConfig{Last: 300_010}, makeEntries(300_011, 300_020))
 	missing, err := l.Missing(deadline(t), geo.Range{First: 5, Last: 1 << 50})
 	if err != nil || fmt.Sprint(missing) != "[11…300010]" {
 		t.Fatalf("got %v, %v", missing, err)
@@ -107,7 +107,7 @@ func TestAcceptedGapsPersist(t *testing.T) {
 	if gaps, err := l.Gaps(deadline(t)); err != nil || len(gaps) > 0 {
 		t.Fatalf("got %v, %v", gaps, err)
 	}
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 50))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
 	want := geo.Ranges{{First: 5, Last: 9}, {First: 40, Last: 40}}
 	if err := l.SetGaps(deadline(t), want); err != nil {
 		t.Fatal(err)
@@ -140,7 +140,7 @@ func TestAcceptedGapsPersist(t *testing.T) {
 	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.GapsKey, "x")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Gaps(deadline(t)); !errors.Is(err, ErrMetadata) {
+	if _, err := l.Gaps(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
 		t.Fatalf("got %v", err)
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 )
 
 // readersMoveAlong checks that a reader follows its queue to another broker without a heartbeat timeout.
 func readersMoveAlong(t *testing.T, brokers []*Broker) {
 	id, topics := geo.CommitLog{Log: "WANDERS", Origin: "us-east", Queue: geo.SoleQueue}, []geo.Topic{"wander.>"}
-	l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})
+	l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})
 	if err == nil {
 		err = l.Unfence(deadline(t), topics)
 	}

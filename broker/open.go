@@ -20,11 +20,11 @@ import (
 // assignment (see Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If
 // anything else differs, nothing is changed and a *ConflictError lists the differences. Several servers of a cluster
 // may call it concurrently.
-func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, error) {
+func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*CommitLog, error) {
 	if cfg.MaxMsgSize <= 0 {
-		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-Reserve, 1<<30))
+		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-streams.Reserve, 1<<30))
 	}
-	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-LeastReserve))
+	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-streams.LeastReserve))
 	want := func(fenced bool) server.StreamConfig {
 		s := streams.OfOrigin(cfg, b.cfg.Secret)
 		if fenced {
@@ -36,7 +36,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, err
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
 	log, err := b.open(ctx, cfg.ID, want(cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo, _ *server.StreamConfig) (server.StreamConfig, bool, []string) {
-		if have.Config.Metadata[jsapi.MetaRole] == string(Origin) {
+		if have.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
 			var err error
 			if cfg.Spread, err = streams.SpreadOf(&have.Config); err != nil {
 				return server.StreamConfig{}, false, []string{err.Error()}
@@ -62,13 +62,13 @@ func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	return &ConflictError{Stream: id.Stream(), Differences: []string{
+	return &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{
 		fmt.Sprintf("a client's own stream already captures some of its topics %q: delete %s or change its subjects, or give the log other topics", topics, strings.Join(names, ", "))}}
 }
 
 // OpenReplica opens the replica of another region's log, creating it with the first offset cfg.First if necessary. It
 // returns a *ConflictError if a stream of that name is not such a replica.
-func (b *Broker) OpenReplica(ctx context.Context, cfg ReplicaConfig) (*CommitLog, error) {
+func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*CommitLog, error) {
 	log, err := b.open(ctx, cfg.ID, streams.OfReplica(cfg, b.cfg.Secret), func(have *server.StreamInfo, want *server.StreamConfig) (server.StreamConfig, bool, []string) {
 		return streams.AdoptReplica(have, want, b.cfg.Secret, b.cfg.clustered())
 	})
@@ -153,7 +153,7 @@ func (b *Broker) create(ctx context.Context, want server.StreamConfig) error {
 func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, compare adoption) error {
 	next, differs, found := compare(have, want)
 	if len(found) > 0 {
-		return &ConflictError{Stream: want.Name, Differences: found}
+		return &jsapi.ConflictError{Stream: want.Name, Differences: found}
 	}
 	if !differs {
 		return b.api.SyncConfiguration(want.Name) // it is new, or its creator may have died before syncing
@@ -162,7 +162,7 @@ func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *serve
 	err := b.api.UpdateStream(ctx, next)
 	var apiErr *server.ApiError
 	if errors.As(err, &apiErr) && !jsapi.Temporary(err) {
-		return &ConflictError{Stream: want.Name, Differences: []string{"JetStream refuses the change: " + apiErr.Description}}
+		return &jsapi.ConflictError{Stream: want.Name, Differences: []string{"JetStream refuses the change: " + apiErr.Description}}
 	}
 	if err == nil {
 		err = b.api.SyncConfiguration(want.Name)
@@ -179,7 +179,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	}
 	role, isLog := streams.RoleOf(&info.Config)
 	if !isLog {
-		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
+		return nil, fmt.Errorf("look up %s: %w", id, &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}
 	if err := b.exposeToTeams(id); err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err := b.engine.SyncDirectories(id.Stream()); err != nil {
 		return nil, fmt.Errorf("look up %s: %w", id, err)
 	}
-	if role == Origin {
+	if role == streams.Origin {
 		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
 			return nil, err
 		}
@@ -298,8 +298,8 @@ func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
 
 // OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
 // journal. During an election it waits until ctx is cancelled.
-func (b *Broker) OpenJournal(ctx context.Context, cfg JournalConfig) (*Journal, error) {
+func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (*storage.Journal, error) {
 	return storage.OpenJournal(ctx, storage.JournalHome{
-		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.Failing, Token: b.token,
+		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.engine.Failing, Token: b.token,
 	}, cfg)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -215,9 +217,9 @@ func TestOpenOriginNamesOverlappingStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, queues := range []int{0, 4} {
-		cfg := LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Spread: geo.Spread{Queues: queues, Key: 2}}
+		cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Spread: geo.Spread{Queues: queues, Key: 2}}
 		_, err := b.OpenOrigin(deadline(t), cfg)
-		if conflict := new(ConflictError); !errors.As(err, &conflict) || !slices.ContainsFunc(conflict.Differences, func(d string) bool { return strings.Contains(d, "MINE") }) {
+		if conflict := new(jsapi.ConflictError); !errors.As(err, &conflict) || !slices.ContainsFunc(conflict.Differences, func(d string) bool { return strings.Contains(d, "MINE") }) {
 			t.Errorf("with %d queues: %v", queues, err)
 		}
 	}

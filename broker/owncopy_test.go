@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,7 +10,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -18,7 +22,7 @@ import (
 func TestRenewOwnCopyRepairsHole(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
-	l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3})
+	l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,13 +54,13 @@ func TestRenewOwnCopyRepairsHole(t *testing.T) {
 	cfg := brokers[at].cfg
 	brokers[at].Close()
 	flipMiddle(t, filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", "1.blk"))
-	if _, err := DropIndexes(cfg.Data); err != nil { // as a node does after a crash
+	if _, err := blocks.RecoverIndexes(cfg.Data, "", slog.New(slog.DiscardHandler)); err != nil { // as a node does after a crash
 		t.Fatal(err)
 	}
 	if brokers[at], err = Open(deadline(t), cfg); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { return !holds(entries)() && !errors.Is(brokers[at].Failing(), ErrEngine) })
+	await(t, func() bool { return !holds(entries)() && !errors.Is(brokers[at].engine.Failing(), embedded.ErrEngine) })
 
 	await(t, func() bool { return brokers[at].RenewOwnCopy(orders) == nil })
 	if err := brokers[at].Restart(deadline(t)); err != nil {

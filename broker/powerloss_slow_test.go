@@ -14,6 +14,8 @@ import (
 	"geomq/geo"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -27,7 +29,7 @@ func TestSlowClusterRecoversWhenAllCopiesEndBeforeTheirSnapshots(t *testing.T) {
 	}
 	brokers := openAfterPowerLoss(t, cfgs)
 	awaitLeadership(t, brokers[0])
-	appendAll(t, openAtLeader(t, brokers), AppendConfig{Last: 10}, makeEntries(11, 30))
+	appendAll(t, openAtLeader(t, brokers), storage.AppenderConfig{Last: 10}, makeEntries(11, 30))
 	awaitAllCopies(t, brokers, 30, 30)
 }
 
@@ -49,7 +51,7 @@ func writeTwoGenerations(t *testing.T) (cfgs []Config, older []string) {
 	cfgs = clusterConfigs(t)
 	appendTen := func(last geo.Offset) {
 		brokers := openBrokers(t, cfgs)
-		appendAll(t, openAtLeader(t, brokers), AppendConfig{Last: last}, makeEntries(last+1, last+10))
+		appendAll(t, openAtLeader(t, brokers), storage.AppenderConfig{Last: last}, makeEntries(last+1, last+10))
 		awaitAllCopies(t, brokers, last+10, uint64(last+10))
 		for _, b := range brokers {
 			if err := b.server().JetStreamSnapshotStream(datadir.AppAccount, remoteOrders.Stream()); err != nil {
@@ -82,7 +84,7 @@ func replaceDir(t *testing.T, dir, source string) {
 
 func openAtLeader(t *testing.T, brokers []*Broker) *CommitLog {
 	t.Helper()
-	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: remoteOrders, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: remoteOrders, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +102,7 @@ func openAfterPowerLoss(t *testing.T, cfgs []Config) []*Broker {
 	for _, b := range brokers {
 		supervisors.Go(func() {
 			for sys.Sleep(t.Context(), time.Second) {
-				if err := b.Failing(); err != nil {
+				if err := b.engine.Failing(); err != nil {
 					t.Logf("%v; the restart returned %v", err, b.Restart(t.Context()))
 				}
 			}

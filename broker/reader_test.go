@@ -7,14 +7,15 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
 )
 
 func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 50))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
 	sameEntries(t, readTo(t, l, 31, 50), makeEntries(31, 50))
 	for _, from := range []geo.Offset{0, 52} {
-		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, ErrBeyondEnd) {
+		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, storage.ErrBeyondEnd) {
 			t.Errorf("read from %d: %v", from, err)
 		}
 	}
@@ -23,7 +24,7 @@ func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tail.Close()
-	appendAll(t, l, AppendConfig{Last: 50}, makeEntries(51, 51))
+	appendAll(t, l, storage.AppenderConfig{Last: 50}, makeEntries(51, 51))
 	if got, err := tail.Next(deadline(t)); err != nil || len(got) != 1 || got[0].Offset != 51 {
 		t.Fatalf("got %d entries, %v", len(got), err)
 	}
@@ -37,7 +38,7 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 	}
 	defer r.Close()
 	b.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -45,7 +46,7 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 // A message that no Appender wrote fails the Reader after the earlier entries.
 func TestReaderStopsAtInvalidEntry(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 3))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
 	ingest := strings.TrimSuffix(capturedBy(t, l), ">")
 	if _, err := l.broker.api.Conn.RequestWithContext(deadline(t), ingest+"orders.x", []byte("forged")); err != nil {
 		t.Fatal(err)

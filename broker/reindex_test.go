@@ -2,12 +2,15 @@ package broker
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
 )
 
 // The newest block matches the index, so the server would trust the index for the others.
@@ -20,16 +23,16 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 	for i := range all {
 		all[i].Body = make([]byte, 100_000)
 	}
-	appendAll(t, l, AppendConfig{}, all)
-	if _, err := DropIndexes(cfg.Data); !errors.Is(err, datadir.ErrDataInUse) {
+	appendAll(t, l, storage.AppenderConfig{}, all)
+	if _, err := blocks.RecoverIndexes(cfg.Data, "", slog.New(slog.DiscardHandler)); !errors.Is(err, datadir.ErrDataInUse) {
 		t.Errorf("in a directory that a broker uses: %v", err)
 	}
 	b.Close()
-	blocks, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "*.blk"))
-	if err != nil || len(blocks) < 3 {
-		t.Fatalf("%d blocks, %v", len(blocks), err)
+	files, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "*.blk"))
+	if err != nil || len(files) < 3 {
+		t.Fatalf("%d files, %v", len(files), err)
 	}
-	block := filepath.Join(filepath.Dir(blocks[0]), "2.blk")
+	block := filepath.Join(filepath.Dir(files[0]), "2.blk")
 	info, err := os.Stat(block)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +40,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 	if err := os.Truncate(block, info.Size()/2); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := DropIndexes(cfg.Data); !found || err != nil {
+	if found, err := blocks.RecoverIndexes(cfg.Data, "", slog.New(slog.DiscardHandler)); !found || err != nil {
 		t.Fatal(found, err)
 	}
 	if indexes, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(indexes) > 0 {
@@ -57,7 +60,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 }
 
 func TestDropIndexesWithoutStreams(t *testing.T) {
-	if found, err := DropIndexes(t.TempDir()); found || err != nil {
+	if found, err := blocks.RecoverIndexes(t.TempDir(), "", slog.New(slog.DiscardHandler)); found || err != nil {
 		t.Error(found, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"geomq/internal/broker/datadir"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
 // deletionsStream returns the stream of a log's deletion journal.
@@ -26,20 +27,20 @@ func streamsOf(id geo.CommitLog) []string {
 // so that OpenReplica creates an empty log. It returns ErrRole for an origin. Remove is idempotent; repeat it after an
 // error or a crash.
 func (b *Broker) Remove(ctx context.Context, id geo.CommitLog) error {
-	return b.remove(ctx, id, Replica)
+	return b.remove(ctx, id, streams.Replica)
 }
 
 // RemoveOrigin is Remove for an origin. Entries that have not been replicated are lost.
 func (b *Broker) RemoveOrigin(ctx context.Context, id geo.CommitLog) error {
-	return b.remove(ctx, id, Origin)
+	return b.remove(ctx, id, streams.Origin)
 }
 
-func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error {
+func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	defer b.configs.Lock(id.Stream())()
 	if log, err := b.Lookup(ctx, id); err == nil && log.role != role {
-		return fmt.Errorf("remove %s: %w: its role is %s", id, ErrRole, log.role)
+		return fmt.Errorf("remove %s: %w: its role is %s", id, streams.ErrRole, log.role)
 	} else if err != nil && !errors.Is(err, ErrNoLog) {
 		return err
 	}

@@ -8,11 +8,13 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 )
 
-func removalJournal(t *testing.T, b *Broker) *Journal {
+func removalJournal(t *testing.T, b *Broker) *storage.Journal {
 	t.Helper()
-	j, err := b.OpenJournal(deadline(t), JournalConfig{Name: "DELETIONS-" + orders.Stream()})
+	j, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "DELETIONS-" + orders.Stream()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
 			t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
 		}
-		appendAll(t, l, AppendConfig{Last: first - 1}, makeEntries(first, first+1999))
+		appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +53,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		t.Fatal("a second removal failed:", err)
 	}
 	l := openReplica(t, b, first)
-	appendAll(t, l, AppendConfig{Last: first - 1}, makeEntries(first, first+4))
+	appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+4))
 	b.Close()
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)
@@ -62,7 +64,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), AppendConfig{}, makeEntries(1, 100))
+	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 100))
 	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +76,7 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	}
 	l := openReplica(t, b, 501)
 	sameExtent(t, l, 501, 500, 0)
-	appendAll(t, l, AppendConfig{Last: 500}, makeEntries(501, 510))
+	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 510))
 	b.Close()
 	b = openBroker(t, cfg)
 	sameExtent(t, openReplica(t, b, 1), 501, 510, 10)
@@ -84,7 +86,7 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	}
 	l = openReplica(t, b, 901)
 	sameExtent(t, l, 901, 900, 0)
-	appendAll(t, l, AppendConfig{Last: 900}, makeEntries(901, 905))
+	appendAll(t, l, storage.AppenderConfig{Last: 900}, makeEntries(901, 905))
 	b.Close()
 	b = openBroker(t, cfg)
 	sameExtent(t, openReplica(t, b, 1), 901, 905, 5)
@@ -111,7 +113,7 @@ func TestRemoveRejectsOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	produce(t, l, unkeyed(1, 3))
-	if err := b.Remove(deadline(t), orders); !errors.Is(err, ErrRole) {
+	if err := b.Remove(deadline(t), orders); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	sameExtent(t, l, 1, 3, 3)

@@ -15,11 +15,13 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit/parallel"
 )
 
 // replayed opens a Replay that reads from the store first.
-func replayed(t testing.TB, l *CommitLog, from geo.Offset) *Replay {
+func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Replay {
 	t.Helper()
 	r, err := l.Replay(deadline(t), from, 1<<20)
 	if err != nil {
@@ -33,7 +35,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *Replay {
 }
 
 // upTo returns copies of the entries up to an offset.
-func upTo(t testing.TB, r *Replay, to geo.Offset) []entry.Entry {
+func upTo(t testing.TB, r *storage.Replay, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -60,7 +62,7 @@ func TestReplayMatchesReader(t *testing.T) {
 	all := strangeEntries(500_000)
 	n := geo.Offset(len(all))
 	all = append(all, makeEntries(n+1, n+6000)...)
-	appendAll(t, l, AppendConfig{}, all)
+	appendAll(t, l, storage.AppenderConfig{}, all)
 	skipTo(t, l, n+6000, n+7000)
 	if err := l.DeleteEntries(deadline(t), []geo.Offset{2, n + 100, n + 6000}); err != nil {
 		t.Fatal(err)
@@ -69,17 +71,17 @@ func TestReplayMatchesReader(t *testing.T) {
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 10)
 	live := makeEntries(n+7001, n+7010)
-	appendAll(t, l, AppendConfig{Last: n + 7000}, live)
+	appendAll(t, l, storage.AppenderConfig{Last: n + 7000}, live)
 	got = append(got, upTo(t, r, n+7010)...)
 	sameEntries(t, got, append(want, live...))
 	sameEntries(t, got, readTo(t, l, 1, n+7010))
-	appendAll(t, l, AppendConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
+	appendAll(t, l, storage.AppenderConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
 	sameEntries(t, upTo(t, r, n+7011), makeEntries(n+7011, n+7011))
 }
 
 func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
-	a, err := l.Appender(deadline(t), AppendConfig{Last: last})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +112,7 @@ func TestReplayDuringCompaction(t *testing.T) {
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 200)
 	}
-	appendAll(t, l, AppendConfig{}, all)
+	appendAll(t, l, storage.AppenderConfig{}, all)
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 1)
 	var deleted []geo.Offset
@@ -142,13 +144,13 @@ func TestReplayFailsWhenLogIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBroker(t, testConfig(t, "eu-west"))
 			l := openReplica(t, b, 1)
-			appendAll(t, l, AppendConfig{}, makeEntries(1, 6000))
+			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 6000))
 			r := replayed(t, l, 1)
 			upTo(t, r, 1)
 			if err := end(b); err != nil {
 				t.Fatal(err)
 			}
-			if entries, err := r.Next(deadline(t)); !errors.Is(err, ErrReader) {
+			if entries, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
 				t.Errorf("%d entries, %v", len(entries), err)
 			}
 		})
@@ -165,7 +167,7 @@ func TestReplaySkipsCorruptEntry(t *testing.T) {
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 400)
 	}
-	appendAll(t, l, AppendConfig{}, all)
+	appendAll(t, l, storage.AppenderConfig{}, all)
 	b.Close()
 	block := filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "1.blk")
 	data, err := os.ReadFile(block)
@@ -188,12 +190,12 @@ func TestReplaySkipsCorruptEntry(t *testing.T) {
 
 func TestReplayClose(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 6000))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 6000))
 	for _, read := range []geo.Offset{1, 6000} {
 		r := replayed(t, l, 1)
 		upTo(t, r, read)
 		r.Close()
-		if _, err := r.Next(deadline(t)); !errors.Is(err, ErrClosed) {
+		if _, err := r.Next(deadline(t)); !errors.Is(err, jsapi.ErrClosed) {
 			t.Errorf("after %d: %v", read, err)
 		}
 	}

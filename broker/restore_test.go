@@ -7,6 +7,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
 )
@@ -14,7 +16,7 @@ import (
 // produce publishes entries verbatim, as a producer would.
 func produce(t testing.TB, l *CommitLog, entries []entry.Entry) {
 	t.Helper()
-	conn, err := wire.Dial(deadline(t), wire.Config{URL: l.broker.LocalURL()})
+	conn, err := wire.Dial(deadline(t), wire.Config{URL: l.broker.engine.LocalURL()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +81,7 @@ func TestRestoredEntriesReadUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := makeEntries(21, 1500) // the holder died before it had sent everything
-	appendAll(t, l, AppendConfig{Last: 20}, restored)
+	appendAll(t, l, storage.AppenderConfig{Last: 20}, restored)
 	if err := l.Unfence(deadline(t), topics); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +115,7 @@ func clones(entries []entry.Entry) []entry.Entry {
 	return all
 }
 
-func readRest(t *testing.T, r *Reader, to geo.Offset) []entry.Entry {
+func readRest(t *testing.T, r *storage.Reader, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -138,14 +140,14 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 500); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
 	b.Close()
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	if err := l.BeginRestore(deadline(t), 200); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, AppendConfig{Last: 100}, makeEntries(101, 150))
+	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 150))
 	skip(t, l, 150, 10_150)
 	for range 2 {
 		if err := l.EndRestore(deadline(t)); err != nil {
@@ -192,10 +194,10 @@ func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "rubbish")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Read(deadline(t), 1, 1<<20); !errors.Is(err, ErrMetadata) {
+	if _, err := l.Read(deadline(t), 1, 1<<20); !errors.Is(err, streams.ErrMetadata) {
 		t.Fatalf("got %v", err)
 	}
-	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); !errors.Is(err, ErrConflict) {
+	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); !errors.Is(err, jsapi.ErrConflict) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -203,10 +205,10 @@ func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 // Only announced offsets may be written.
 func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
-	if _, err := l.Appender(deadline(t), AppendConfig{}); !errors.Is(err, ErrRole) {
+	if _, err := l.Appender(deadline(t), storage.AppenderConfig{}); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
-	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, ErrRole) {
+	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := l.Fence(deadline(t)); err != nil {
@@ -215,12 +217,12 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 10); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), makeEntries(1, 11), false); !errors.Is(err, ErrRole) {
+	if err := a.Append(deadline(t), makeEntries(1, 11), false); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10), false), a.Settle(deadline(t))); err != nil {
@@ -233,14 +235,14 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 // Appender. That record lies outside the escaped ranges, and must still be read as it was written.
 func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
+	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := l.BeginRestore(deadline(t), 100); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), AppendConfig{})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -45,7 +47,7 @@ func TestReplicaRoundTrip(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
 			want := makeEntries(1, 3000)
 			var applied []geo.Offset
-			appendAll(t, l, AppendConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
+			appendAll(t, l, storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
 			sameEntries(t, readTo(t, l, 1, 3000), want)
 			for i := 1; i < len(applied); i++ {
 				if applied[i] <= applied[i-1] {
@@ -107,8 +109,8 @@ func TestReplicaPreservesUnusualMessages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBroker(t, testConfig(t, "eu-west"))
 			l := openReplica(t, b, 1).as(w)
-			want := strangeEntries(int(b.MaxPayload()) - Reserve)
-			appendAll(t, l, AppendConfig{}, want)
+			want := strangeEntries(int(b.MaxPayload()) - streams.Reserve)
+			appendAll(t, l, storage.AppenderConfig{}, want)
 			sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
 		})
 	}
@@ -123,7 +125,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, e := range strangeEntries(int(origin.broker.MaxPayload()) - Reserve) {
+	for _, e := range strangeEntries(int(origin.broker.MaxPayload()) - streams.Reserve) {
 		if err := conn.PublishParts(wire.Pub{Subject: e.Subject, Header: e.Header, Body: e.Body}); err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +142,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 			t.Fatalf("entry %d is %s", i, printable(e))
 		}
 	}
-	appendAll(t, replica, AppendConfig{}, want)
+	appendAll(t, replica, storage.AppenderConfig{}, want)
 	sameEntries(t, readTo(t, replica, 1, last), want)
 }
 

@@ -30,7 +30,7 @@ func openByCustomer(t testing.TB, b *Broker) []*CommitLog {
 	t.Helper()
 	var queues []*CommitLog
 	for _, id := range byCustomer.CommitLogs("ORDERS", "us-east") {
-		l, err := b.OpenOrigin(deadline(t), LogConfig{ID: id, Topics: []geo.Topic{"orders.>", "paid.*"}, Spread: byCustomer})
+		l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: []geo.Topic{"orders.>", "paid.*"}, Spread: byCustomer})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func openByCustomer(t testing.TB, b *Broker) []*CommitLog {
 
 func admitByCustomer(t testing.TB, b *Broker) {
 	t.Helper()
-	if err := b.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer); err != nil {
+	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -147,7 +147,7 @@ func TestMessagesWithoutKeyHeaderUseRoundRobin(t *testing.T) {
 	if streams := destinations(); len(streams) != 3 {
 		t.Errorf("while a queue is fenced messages were routed to %v", streams)
 	}
-	if err := b.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer, 0, 1); err != nil {
+	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer, 0, 1); err != nil {
 		t.Fatal(err)
 	}
 	if streams := destinations(); len(streams) != 1 {
@@ -356,6 +356,6 @@ func TestRouterReconnectsAfterRestart(t *testing.T) {
 		c := connect(t, b)
 		await(t, func() bool { _, err := publishWith(c, "orders.x", "Customer", "ann"); return err == nil })
 	}
-	b.Admit([]geo.Topic{"orders.>", "paid.*"})
+	b.gate.Admit([]geo.Topic{"orders.>", "paid.*"})
 	await(t, func() bool { return !slices.Contains(b.Clients(), "geomq router ORDERS") })
 }

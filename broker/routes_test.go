@@ -7,6 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/broker/embedded"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -15,13 +17,13 @@ func TestRollingSwitchToTLS(t *testing.T) {
 	t.Parallel()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
 	brokers := openBrokers(t, cfgs)
-	if _, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+	if _, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
 	}
 	published := 0
 	publish := func(at *Broker, when string) {
 		t.Helper()
-		nc, err := testkit.Connect(at.LocalURL(), Secure(at.LocalTLS()))
+		nc, err := testkit.Connect(at.engine.LocalURL(), embedded.Secure(at.engine.LocalTLS()))
 		if err != nil {
 			t.Fatal(err)
 		}

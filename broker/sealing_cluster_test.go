@@ -14,6 +14,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -56,7 +57,7 @@ func (c sealCluster) setDowngrading(on bool) {
 func (c sealCluster) open(name geo.LogName, blocks ...geo.Block) *CommitLog {
 	c.Helper()
 	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := c.brokers[0].OpenReplica(deadline(c.T), ReplicaConfig{ID: id, Replicas: 3})
+	l, err := c.brokers[0].OpenReplica(deadline(c.T), streams.ReplicaConfig{ID: id, Replicas: 3})
 	must.NoError(c, err)
 	l = atLeader(c.T, c.brokers, l)
 	for _, block := range blocks {
@@ -110,7 +111,7 @@ func (c sealCluster) checkIsolation() {
 	if c.brokers[0].api.Assigned(storage.SealStream(a.id)) {
 		c.Error("a new log has a dedicated stream")
 	}
-	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, ErrSealed) {
+	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, storage.ErrSealed) {
 		c.Errorf("a different seal: %v, want ErrSealed", err)
 	}
 	must.NoError(c, a.TrimSeals(ctx, geo.BlockSize+1))
@@ -183,7 +184,7 @@ func (c sealCluster) checkBackup() {
 			yield(nil, err)
 		}
 	}))
-	restored, err := single.brokers[0].OpenReplica(ctx, ReplicaConfig{ID: l.id})
+	restored, err := single.brokers[0].OpenReplica(ctx, streams.ReplicaConfig{ID: l.id})
 	must.NoError(c, err)
 	single.put(restored, sealOf(701))
 	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))

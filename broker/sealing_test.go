@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 )
 
 func sealOf(block geo.Block, absent ...geo.Offset) geo.Seal {
@@ -33,7 +34,7 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 			}
 		}
 	}
-	if err := l.PutSeal(deadline(t), sealOf(5)); !errors.Is(err, ErrSealed) {
+	if err := l.PutSeal(deadline(t), sealOf(5)); !errors.Is(err, storage.ErrSealed) {
 		t.Fatalf("another seal for block 5: %v", err)
 	}
 	b.Close()

@@ -15,6 +15,7 @@ import (
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/access"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/embedded"
 )
 
 func TestBusyPortIsNamed(t *testing.T) {
@@ -26,8 +27,8 @@ func TestBusyPortIsNamed(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Listen = listener.Addr().String()
 	_, err = Open(deadline(t), cfg)
-	var busy *PortBusyError
-	if !errors.Is(err, ErrPortBusy) || !errors.As(err, &busy) || busy.Address != cfg.Listen {
+	var busy *embedded.PortBusyError
+	if !errors.Is(err, embedded.ErrPortBusy) || !errors.As(err, &busy) || busy.Address != cfg.Listen {
 		t.Fatalf("got %v", err)
 	}
 	cfg.Listen = "127.0.0.1:0"
@@ -49,7 +50,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 
 func TestConfigurationIsChecked(t *testing.T) {
 	_, err := Open(deadline(t), Config{Listen: "nowhere", Brokers: 3, MaxPayload: 100})
-	if !errors.Is(err, ErrConfig) {
+	if !errors.Is(err, embedded.ErrConfig) {
 		t.Fatalf("got %v", err)
 	}
 	for _, problem := range []string{"no name", "cluster", "data directory", "secret", "max payload", "client address", "cluster address", "routes"} {
@@ -65,7 +66,7 @@ func TestFailedStartReportsReason(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Open(deadline(t), cfg)
-	if !errors.Is(err, ErrStart) || !strings.Contains(err.Error(), "JetStream") {
+	if !errors.Is(err, embedded.ErrStart) || !strings.Contains(err.Error(), "JetStream") {
 		t.Fatalf("got %v", err)
 	}
 }

@@ -16,7 +16,9 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
 	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -24,7 +26,7 @@ import (
 func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
 	var reported []geo.Offset
-	a, err := l.Appender(deadline(t), AppendConfig{Last: last, OnApplied: func(o geo.Offset) { reported = append(reported, o) }})
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last, OnApplied: func(o geo.Offset) { reported = append(reported, o) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +57,7 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1).as(w)
-			a, err := l.Appender(deadline(t), AppendConfig{})
+			a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +94,7 @@ func TestReaderSkipsFillers(t *testing.T) {
 	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
 		t.Fatalf("fillers were read as %d entries, %v", len(entries), err)
 	}
-	appendAll(t, l, AppendConfig{Last: 500}, makeEntries(501, 502))
+	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 502))
 	entries, err := r.Next(deadline(t))
 	if err != nil || entries[0].Offset != 501 {
 		t.Fatalf("got %d entries, %v", len(entries), err)
@@ -116,7 +118,7 @@ func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 func TestLeftoverFillersBecomeHoles(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	leaveFillers(t, l, 10, 300)
 	sameExtent(t, l, 1, 300, 300)
 	skip(t, l, 300, 1000)
@@ -129,19 +131,19 @@ func TestLeftoverFillersBecomeHoles(t *testing.T) {
 // Skip fails if the log does not end at the expected offset.
 func TestSkippingIsFenced(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	late, err := l.Appender(deadline(t), AppendConfig{})
+	late, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer late.Close()
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
-	if err := late.Skip(deadline(t), 5000); !errors.Is(err, ErrFenced) {
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	if err := late.Skip(deadline(t), 5000); !errors.Is(err, jsapi.ErrFenced) {
 		t.Fatalf("got %v", err)
 	}
 	if end, err := l.Fence(deadline(t)); err != nil || end != 10 {
 		t.Fatalf("the log ends at %d, %v", end, err)
 	}
-	stopped, err := l.Appender(deadline(t), AppendConfig{Last: 10})
+	stopped, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,12 +182,12 @@ func skipAndHang(data string) {
 	b, err := Open(ctx, killedConfig(data))
 	for name, c := range killedSteps {
 		var l *CommitLog
-		var a *Appender
+		var a *storage.Appender
 		if err == nil {
-			l, err = b.OpenReplica(ctx, ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
+			l, err = b.OpenReplica(ctx, streams.ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
 		}
 		if err == nil {
-			a, err = l.Appender(ctx, AppendConfig{})
+			a, err = l.Appender(ctx, storage.AppenderConfig{})
 		}
 		if err == nil {
 			err = errors.Join(a.Append(ctx, makeEntries(1, c.entries), true), skipTwice(ctx, a, name, c.through))
@@ -200,7 +202,7 @@ func skipAndHang(data string) {
 }
 
 // skipTwice purges twice in the log TWICE, so that the killed server loses the second purge.
-func skipTwice(ctx context.Context, a *Appender, name geo.LogName, through geo.Offset) error {
+func skipTwice(ctx context.Context, a *storage.Appender, name geo.LogName, through geo.Offset) error {
 	if name != "TWICE" {
 		return a.Skip(ctx, through)
 	}
@@ -242,7 +244,7 @@ func TestHoleSurvivesKill(t *testing.T) {
 			if e := extentOf(t, l); e.Last != c.through {
 				t.Errorf("without %s, %s holds %+v, want the end %d", without, name, e, c.through)
 			}
-			if l, err = b.OpenReplica(deadline(t), ReplicaConfig{ID: id}); err != nil {
+			if l, err = b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: id}); err != nil {
 				t.Fatal(err)
 			}
 			if e := extentOf(t, l); e.Last != c.through || e.Entries != uint64(c.entries) {
@@ -267,7 +269,7 @@ func BenchmarkSkip(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
 				l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-				appendAll(b, l, AppendConfig{}, makeEntries(1, 10))
+				appendAll(b, l, storage.AppenderConfig{}, makeEntries(1, 10))
 				begin := time.Now()
 				skip(b, l, 10, 10+n)
 				b.ReportMetric(time.Since(begin).Seconds(), "s/skip")
@@ -279,7 +281,7 @@ func BenchmarkSkip(b *testing.B) {
 // Entries in the range are kept.
 func TestRemoveStraysDeletesOnlyFillers(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	leaveFillers(t, l, 10, 50)
 	if e := extentOf(t, l); e.Entries != 50 {
 		t.Fatalf("%d messages", e.Entries)

@@ -8,6 +8,8 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
 )
 
 // With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,
@@ -31,12 +33,12 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			cfg.SyncAlways = true
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 			if err := c.before(l); err != nil {
 				t.Fatal(err)
 			}
 			skip(t, l, 10, through)
-			appendAll(t, l, AppendConfig{Last: through}, makeEntries(through+1, through+5))
+			appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 			skip(t, l, through+5, through+8)
 			want := append(makeEntries(c.left.First, c.left.Last), makeEntries(through+1, through+5)...)
 			for _, without := range []string{"", "index.db"} {
@@ -58,7 +60,7 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
 				t.Errorf("final extent is %+v", e)
 			}
-			appendAll(t, l, AppendConfig{Last: through + 8}, makeEntries(through+9, through+9))
+			appendAll(t, l, storage.AppenderConfig{Last: through + 8}, makeEntries(through+9, through+9))
 			sameEntries(t, readTo(t, l, through+1, through+9), append(makeEntries(through+1, through+5), makeEntries(through+9, through+9)...))
 		})
 	}
@@ -70,7 +72,7 @@ func TestSupersededAppenderCannotSkip(t *testing.T) {
 	if err := second.Skip(deadline(t), 20); err != nil {
 		t.Fatal(err)
 	}
-	if err := first.Skip(deadline(t), 30); !errors.Is(err, ErrFenced) {
+	if err := first.Skip(deadline(t), 30); !errors.Is(err, jsapi.ErrFenced) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 20 {

@@ -10,17 +10,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )
 
 // The snippet is applied to a server without geomq.
 func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
-	if text, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
+	if text, err := streams.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
 		t.Errorf("snippet for a header key: %q, %v", text, err)
 	}
 	s := geo.Spread{Queues: 4, Key: 3}
-	snippet, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>", "paid.*"}, s, secret)
+	snippet, err := streams.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>", "paid.*"}, s, secret)
 	if err != nil {
 		t.Fatal(err)
 	}

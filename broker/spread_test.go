@@ -22,13 +22,13 @@ func spreadOrders(t testing.TB, b *Broker) (geo.Spread, []*CommitLog) {
 	s := geo.Spread{Queues: 4, Key: 3}
 	var queues []*CommitLog
 	for _, id := range s.CommitLogs("ORDERS", "us-east") {
-		l, err := b.OpenOrigin(deadline(t), LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
+		l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
 		if err != nil {
 			t.Fatal(err)
 		}
 		queues = append(queues, l)
 	}
-	if err := b.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
+	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
 		t.Fatal(err)
 	}
 	return s, queues
@@ -98,7 +98,7 @@ func TestPublishIsRoutedByKey(t *testing.T) {
 			}
 		}
 		for range 2 {
-			if err := b.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
+			if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -227,10 +227,10 @@ func TestQueueStateSurvivesRestart(t *testing.T) {
 	}
 	other := s
 	other.Queues = 5
-	if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
+	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {
 		t.Fatal(err)
 	}
 	if err := publishes(c, "orders.created.1"); err != nil {

@@ -30,7 +30,7 @@ func TestStoreLookupMatchesAPI(t *testing.T) {
 		}
 	}
 	same("empty,")
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 300))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 300))
 	same("with entries")
 	if err := l.SetEpochs(deadline(t), geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 300, First: 1301}}); err != nil {
 		t.Fatal(err)

@@ -12,13 +12,6 @@ import (
 	"geomq/internal/broker/streams"
 )
 
-type (
-	// Confirmer holds back the acknowledgements of a log. See Config.Confirmer.
-	Confirmer = storage.Confirmer
-	// HeldAck is an acknowledgement that its producer has not received yet.
-	HeldAck = storage.HeldAck
-)
-
 // installTap attaches to a server's copy of a log, if it has one. It checks the expectations of producers, reports their
 // latency, and passes their acknowledgements to the log's Confirmer. It fails only if those could escape the Confirmer.
 func (b *Broker) installTap(s *server.Server, id geo.CommitLog) error {

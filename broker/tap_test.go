@@ -7,25 +7,27 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
 // refuser refuses all messages.
 type refuser struct{}
 
-func (refuser) Enabled() bool     { return true }
-func (refuser) Refusal() []byte   { return []byte(`{"error":{"code":503,"err_code":1}}`) }
-func (refuser) Hold(HeldAck) bool { return true }
+func (refuser) Enabled() bool             { return true }
+func (refuser) Refusal() []byte           { return []byte(`{"error":{"code":503,"err_code":1}}`) }
+func (refuser) Hold(storage.HeldAck) bool { return true }
 
 // Only the first broker opens the log, like a cluster whose other nodes are still starting.
 func TestLeaderThatHasNotOpenedALogUsesItsConfirmer(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	for i := range cfgs {
-		cfgs[i].Confirmer = func(geo.CommitLog) Confirmer { return refuser{} }
+		cfgs[i].Confirmer = func(geo.CommitLog) storage.Confirmer { return refuser{} }
 	}
 	brokers := openBrokers(t, cfgs)
-	if _, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+	if _, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool {

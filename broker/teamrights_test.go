@@ -14,6 +14,7 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -27,7 +28,7 @@ var (
 // withPayments adds a log that no team may use.
 func withPayments(t *testing.T, b *Broker, replicas int) *CommitLog {
 	t.Helper()
-	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: payments, Topics: []geo.Topic{"payments.>"}, Replicas: replicas})
+	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: payments, Topics: []geo.Topic{"payments.>"}, Replicas: replicas})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +68,7 @@ func TestTeamIsLimitedToItsRightsInCluster(t *testing.T) {
 	var origin, other *CommitLog
 	for _, b := range brokers {
 		var err error
-		if origin, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if origin, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 		other = withPayments(t, b, 3)
@@ -354,13 +355,13 @@ func TestBlockedLogRejectsTeamImmediately(t *testing.T) {
 	if err := client.CheckRight(deadline(t), js.Conn(), "orders.x"); err != nil {
 		t.Errorf("a closed log is reported as a missing right: %v", err)
 	}
-	if err := b.Admit([]geo.Topic{"orders.>"}); err != nil {
+	if err := b.gate.Admit([]geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := js.Publish(deadline(t), "orders.x", nil); err != nil || extentOf(t, origin).Last != 11 {
 		t.Errorf("it ends at %d, %v", extentOf(t, origin).Last, err)
 	}
-	if err := b.Withhold([]string{orders.Stream()}, "ask the master"); err != nil {
+	if err := b.gate.Withhold([]string{orders.Stream()}, "ask the master"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{}); err == nil || !strings.Contains(err.Error(), "ask the master") {

@@ -17,6 +17,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 
@@ -77,7 +78,7 @@ func TestTeamsInCluster(t *testing.T) {
 	}
 	brokers := openBrokers(t, cfgs)
 	for _, b := range brokers {
-		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}

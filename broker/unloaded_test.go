@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
 )
 
 // lostPower creates a data directory with a log of 100 entries and two epochs, and lets done damage the log's files.
@@ -17,7 +18,7 @@ func lostPower(t *testing.T, done func(dir string) error) Config {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
 	if err := l.SetEpochs(deadline(t), twoEpochs); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"geomq/geo/certs"
 	"geomq/geo/users"
+	"geomq/internal/broker/access"
+	"geomq/internal/broker/embedded"
 	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
@@ -176,7 +178,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 }
 
 // unlistedWith returns the unlisted clients that were admitted, or rejected for the given reason.
-func unlistedWith(b *Broker, refused string) (all []UnlistedClient) {
+func unlistedWith(b *Broker, refused string) (all []access.UnlistedClient) {
 	for _, v := range b.UnlistedClients() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
 			all = append(all, v)
@@ -219,7 +221,7 @@ func TestCertificateLogin(t *testing.T) {
 // usersAtAnyBroker checks that a listed user can write a log through each broker.
 func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
-		secure := Secure(b.LocalTLS())
+		secure := embedded.Secure(b.engine.LocalTLS())
 		js, err := mustLogin(t, b, secure, nats.UserInfo("billing", "pay me")).JetStream(nats.MaxWait(testkit.RequestTimeout))
 		if err != nil {
 			t.Fatal(err)

@@ -22,14 +22,6 @@ import (
 	"geomq/internal/broker/wire"
 )
 
-// Types that a node needs to provide virtual streams; see Config.Catalog.
-type (
-	Catalog       = virtual.Catalog
-	VirtualStream = virtual.Stream
-	GroupProgress = virtual.Progress
-	Sequences     = virtual.Sequences
-)
-
 func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
@@ -137,22 +129,19 @@ func (v virtualBroker) Holds(stream, consumer string) bool {
 }
 
 func (v virtualBroker) Repairing(part geo.CommitLog) bool {
-	files, err := v.b.BlockFiles(part)
+	files, err := v.b.blocks.Copy(part)
 	return err == nil && files.Holding()
 }
 
 func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }
-func (v virtualBroker) Reads(inbox, stream string) bool        { return v.b.Reads(inbox, stream) }
+func (v virtualBroker) Reads(inbox, stream string) bool        { return v.b.teams.Reads(inbox, stream) }
 func (v virtualBroker) Teams() []virtual.Caller                { return v.b.teams.Callers() }
 func (v virtualBroker) Expose(names map[string][]string) error { return v.b.teams.Expose(names) }
 
-// Refusal returns the error by which a Catalog refuses a client's request permanently.
-func Refusal(reason error) error { return virtual.Refusal(reason) }
-
 // emptyCatalog has no streams, no groups and no leader, so its other methods are never called.
-type emptyCatalog struct{ Catalog }
+type emptyCatalog struct{ virtual.Catalog }
 
-func (emptyCatalog) Streams() []VirtualStream       { return nil }
+func (emptyCatalog) Streams() []virtual.Stream      { return nil }
 func (emptyCatalog) Groups() []*group.Definition    { return nil }
 func (emptyCatalog) Leader() string                 { return "" }
 func (emptyCatalog) Group(string) *group.Definition { return nil }

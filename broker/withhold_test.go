@@ -9,6 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/broker/gate"
+	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestClientsCannotReadWithheldStream(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	nc := connect(t, b)
 	plain, err := testkit.JetStream(nc)
 	if err != nil {
@@ -43,10 +44,10 @@ func TestClientsCannotReadWithheldStream(t *testing.T) {
 	}
 	const why = "this is a slave"
 	for _, withheld := range [][]string{nil, {orders.Stream()}, {orders.Stream()}, nil} {
-		if err := errors.Join(b.Withhold(withheld, why), b.Block([]geo.Topic{"other.>"})); err != nil {
+		if err := errors.Join(b.gate.Withhold(withheld, why), b.Block([]geo.Topic{"other.>"})); err != nil {
 			t.Fatal(err)
 		}
-		b.Admit([]geo.Topic{"other.>"}) // reorders the server's mappings
+		b.gate.Admit([]geo.Topic{"other.>"}) // reorders the server's mappings
 		for name, js := range map[string]jetstream.JetStream{"plain": plain, "domain": domain} {
 			for way, err := range ways(js) {
 				if (err != nil) != (withheld != nil) || err != nil && !strings.Contains(err.Error(), why) {
@@ -57,7 +58,7 @@ func TestClientsCannotReadWithheldStream(t *testing.T) {
 		sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 	}
 	var refused *jetstream.APIError
-	if err := b.Withhold([]string{orders.Stream()}, why); err != nil {
+	if err := b.gate.Withhold([]string{orders.Stream()}, why); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := plain.OrderedConsumer(deadline(t), orders.Stream(), jetstream.OrderedConsumerConfig{}); !errors.As(err, &refused) || refused.ErrorCode != gate.CodeWithheld {

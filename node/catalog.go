@@ -9,18 +9,18 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/copyrule"
+	"geomq/internal/broker/virtual"
 	"geomq/internal/feature/groups"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
 
-// catalog implements broker.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the
+// catalog implements virtual.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the
 // node's components exist.
 type catalog struct {
 	shared     *service.Shared
@@ -29,12 +29,12 @@ type catalog struct {
 	workers    *workerSet
 }
 
-func (c *catalog) Streams() (streams []broker.VirtualStream) {
+func (c *catalog) Streams() (streams []virtual.Stream) {
 	for _, log := range slices.Concat(c.shared.Settings.Current().Logs, c.metadata.deadLetterLogs.All()) {
 		if !slices.Contains(log.Regions, c.shared.Config.Region) {
 			continue
 		}
-		whole := broker.VirtualStream{
+		whole := virtual.Stream{
 			Name: string(log.Name), Log: log.Name, Topics: log.Topics, Duplicates: log.DedupeWindow,
 			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxMsgs: log.Retention.MaxEntries,
 		}
@@ -116,7 +116,7 @@ func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, 
 	return held.Explained(ctx, extent.Epochs)
 }
 
-func (c *catalog) Sequences() broker.Sequences { return c.metadata.sequences }
+func (c *catalog) Sequences() virtual.Sequences { return c.metadata.sequences }
 
 func (c *catalog) Declaration(stream string) []byte { return c.metadata.declarations.Of(stream) }
 
@@ -143,12 +143,12 @@ func (c *catalog) Spread(name geo.LogName) geo.Spread {
 func (c *catalog) Declare(ctx context.Context, stream string, declaration []byte) error {
 	err := c.metadata.declarations.Declare(ctx, c.shared.Events, c.shared.Config.Region, stream, declaration)
 	if errors.Is(err, api.ErrRefused) {
-		return broker.Refusal(err)
+		return virtual.Refusal(err)
 	}
 	return err
 }
 
-func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {
+func (c *catalog) Progress(g *group.Definition, log geo.LogName) []virtual.Progress {
 	return c.groups().Progress(g, log)
 }
 
@@ -203,7 +203,7 @@ func (c *catalog) DeleteGroup(ctx context.Context, name string) error {
 func permanent(err error) error {
 	if errors.Is(err, api.ErrRefused) || errors.Is(err, group.ErrDefinition) {
 		reason := strings.TrimPrefix(err.Error(), group.ErrDefinition.Error()+": ")
-		return broker.Refusal(errors.New("the consumer group for this consumer is refused: " + reason))
+		return virtual.Refusal(errors.New("the consumer group for this consumer is refused: " + reason))
 	}
 	return err
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
@@ -290,11 +290,11 @@ func (w *deployment) awaitCopies(at geo.Region, id geo.CommitLog, want int) {
 // checkCopies returns an error unless a log has want copies, and every other log at least three.
 func (w *deployment) checkCopies(ctx context.Context, at geo.Region, id geo.CommitLog, want int) error {
 	held, err := w.nodes[at].Broker().CommitLogs(ctx)
-	if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
+	if err == nil && !slices.ContainsFunc(held, func(h cluster.Held) bool { return h.ID == id }) {
 		err = fmt.Errorf("%s is not there", id)
 	}
 	for _, h := range held {
-		behind := slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.Leads && !c.InSync })
+		behind := slices.ContainsFunc(h.Copies, func(c cluster.Copy) bool { return !c.Leads && !c.InSync })
 		if len(h.Copies) != want && h.ID == id || len(h.Copies) < 3 && h.ID != id || behind {
 			err = fmt.Errorf("%s is kept by %+v", h.ID, h.Copies)
 		}

@@ -16,6 +16,8 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -200,7 +202,7 @@ func (w *deployment) replace(region geo.Region, id geo.CommitLog, held []entry.E
 	if err := b.Remove(ctx, id); err != nil {
 		w.t.Fatal(err)
 	}
-	log, err := b.OpenReplica(ctx, broker.ReplicaConfig{ID: id, First: first})
+	log, err := b.OpenReplica(ctx, streams.ReplicaConfig{ID: id, First: first})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -211,7 +213,7 @@ func (w *deployment) replace(region geo.Region, id geo.CommitLog, held []entry.E
 // forge writes entries into a replica that its origin never had.
 func (w *deployment) forge(log *broker.CommitLog, forged []entry.Entry) {
 	w.t.Helper()
-	a, err := log.Appender(w.t.Context(), broker.AppendConfig{Last: forged[0].Offset - 1})
+	a, err := log.Appender(w.t.Context(), storage.AppenderConfig{Last: forged[0].Offset - 1})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -227,7 +229,7 @@ func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	b := w.nodes["us-east"].Broker()
 	id := geo.ControlLog("elsewhere")
-	log, err := b.OpenReplica(t.Context(), broker.ReplicaConfig{ID: id, First: 1})
+	log, err := b.OpenReplica(t.Context(), streams.ReplicaConfig{ID: id, First: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +238,7 @@ func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	if raceEnabled {
 		holes = 10_000
 	}
-	a, err := log.Appender(t.Context(), broker.AppendConfig{Last: 1})
+	a, err := log.Appender(t.Context(), storage.AppenderConfig{Last: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func (s *supervisor) awaitFailure(ctx context.Context) error {
 		if err := s.duplicates.AwaitSuperseded(ctx, engineCheckInterval); err != nil || ctx.Err() != nil {
 			return err
 		}
-		if err := s.shared.Broker.Failing(); err != nil {
+		if err := s.shared.Broker.Engine().Failing(); err != nil {
 			return err
 		}
 		if err := s.placement.TakeRestartRequest(); err != nil {

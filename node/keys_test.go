@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/access"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -75,7 +75,7 @@ func TestGossipKeyRotation(t *testing.T) {
 	replica.await(producer.stop())
 
 	for key, passes := range map[configs.GossipKey]bool{old: false, next: true} {
-		nc, err := testkit.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(broker.LinkUser, node.LinkPasswordOf(key)))
+		nc, err := testkit.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(access.Link, node.LinkPasswordOf(key)))
 		if (err == nil) != passes {
 			t.Errorf("link accepted with the old key: %v; with the new key: %v, %v", !passes, passes, err)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/access"
 	"geomq/internal/feature/groups"
 	"geomq/internal/feature/ha/master"
 	"geomq/internal/feature/natslink"
@@ -67,7 +68,7 @@ func (f *linkFactory) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.
 func (n *Node) newDialer(members *peers.Gossip) *natslink.Dialer {
 	addresses := &natslink.Addresses{Config: n.cfg, Settings: n.settings, Gossip: members}
 	return &natslink.Dialer{
-		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
+		Name: n.cfg.Node, User: access.Link, Password: func() string { return broker.LinkPassword(n.secret()) },
 		TLS: n.credentials.ClientTLS(), Plaintext: n.credentials.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,
 		Region: addresses.RegionOf, Refused: n.credentials.Refused, WantsBBR: n.wantsBBR,
 	}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 )
 
 // Mapping returns the nats-server configuration with which a plain NATS cluster partitions the named log into queues as
@@ -24,5 +24,5 @@ func Mapping(cfg *configs.Config, name geo.LogName) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return broker.Snippet(name, cfg.Region, log.Topics, log.Spread(), key)
+	return streams.Snippet(name, cfg.Region, log.Topics, log.Spread(), key)
 }

@@ -158,7 +158,7 @@ func (n *Node) repairFiles() error {
 		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.shared.DataDir.Marker, Log: n.log,
 		Clustered:  n.cfg.Broker.Clustered(),
 		Replicated: func() bool { return len(n.config().Regions) > 1 || n.cfg.Broker.Elects() },
-		Writable:   func() bool { return n.shared.Broker.Failing() == nil },
+		Writable:   func() bool { return n.shared.Broker.Engine().Failing() == nil },
 	})
 	findings, err := n.integrity.Repair()
 	if len(findings) > 0 {
@@ -325,7 +325,7 @@ func (n *Node) close() error {
 	n.dialer.Close()
 	if n.shared.Broker != nil {
 		errs = append(errs, n.shared.Broker.Close())
-		errs = append(errs, n.recordSyncFailure(n.shared.Broker.Failing()))
+		errs = append(errs, n.recordSyncFailure(n.shared.Broker.Engine().Failing()))
 		if len(n.workers.all()) > 0 {
 			n.integrity.Close()
 			errs = append(errs, n.shared.DataDir.Close(n.cfg.Data))

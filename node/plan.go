@@ -11,6 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/apiserver"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/replication"
 	"geomq/internal/feature/status"
@@ -35,7 +36,7 @@ type planner struct {
 
 // plan creates the node's workers: first for the control logs, then for the configured logs and their stored former
 // queues, and last for the stored logs without an origin.
-func (p *planner) plan(held []broker.Held) []*worker {
+func (p *planner) plan(held []cluster.Held) []*worker {
 	workers := []*worker{}
 	now := p.shared.Settings.Current()
 	for _, region := range now.Sites() {
@@ -60,7 +61,7 @@ func (p *planner) plan(held []broker.Held) []*worker {
 
 // queuesOf returns the log's locally known CommitLogs, with each origin's closed queues first. Others are learned from
 // the control logs.
-func (p *planner) queuesOf(log *configs.Log, held []broker.Held) (all []geo.CommitLog) {
+func (p *planner) queuesOf(log *configs.Log, held []cluster.Held) (all []geo.CommitLog) {
 	for _, origin := range log.Origins() {
 		now := p.components.queues.SpreadOf(*log, origin).CommitLogs(log.Name, origin)
 		for _, h := range held {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
@@ -19,6 +18,7 @@ import (
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
+	"geomq/internal/broker/access"
 	"geomq/internal/feature/natslink"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -92,7 +92,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	}
 
 	dialer := &natslink.Dialer{
-		Name: "impostor", User: broker.LinkUser, Password: east.LinkPassword, TLS: own.Client(),
+		Name: "impostor", User: access.Link, Password: east.LinkPassword, TLS: own.Client(),
 		Addresses: func(geo.Region) []string { return []string{east.NATS()} },
 	}
 	const wrongRegion = "is issued for a node of us-east, not of eu-west"
@@ -168,7 +168,7 @@ func TestSlaveCertificateIsCheckedAgainstItsRegion(t *testing.T) {
 		{"us-east", "us-east-2", "ORDERS@eu-west", true},
 	} {
 		dialer := &natslink.Dialer{
-			Name: "sink", User: broker.LinkUser, Password: west.LinkPassword,
+			Name: "sink", User: access.Link, Password: west.LinkPassword,
 			TLS:       identityOf(t, issue(t, caDir, "sink", c.certified, certs.MaxLifetime)).Client(),
 			Addresses: func(geo.Region) []string { return []string{west.NATS()} },
 		}

@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/access"
 	"geomq/internal/feature/delayed"
 	"geomq/internal/feature/failover"
 	"geomq/internal/feature/ha/master"
@@ -78,7 +78,7 @@ func (s *responder) listenerAs(name geo.Region) *natslink.Listener {
 	sources := s.sources()
 	sources.Region = name
 	return &natslink.Listener{
-		URL: s.shared.Broker.LocalURL(), TLS: s.shared.Broker.LocalTLS(), User: broker.LinkUser,
+		URL: s.shared.Broker.Engine().LocalURL(), TLS: s.shared.Broker.Engine().LocalTLS(), User: access.Link,
 		Password: s.shared.Broker.OwnLinkPassword(), Name: s.shared.Config.Node, Log: s.shared.Log,
 		Serve: sources.Serve, Answer: sources.Answer, Put: s.relay,
 		OnNotify: func(text []byte) []byte { return s.components.failover.Handle(text, s.metadata.positions.Handle) },
@@ -115,7 +115,7 @@ func (s *responder) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if !ok || s.credentials.Identity == nil {
 		return ""
 	}
-	address, cert := s.shared.Broker.Shown(link.Peer())
+	address, cert := s.shared.Broker.Engine().PeerCertificate(link.Peer())
 	if cert == nil {
 		return ""
 	}
@@ -170,7 +170,7 @@ func (s *responder) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
 // serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.
 func (s *responder) serveConfirms(ctx context.Context) error {
 	return replication.ServeConfirms(ctx, replication.ConfirmConfig{
-		Region: s.shared.Config.Region, Conn: s.shared.Broker.Conn(), Subject: broker.ConfirmSubject, Querier: s,
+		Region: s.shared.Config.Region, Conn: s.shared.Broker.Conn(), Subject: access.ConfirmSubject, Querier: s,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			if w := s.workers.of(id); w != nil {
 				return w.Regions(), true
@@ -180,7 +180,7 @@ func (s *responder) serveConfirms(ctx context.Context) error {
 		Lookup: func(ctx context.Context, id geo.CommitLog) (replication.EntryReader, error) {
 			return s.shared.Broker.Lookup(ctx, id)
 		},
-		Team: s.shared.Broker.TeamOf,
+		Team: s.shared.Broker.Teams().Of,
 		Topics: func(name geo.LogName) []geo.Topic {
 			log, _ := s.shared.Configured.Named(name)
 			return log.Topics
@@ -191,11 +191,11 @@ func (s *responder) serveConfirms(ctx context.Context) error {
 // serveFetches serves the filtered fetches of group members until ctx is cancelled.
 func (s *responder) serveFetches(ctx context.Context) error {
 	// Until this broker can deliver messages, the requests go to the others.
-	if !sys.Poll(ctx, 100*time.Millisecond, s.shared.Broker.CanDeliver) {
+	if !sys.Poll(ctx, 100*time.Millisecond, s.shared.Broker.Virtual().Ready) {
 		return nil
 	}
 	const maxQueued = 4096
-	return logs.ReceiveRequests(ctx, s.shared.Broker.Conn(), broker.FetchSubject, maxQueued, s.shared.Broker.Fetch)
+	return logs.ReceiveRequests(ctx, s.shared.Broker.Conn(), access.FetchSubject, maxQueued, s.shared.Broker.Fetch)
 }
 
 // Ask implements mirror.Querier. Requests for the local region are handled in process.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/feature/settings"
 	"geomq/internal/feature/status"
 	"geomq/internal/service"
@@ -28,7 +28,7 @@ type statusExtension struct {
 }
 
 // show adds the state of the other components to a status.
-func (s *statusExtension) show(to *api.Status, held []broker.Held) {
+func (s *statusExtension) show(to *api.Status, held []cluster.Held) {
 	cfg := s.shared.Config
 	to.ToleranceSeconds = s.settings.Running().Status.Tolerance.Seconds()
 	to.Retired = s.components.retired.Show(held)
@@ -49,7 +49,7 @@ func (s *statusExtension) show(to *api.Status, held []broker.Held) {
 	defer cancel()
 	to.Buckets = s.components.buckets.Show(ctx)
 	if disk := s.shared.Disk.Now(); disk.State != "" {
-		if failing := s.shared.Broker.Failing(); failing != nil && disk.State != api.DiskFull { // a full disk is reported as the cause instead
+		if failing := s.shared.Broker.Engine().Failing(); failing != nil && disk.State != api.DiskFull { // a full disk is reported as the cause instead
 			disk.State, disk.Problem = api.DiskFailing, failing.Error()
 		}
 		to.Disks = []api.Disk{disk}

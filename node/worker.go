@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/streams"
 	"geomq/internal/feature/controllog"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/feature/queues"
@@ -106,7 +106,7 @@ func (w *worker) serve(ctx context.Context) {
 }
 
 // originConfig returns the desired configuration of the log's stream.
-func (w *worker) originConfig() broker.LogConfig {
+func (w *worker) originConfig() streams.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
 	sharedDataLog := w.shared.Role.SharesStreams() && !w.ID.Control()
 	// At the start, the topics of all logs are blocked until their recovery. Those of a log that a reload has added are not.
@@ -124,7 +124,7 @@ func (w *worker) originConfig() broker.LogConfig {
 	if deadletters.IsLog(&w.Config) {
 		largest = int32(min(deadletters.Largest(w.shared.Config), 1<<30))
 	}
-	return broker.LogConfig{
+	return streams.LogConfig{
 		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded,
 		Replicas: w.shared.Configured.CopiesOf(w.Config),
 		MaxAge:   limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/streams"
 	"geomq/internal/feature/queues"
 	"geomq/internal/feature/recovery"
 	"geomq/internal/feature/replication"
@@ -167,11 +167,11 @@ func (s *workerSet) Former(log *logs.Log) bool {
 	return w == nil || w.queue.Former()
 }
 
-func (s *workerSet) OriginConfig(log *logs.Log) (broker.LogConfig, error) {
+func (s *workerSet) OriginConfig(log *logs.Log) (streams.LogConfig, error) {
 	if w := s.of(log.ID); w != nil {
 		return w.originConfig(), nil
 	}
-	return broker.LogConfig{}, errDropped(log.ID)
+	return streams.LogConfig{}, errDropped(log.ID)
 }
 
 func (s *workerSet) LinkPaused(log *logs.Log) bool {

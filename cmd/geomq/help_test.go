@@ -26,4 +26,3 @@ func TestHelpOmitsBooleanValuesAndEmptyDefaults(t *testing.T) {
 		}
 	})
 }
-

@@ -21,6 +21,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/diskspace"
 	"geomq/internal/service/diskstall"
@@ -99,7 +100,7 @@ type Network interface {
 
 // MaxEntry returns the largest entry that producers may write and replicas accept. The rest of max_payload is reserved
 // for replication headers.
-func (s *Shared) MaxEntry() int64 { return int64(s.Config.Broker.MaxPayload) - broker.Reserve }
+func (s *Shared) MaxEntry() int64 { return int64(s.Config.Broker.MaxPayload) - streams.Reserve }
 
 // CheckMember returns an error if the region was removed from the deployment.
 func (s *Shared) CheckMember() error {

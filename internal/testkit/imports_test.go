@@ -37,9 +37,6 @@ var exceptions = []string{
 	"internal/feature/rocketmq imports client",                // it is a client of the broker
 }
 
-// sharedBrokerPackages are the packages in internal/broker that other layers may import.
-var sharedBrokerPackages = []string{"datadir", "native", "rpc", "sequence", "snapshot", "wire"}
-
 // private is the only package that may use nats-server's internals.
 const private = "geomq/internal/broker/private"
 
@@ -112,12 +109,9 @@ func brokenRule(from, to string) string {
 	}
 
 	toLayer, _ := layerOf(to)
-	brokerPackage, inBroker := strings.CutPrefix(to, "geomq/internal/broker/")
 	switch {
 	case to == private && !slices.Contains(privateUsers, from):
 		return fmt.Sprintf("only %v may", privateUsers)
-	case inBroker && fromLayer != "broker" && !slices.Contains(sharedBrokerPackages, brokerPackage):
-		return "other layers must use package broker"
 	case fromLayer == "feature" && toLayer == "feature" && !strings.HasPrefix(to, from+"/"):
 		return "a feature must not import another feature"
 	case !slices.Contains(allowed, toLayer):

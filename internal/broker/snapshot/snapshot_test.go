@@ -15,6 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/must"
 )
 
@@ -50,7 +51,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	from, to := open(t, "one"), open(t, "another")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	topics := []geo.Topic{"orders.>"}
-	log := must.Get(from.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
+	log := must.Get(from.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
 	js := must.Get(jetstream.New(must.Get(nats.Connect(from.URL()))(t)))(t)
 	defer js.Conn().Close()
 	for i := range 10 {
@@ -73,18 +74,18 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		must.Get(bucket.PutString(t.Context(), "a", "b"))(t)
 	}
 
-	streams := must.Get(from.Archives().Streams(t.Context()))(t)
-	if len(streams) != 2 {
-		t.Fatalf("%d streams: %v", len(streams), streams)
+	listed := must.Get(from.Archives().Streams(t.Context()))(t)
+	if len(listed) != 2 {
+		t.Fatalf("%d streams: %v", len(listed), listed)
 	}
-	for _, brief := range streams {
+	for _, brief := range listed {
 		whole := must.Get(from.Archives().Stream(t.Context(), brief.Team, brief.Name))(t)
 		if err := to.Archives().Restore(t.Context(), whole, messages(t.Context(), from, whole)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	again := must.Get(to.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
+	again := must.Get(to.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
 	if fenced := must.Get(again.Fenced(t.Context()))(t); !fenced {
 		t.Error("the restored log is not fenced")
 	}

@@ -12,6 +12,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/users"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
@@ -62,7 +63,7 @@ func withLogs(t *testing.T, b *broker.Broker) *broker.Broker {
 	c := login(t, b, "")
 	for stream, prefix := range map[string]string{orders: "orders.", payments: "payments."} {
 		id := must.Get(geo.ParseCommitLog(stream))(t)
-		must.Get(b.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(prefix + ">")}}))(t)
+		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(prefix + ">")}}))(t)
 		c.wantStored(prefix+"first", 1)
 	}
 	return b

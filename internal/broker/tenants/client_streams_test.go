@@ -6,8 +6,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/must"
 )
 
@@ -73,7 +74,7 @@ func TestBlockedClientStreamsCanStillBePurged(t *testing.T) {
 	}
 }
 
-var bucketLog = broker.LogConfig{
+var bucketLog = streams.LogConfig{
 	ID:     geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"},
 	Topics: []geo.Topic{"$KV.conf.>"}, History: 1, First: 100,
 }
@@ -85,7 +86,7 @@ func TestReplicatedBucketHasOffsetsAsRevisions(t *testing.T) {
 	c := login(t, b, "")
 	must.Get(b.OpenOrigin(ctx, bucketLog))(t)
 	c.wantStored("$KV.conf.color", 100)
-	must.NoError(t, b.OpenBucket(ctx, bucketLog.ID))
+	must.NoError(t, b.Buckets().Open(ctx, bucketLog.ID))
 
 	kv := must.Get(c.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf"}))(t) // as applications do at every start
 	if revision := must.Get(kv.Get(ctx, "color"))(t).Revision(); revision != 100 {
@@ -93,7 +94,7 @@ func TestReplicatedBucketHasOffsetsAsRevisions(t *testing.T) {
 	}
 	c.wantReply("$JS.API.STREAM.DELETE.KV_conf", "", "geomq bucket delete conf")
 	for truncated, want := range map[geo.Range]bool{{First: 1, Last: 99}: false, {First: 99, Last: 100}: true} {
-		if stale := must.Get(b.BucketStale(ctx, bucketLog.ID, geo.Ranges{truncated}))(t); stale != want {
+		if stale := must.Get(b.Buckets().Stale(ctx, bucketLog.ID, geo.Ranges{truncated}))(t); stale != want {
 			t.Errorf("after the truncation of %s: stale is %t, want %t", truncated, stale, want)
 		}
 	}
@@ -107,12 +108,12 @@ func TestReplicatedBucketDoesNotReplaceAClientsBucket(t *testing.T) {
 	must.Get(c.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf"}))(t)
 	id := bucketLog.ID
 	id.Origin = "eu-west"
-	must.Get(b.OpenReplica(ctx, broker.ReplicaConfig{ID: id, History: 1}))(t)
+	must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: id, History: 1}))(t)
 
-	var conflict *broker.ConflictError
-	if err := b.OpenBucket(ctx, id); !errors.As(err, &conflict) {
+	var conflict *jsapi.ConflictError
+	if err := b.Buckets().Open(ctx, id); !errors.As(err, &conflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
-	must.NoError(t, b.CloseBucket(ctx, "conf"))
+	must.NoError(t, b.Buckets().Close(ctx, "conf"))
 	c.wantStored("$KV.conf.color", 1)
 }

@@ -137,11 +137,11 @@ func TestTeamUsesOnlyItsGroups(t *testing.T) {
 	must.NoError(t, b.Conn().Flush())
 	must.NoError(t, c.Conn().PublishRequest(requests.Subject, nats.NewInbox(), nil))
 	inbox := next(t, requests).Reply
-	if !b.Reads(inbox, orders) || b.Reads(inbox, payments) {
-		t.Errorf("the request has the rights %+v, want those of shop", b.TeamOf(inbox))
+	if !b.Teams().Reads(inbox, orders) || b.Teams().Reads(inbox, payments) {
+		t.Errorf("the request has the rights %+v, want those of shop", b.Teams().Of(inbox))
 	}
 	must.NoError(t, b.SetUsers(directory(t, bank)))
-	if b.Reads(inbox, orders) {
+	if b.Teams().Reads(inbox, orders) {
 		t.Error("the request of a removed team still has rights")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -108,7 +109,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 }
 
 // forward publishes the entries of reader until an error occurs.
-func (r *relay) forward(ctx context.Context, reader *broker.Replay, out *broker.Broadcaster) error {
+func (r *relay) forward(ctx context.Context, reader *storage.Replay, out *broker.Broadcaster) error {
 	for {
 		entries, err := next(ctx, reader, r.filter.skipped > 0)
 		if err != nil {
@@ -127,7 +128,7 @@ func (r *relay) forward(ctx context.Context, reader *broker.Replay, out *broker.
 }
 
 // next blocks until there are entries. If limited is set, it returns none after idleAfter.
-func next(ctx context.Context, reader *broker.Replay, limited bool) ([]entry.Entry, error) {
+func next(ctx context.Context, reader *storage.Replay, limited bool) ([]entry.Entry, error) {
 	if !limited {
 		return reader.Next(ctx)
 	}

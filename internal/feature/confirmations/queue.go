@@ -9,14 +9,14 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/jserr"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 )
 
-// queue drives the tracker of one CommitLog of this region. It implements broker.Confirmer.
+// queue drives the tracker of one CommitLog of this region. It implements storage.Confirmer.
 type queue struct {
 	id        geo.CommitLog
 	enabled   atomic.Bool
@@ -36,10 +36,10 @@ type queue struct {
 	state *api.Confirmation
 }
 
-// Enabled implements broker.Confirmer.
+// Enabled implements storage.Confirmer.
 func (q *queue) Enabled() bool { return q.enabled.Load() }
 
-// Refusal implements broker.Confirmer.
+// Refusal implements storage.Confirmer.
 func (q *queue) Refusal() []byte {
 	now := time.Now()
 	q.mu.Lock()
@@ -55,8 +55,8 @@ func (q *queue) Refusal() []byte {
 	return q.errorReply(503, jserr.CannotConfirm, "%s refuses this attempt, because %s: publish in another region, or retry later", q.id, q.tracker.explain(cause, now))
 }
 
-// Hold implements broker.Confirmer.
-func (q *queue) Hold(ack broker.HeldAck) bool {
+// Hold implements storage.Confirmer.
+func (q *queue) Hold(ack storage.HeldAck) bool {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service"
 	"geomq/mirror"
 )
@@ -60,9 +60,9 @@ func New(shared *service.Shared) *Service {
 	}
 }
 
-// Confirmer returns the broker.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
+// Confirmer returns the storage.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
 // without the option, because a reload can enable it.
-func (s *Service) Confirmer(id geo.CommitLog) broker.Confirmer {
+func (s *Service) Confirmer(id geo.CommitLog) storage.Confirmer {
 	if !s.isConfirmable(id) {
 		return nil
 	}

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 )
 
 // maxHeldBytes limits the memory of a CommitLog's held acknowledgements. It is enough for about 80,000 of them. Messages
@@ -47,7 +47,7 @@ type replica struct {
 }
 
 type heldAck struct {
-	broker.HeldAck
+	storage.HeldAck
 	at time.Time
 }
 
@@ -159,7 +159,7 @@ func (t *tracker) isAsync(now time.Time) bool {
 }
 
 // hold keeps an acknowledgement, unless it may be sent at once.
-func (t *tracker) hold(ack broker.HeldAck, now time.Time) (held bool) {
+func (t *tracker) hold(ack storage.HeldAck, now time.Time) (held bool) {
 	if t.isAsync(now) {
 		return false
 	}

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -83,7 +83,7 @@ func (f *Follower) read(ctx context.Context) error {
 		return err
 	}
 	reader, err := held.Read(ctx, max(f.next, 1))
-	if errors.Is(err, broker.ErrBeyondEnd) {
+	if errors.Is(err, storage.ErrBeyondEnd) {
 		f.Log.Warn("the control log is shorter than before, and may have been recreated: rereading it", "next", f.next)
 		f.next = 1
 		f.gate = control.Gate{}

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"iter"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 )
 
@@ -21,7 +21,7 @@ func (s Stored) Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry
 
 // Write implements Log.
 func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
-	appender, err := s.Appender(ctx, broker.AppendConfig{Last: entries[0].Offset - 1})
+	appender, err := s.Appender(ctx, storage.AppenderConfig{Last: entries[0].Offset - 1})
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/schedule"
+	"geomq/internal/broker/storage"
 	"geomq/internal/feature/delayed/machine"
 )
 
@@ -72,7 +72,7 @@ func (w *logWorker) lookup(ctx context.Context, p machine.Position, subject stri
 	}
 	m, err := w.published(ctx, p)
 	missing := errors.Is(err, errGone) || errors.Is(err, errNoMessage)
-	if errors.Is(err, broker.ErrNoEntry) && p.Origin == w.Region {
+	if errors.Is(err, storage.ErrNoEntry) && p.Origin == w.Region {
 		// Only a write proves where the log ends: a former leader reads a stale copy.
 		end, err := w.write(ctx, machine.NewRecord(schedule.Check))
 		missing = err == nil && end <= p.Offset

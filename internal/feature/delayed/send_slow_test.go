@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/base/schedule"
+	"geomq/internal/broker/streams"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
@@ -28,7 +29,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	defer b.Close()
 	open := func(name geo.LogName, topic geo.Topic) *broker.CommitLog {
 		id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}
-		log, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: []geo.Topic{topic}})
+		log, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{topic}})
 		if err != nil {
 			t.Fatal(err)
 		}

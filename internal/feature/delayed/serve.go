@@ -10,13 +10,13 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/jserr"
 	"geomq/internal/base/schedule"
 	"geomq/internal/base/sys"
 	"geomq/internal/broker/rpc"
+	"geomq/internal/broker/streams"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service/logs"
 )
@@ -65,7 +65,7 @@ func (s *server) serve(ctx context.Context) {
 	})()
 	for _, topic := range log.Topics {
 		topic = schedule.Before + topic
-		s.scheduler.Broker.Keep([]geo.Topic{topic})
+		s.scheduler.Broker.ClientStreams().Reserve([]geo.Topic{topic})
 		defer listen(string(topic), func(m *nats.Msg) { s.handle(ctx, m) })()
 	}
 	<-ctx.Done()
@@ -163,7 +163,7 @@ func (s *server) validate(m *nats.Msg) *schedule.Refusal {
 	if err != nil {
 		return refusal(schedule.CodeOptions, 400, "%v", err).Error
 	}
-	if limit := int(s.scheduler.Broker.MaxPayload()) - broker.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
+	if limit := int(s.scheduler.Broker.MaxPayload()) - streams.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
 		return refusal(jserr.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
 	}
 	if n := s.count(); n >= MaxPending {

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/base/schedule"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/storage"
 	"geomq/internal/feature/delayed/machine"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -238,7 +238,7 @@ func (w *logWorker) published(ctx context.Context, p machine.Position) (e entry.
 	if err == nil {
 		e, err = held.Entry(ctx, p.Offset)
 	}
-	if errors.Is(err, broker.ErrNoEntry) {
+	if errors.Is(err, storage.ErrNoEntry) {
 		extent, failed := held.Extent(ctx)
 		explained, unknown := held.Explained(ctx, extent.Epochs)
 		if failed == nil && unknown == nil && (p.Offset < extent.First || explained.Contains(p.Offset)) {

@@ -94,7 +94,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
 	if id, isLog := found.Log(); isLog {
-		if files, err := s.Broker.BlockFiles(id); err == nil { // otherwise no loss is detected either
+		if files, err := s.Broker.Blocks().Copy(id); err == nil { // otherwise no loss is detected either
 			found.LostFront = found.LostFront.Add(files.Front())
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service"
 	"geomq/internal/service/ledger"
 	"geomq/internal/service/logs"
@@ -69,7 +70,7 @@ func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 		t.Errorf("without a copy: %v", err)
 	}
 
-	if _, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: log.ID, Topics: []geo.Topic{"orders.>"}}); err != nil {
+	if _, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: log.ID, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	cancelled, cancel := context.WithCancel(t.Context())

@@ -40,7 +40,7 @@ func (h *healthCheck) fault() string {
 
 // storageFailed reports whether the broker refuses writes, or has not yet reopened the control log since it did.
 func (h *healthCheck) storageFailed() bool {
-	if h.Broker.Failing() != nil {
+	if h.Broker.Engine().Failing() != nil {
 		h.failedAt = time.Now()
 	}
 	control := h.Workers.Find(geo.ControlLog(h.Config.Region))

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers"
 )
 
 // A member may reply to a message in another region than the one that has it pending, because a gateway has moved the
@@ -51,8 +51,8 @@ type ackQueue struct {
 // ackRouter brings the replies for one log's groups to their assigned consumers. It runs on the log's leader.
 type ackRouter struct {
 	log      *groupLog
-	observer *broker.AckObserver // used by the log's worker only
-	wake     sys.Signal          // signals that there may be replies to forward
+	observer *consumers.AckObserver // used by the log's worker only
+	wake     sys.Signal             // signals that there may be replies to forward
 
 	mu     sync.Mutex           // guards queues
 	queues map[string]*ackQueue // keyed by group
@@ -60,7 +60,7 @@ type ackRouter struct {
 
 func newAckRouter(log *groupLog) *ackRouter {
 	return &ackRouter{
-		log: log, observer: broker.NewAckObserver(log.Store.Broker.Conn(), log.ID.Stream()),
+		log: log, observer: consumers.NewAckObserver(log.Store.Broker.Conn(), log.ID.Stream()),
 		wake: sys.NewSignal(), queues: map[string]*ackQueue{},
 	}
 }

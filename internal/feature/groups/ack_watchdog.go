@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -69,7 +69,7 @@ type watchedAcks struct {
 	key   PositionKey
 	life  uint64
 	turn  group.Turn
-	stamp broker.Stamp // of the state that the position has
+	stamp consumers.Stamp // of the state that the position has
 }
 
 // start watches a consumer if its members may acknowledge messages. It must be stopped before the consumer is reset, because

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -38,7 +38,7 @@ func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consu
 	}
 	old, err := w.held.Durable(ctx, a.Team, g.Name)
 	switch {
-	case errors.Is(err, broker.ErrNoConsumer), err == nil && a.Team != "" && old.Created.UnixNano() > a.Before:
+	case errors.Is(err, consumers.ErrNoConsumer), err == nil && a.Team != "" && old.Created.UnixNano() > a.Before:
 		state.adoption = adoptionState{finished: g.Revision}
 		return false, nil
 	case err != nil:
@@ -76,7 +76,7 @@ func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consu
 		return true, w.held.RemoveConsumer(ctx, old.Settings.Name)
 	}
 	progress := w.share(g).Progress
-	marks := broker.Marks{Life: progress.Life, Turn: noTurn}
+	marks := consumers.Marks{Life: progress.Life, Turn: noTurn}
 	if progress.Turn.Region == w.Region && done.Covers(progress.Done) {
 		marks.Turn = progress.Turn.Number // it only needs to be resumed
 	}

@@ -15,6 +15,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -38,12 +39,12 @@ func (o Operations) Durables(ctx context.Context, q api.DurableQuery) (found []a
 		if !selected || log.ID.Log.Internal() || log.ID.Compacted() {
 			continue
 		}
-		var d broker.Durable
+		var d consumers.Durable
 		held, err := log.Lookup(ctx)
 		if err == nil {
 			d, err = held.Durable(ctx, q.Team, q.Name)
 		}
-		if errors.Is(err, broker.ErrNoLog) || errors.Is(err, broker.ErrNoConsumer) {
+		if errors.Is(err, broker.ErrNoLog) || errors.Is(err, consumers.ErrNoConsumer) {
 			continue
 		}
 		if err != nil {

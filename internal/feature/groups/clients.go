@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/virtual"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -225,12 +225,12 @@ func (a *Applications) Clients(g *group.Definition) (all []*group.Client) {
 }
 
 // Progress returns g's position on the CommitLogs of a log, and on those of its dead-letter log that hold retries for g.
-func (a *Applications) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
+func (a *Applications) Progress(g *group.Definition, log geo.LogName) (all []virtual.Progress) {
 	for _, l := range a.activeLogs(g) {
 		if l.ID.Log == log || (!serves(l, g) && deadletters.Source(l.ID.Log) == log) {
 			part := g.PartOf(l.ID, a.Config.Region)
 			share := a.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), l.ID.Origin)
-			all = append(all, broker.GroupProgress{Log: l.ID, Done: share.Done, Left: share.Lag, Assigned: share.Turn.Region == a.Config.Region})
+			all = append(all, virtual.Progress{Log: l.ID, Done: share.Done, Left: share.Lag, Assigned: share.Turn.Region == a.Config.Region})
 		}
 	}
 	return all

@@ -3,9 +3,9 @@ package groups
 import (
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 )
 
 // consumer is the worker's state for one group's consumer.
@@ -15,8 +15,8 @@ type consumer struct {
 	revision uint64            // revision of the applied definition
 	events   idleState
 
-	stamp         broker.Stamp
-	acked         broker.Acked
+	stamp         consumers.Stamp
+	acked         consumers.Acked
 	life          uint64    // the group's incarnation
 	moved         bool      // the broker's last report is outdated, and must be fetched again
 	paused        time.Time // when this node paused it
@@ -78,6 +78,6 @@ func (c *consumer) inTransition(g *group.Definition) bool {
 
 // quiescent reports whether a paused consumer cannot have changed, because nothing is in flight.
 func (c *consumer) quiescent() bool {
-	nothing := c.stamp != broker.Stamp{} && len(c.acked.Open)+len(c.acked.GivenUp) == 0
+	nothing := c.stamp != consumers.Stamp{} && len(c.acked.Open)+len(c.acked.GivenUp) == 0
 	return nothing && !c.pausedSince.IsZero() && time.Since(c.pausedSince) > finishTimeout
 }

@@ -185,7 +185,7 @@ func (c *Coordinator) forget(expire func() (forgotten []string)) {
 		return
 	}
 	if running := c.Workers.Logs(); len(running) > 0 {
-		running[0].Store.Broker.ForgetGroups(forgotten)
+		running[0].Store.Broker.Gate().Forget(forgotten)
 	}
 	c.Applications.forgetClients(forgotten)
 	c.mu.Lock()
@@ -204,11 +204,9 @@ func (c *Coordinator) apply(g *group.Definition) {
 	c.Applications.noteClient(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
 	if on := c.logsOf(g); len(on) > 0 && !g.Deleted {
-		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
-			c.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
-		}
+		on[0].Store.Broker.Gate().Protect(g.Name)
 	} else if len(on) > 0 && g == c.Positions.Definition(g.Name) {
-		on[0].Store.Broker.UnprotectGroup(g.Name)
+		on[0].Store.Broker.Gate().Unprotect(g.Name)
 	}
 }
 

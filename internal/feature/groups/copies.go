@@ -13,6 +13,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/base/copyrule"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -68,7 +69,7 @@ func (c *Coordinator) hasProcessed(ctx context.Context, share *Share, message co
 }
 
 // evidenceOf returns what a consumer's state proves for an incarnation of its group.
-func evidenceOf(acked *broker.Acked, life uint64) copyrule.Evidence {
+func evidenceOf(acked *consumers.Acked, life uint64) copyrule.Evidence {
 	if acked.Life != life {
 		return copyrule.Evidence{}
 	}

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/feature/groups/deadletters"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
@@ -62,7 +62,7 @@ func (w *logWorker) storeDeadLetters(ctx context.Context, g *group.Definition, s
 const probeInterval = time.Second
 
 // probeExhausted lets a consumer without waiting members give up on the messages that have no deliveries left.
-func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c broker.Consumer) {
+func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c consumers.Consumer) {
 	exhausted := g.DeliveryLimit() > 0 && len(state.acked.Open) > 0 && state.acked.Redeliveries+1 >= uint64(g.DeliveryLimit())
 	if !exhausted || c.Cursor || c.Paused || c.Waiting > 0 {
 		state.probeErr = nil

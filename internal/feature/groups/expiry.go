@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/lifecycle"
 )
 
@@ -102,7 +102,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 }
 
 // offsetsSince returns the log's offsets as of a time that is not before acked.
-func offsetsSince(ctx context.Context, w *logWorker, c broker.Consumer, acked *broker.Acked) (geo.Range, error) {
+func offsetsSince(ctx context.Context, w *logWorker, c consumers.Consumer, acked *consumers.Acked) (geo.Range, error) {
 	if c.Cursor && w.log.known {
 		return geo.Range{First: max(acked.Stored.First, w.log.offsets.First), Last: max(acked.Stored.Last, w.log.offsets.Last)}, nil
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/broker/consumers"
 )
 
 // A consumer that has nothing in flight and no timeout running becomes idle. Rounds skip it until one of these events:
@@ -39,7 +39,7 @@ type idleState struct {
 	// incomplete is logState.incomplete as of the last report.
 	incomplete string
 	// While the consumer is idle, info is its state in the listing of that time.
-	info   broker.Consumer
+	info   consumers.Consumer
 	listed time.Time
 	team   *group.Team // as of the last reconciliation; nil for the scope everywhere
 }
@@ -225,7 +225,7 @@ func (r reconciler) staysIdle(ctx context.Context, index int) bool {
 }
 
 // forReconciling removes the details of a consumer's state that do not affect its next step or its report.
-func forReconciling(c broker.Consumer) broker.Consumer {
+func forReconciling(c consumers.Consumer) consumers.Consumer {
 	c.Inside = 0
 	c.Waiting = min(c.Waiting, 1)
 	if c.Paused {
@@ -235,7 +235,7 @@ func forReconciling(c broker.Consumer) broker.Consumer {
 }
 
 // maybeIdle makes the consumer idle if only an event can give it more work. c and v are the inputs of its latest step.
-func (r reconciler) maybeIdle(c broker.Consumer, v *group.View) {
+func (r reconciler) maybeIdle(c consumers.Consumer, v *group.View) {
 	state := r.state
 	recent := !c.Cursor && r.listed.Sub(state.events.eventAt) < idleAfter
 	starting := r.began.Sub(r.started) <= membershipDelay && v.Progress.Turn.Region != v.Self
@@ -248,7 +248,7 @@ func (r reconciler) maybeIdle(c broker.Consumer, v *group.View) {
 }
 
 // atRest reports whether the consumer is paused for another region, or has finished all its messages.
-func (c *consumer) atRest(info broker.Consumer, v *group.View) bool {
+func (c *consumer) atRest(info consumers.Consumer, v *group.View) bool {
 	switch {
 	case c.step != group.Rest || c.moved || !c.informed || c.order.active:
 		return false
@@ -261,14 +261,14 @@ func (c *consumer) atRest(info broker.Consumer, v *group.View) bool {
 }
 
 // awaitsTimeout reports whether the consumer's next step or report can change just because time passes.
-func (c *consumer) awaitsTimeout(g *group.Definition, info broker.Consumer, reconciled time.Time) bool {
+func (c *consumer) awaitsTimeout(g *group.Definition, info consumers.Consumer, reconciled time.Time) bool {
 	membersMayExpire := info.Waiting == 0 && c.reportedMembers
 	newlyAssigned := g.Client == nil && reconciled.Sub(c.since) < memberTimeout
 	return membersMayExpire || newlyAssigned || !c.stall.since.IsZero() || !c.expiry.suspectedAt.IsZero()
 }
 
 // checkSweep logs a warning if an idle consumer has work although there was no event. Tests fail for that line.
-func (r reconciler) checkSweep(ctx context.Context, c broker.Consumer, v *group.View) {
+func (r reconciler) checkSweep(ctx context.Context, c consumers.Consumer, v *group.View) {
 	step := group.Next(*v)
 	was := r.state.events.info
 	if step == group.Rest && c.Deliveries <= was.Deliveries {

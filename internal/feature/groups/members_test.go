@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 )
 
 // An active member acknowledges a message, or extends the deadline, within the ack wait.
@@ -24,7 +24,7 @@ func TestAbandonedMessageDoesNotCountAsMember(t *testing.T) {
 		{"killed, with longer waits", 6 * time.Minute, steps, false},
 		{"at work, with a short first wait", 20 * time.Second, []time.Duration{time.Second, time.Hour}, true},
 	} {
-		state := consumer{acked: broker.Acked{Last: 7, Open: []geo.Offset{7}, Held: time.Now().Add(-c.ago)}}
+		state := consumer{acked: consumers.Acked{Last: 7, Open: []geo.Offset{7}, Held: time.Now().Add(-c.ago)}}
 		if got := state.held(&group.Definition{AckWait: 30 * time.Second, Backoff: c.backoff}, time.Time{}); got != c.want {
 			t.Errorf("%s: held is %t", c.name, got)
 		}

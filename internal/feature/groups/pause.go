@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -109,7 +110,7 @@ func pauseConcurrently(ctx context.Context, held logs.Stored, names []string) (f
 		}
 		pausing.Wait()
 		for i, err := range errs {
-			if err != nil && !errors.Is(err, broker.ErrNoConsumer) {
+			if err != nil && !errors.Is(err, consumers.ErrNoConsumer) {
 				failed = append(failed, batch[i])
 				failure = err
 			}

@@ -3,8 +3,8 @@ package groups
 import (
 	"time"
 
-	"geomq/broker"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 )
 
 const (
@@ -26,7 +26,7 @@ type absence struct {
 
 // noteMembers updates the time at which the consumer last had members. assigned reports whether the log is assigned to
 // this region, and elsewhere whether another region has members.
-func (c *consumer) noteMembers(g *group.Definition, info broker.Consumer, assigned, elsewhere bool) {
+func (c *consumer) noteMembers(g *group.Definition, info consumers.Consumer, assigned, elsewhere bool) {
 	if a := c.absence; a != nil && !a.counted {
 		a.counted = true
 		a.deliveries = info.Deliveries

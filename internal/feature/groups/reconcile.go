@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -80,7 +80,7 @@ func (r reconciler) remove(ctx context.Context, exists bool) error {
 }
 
 // prepare makes an existing consumer match the group's definition, and reports whether this reconciliation can continue.
-func (r reconciler) prepare(ctx context.Context, c broker.Consumer, exists bool) (ready bool, err error) {
+func (r reconciler) prepare(ctx context.Context, c consumers.Consumer, exists bool) (ready bool, err error) {
 	g, state := r.g, r.state
 	// An ephemeral group was deleted and created again before this worker saw its tombstone. Replacing the old consumer
 	// is quicker than pausing and resetting it.
@@ -106,7 +106,7 @@ func (r reconciler) prepare(ctx context.Context, c broker.Consumer, exists bool)
 }
 
 // observe refreshes the consumer's acknowledgements and members, and stores its dead letters.
-func (r reconciler) observe(ctx context.Context, c broker.Consumer, exists bool) error {
+func (r reconciler) observe(ctx context.Context, c consumers.Consumer, exists bool) error {
 	g, state := r.g, r.state
 	if err := r.read(c, exists); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (r reconciler) observe(ctx context.Context, c broker.Consumer, exists bool)
 		exhausted := len(state.acked.GivenUp)
 		r.storeDeadLetters(ctx, g, state)
 		if c.Cursor && len(state.acked.GivenUp) < exhausted { // the position must not reach other regions without its evidence
-			state.stamp = broker.Stamp{}
+			state.stamp = consumers.Stamp{}
 			if err := r.read(c, exists); err != nil {
 				return err
 			}
@@ -143,7 +143,7 @@ func (r reconciler) observe(ctx context.Context, c broker.Consumer, exists bool)
 }
 
 // advance executes the consumer's next step, and reports the resulting progress.
-func (r reconciler) advance(ctx context.Context, c broker.Consumer, exists bool) error {
+func (r reconciler) advance(ctx context.Context, c consumers.Consumer, exists bool) error {
 	g, state := r.g, r.state
 	if err := r.refreshEnd(ctx); err != nil {
 		return err
@@ -203,14 +203,14 @@ func (r reconciler) completeView(ctx context.Context, share Share, view *group.V
 }
 
 // consumerInfo returns the broker's state of the consumer.
-func (r reconciler) consumerInfo(ctx context.Context) (c broker.Consumer, exists bool, err error) {
+func (r reconciler) consumerInfo(ctx context.Context) (c consumers.Consumer, exists bool, err error) {
 	name := r.g.Name
 	if r.state.moved || r.consumers[name].Cursor { // asking a cursor is cheap
 		c, err = r.held.Consumer(ctx, name)
 		switch {
 		case err == nil:
 			r.consumers[name] = c
-		case errors.Is(err, broker.ErrNoConsumer):
+		case errors.Is(err, consumers.ErrNoConsumer):
 			delete(r.consumers, name)
 		default:
 			return c, false, err
@@ -222,9 +222,9 @@ func (r reconciler) consumerInfo(ctx context.Context) (c broker.Consumer, exists
 }
 
 // read loads the consumer's acknowledgements if they have changed.
-func (r reconciler) read(c broker.Consumer, exists bool) error {
+func (r reconciler) read(c consumers.Consumer, exists bool) error {
 	if !exists {
-		r.state.stamp, r.state.acked = broker.Stamp{}, broker.Acked{}
+		r.state.stamp, r.state.acked = consumers.Stamp{}, consumers.Acked{}
 		return nil
 	}
 	if c.Paused && r.state.quiescent() {
@@ -236,7 +236,7 @@ func (r reconciler) read(c broker.Consumer, exists bool) error {
 	}
 	acked, err := readAcks(r.held, c.Name, c.Marks.Life)
 	if err == nil {
-		if r.state.stamp != (broker.Stamp{}) {
+		if r.state.stamp != (consumers.Stamp{}) {
 			r.activeAt = time.Now()
 		}
 		r.state.wake()
@@ -249,10 +249,10 @@ func (r reconciler) read(c broker.Consumer, exists bool) error {
 
 // readAcks returns the acknowledgements of one incarnation of a group. A broker that restarts may lose a reset. If the earlier
 // acknowledgements counted for the new incarnation, the group would skip the messages that it should replay.
-func readAcks(held logs.Stored, name string, life uint64) (broker.Acked, error) {
+func readAcks(held logs.Stored, name string, life uint64) (consumers.Acked, error) {
 	acked, err := held.Acked(name)
 	if err == nil && acked.Life != 0 && acked.Life != life {
-		return broker.Acked{}, errors.New("the broker has lost the group's latest reset")
+		return consumers.Acked{}, errors.New("the broker has lost the group's latest reset")
 	}
 	return acked, err
 }

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -30,7 +31,7 @@ type stallMonitor struct {
 }
 
 // cause returns why the group is blocked in the region that works on the log, or "".
-func (m *stallMonitor) cause(g *group.Definition, v group.View, acked broker.Acked) string {
+func (m *stallMonitor) cause(g *group.Definition, v group.View, acked consumers.Acked) string {
 	if done := geo.Ranges(v.Here.Done).Len(); done != m.done || acked.Deliveries < m.deliveries {
 		m.done, m.deliveries = done, acked.Deliveries
 	}
@@ -59,7 +60,7 @@ func (m *stallMonitor) persistent(cause string, now time.Time) string {
 
 // countBacklog returns this region's count of the messages that the group has yet to process, and
 // why the group is blocked, if it is.
-func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.Consumer, v group.View) (b Backlog, blocked string) {
+func countBacklog(w *logWorker, g *group.Definition, state *consumer, c consumers.Consumer, v group.View) (b Backlog, blocked string) {
 	b.Lag = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
 	blocked = state.stall.cause(g, v, state.acked)
 	if v.Progress.Turn.Region != v.Self {

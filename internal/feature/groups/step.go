@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/base/pipeline"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 const noTurn = ^uint64(0)
 
 // view returns the input of group.Next. Its progress includes the local members' acknowledgements.
-func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (Share, group.View) {
+func (w *logWorker) view(g *group.Definition, state *consumer, c consumers.Consumer, exists bool) (Share, group.View) {
 	coord := w.coord
 	share := w.share(g)
 	here := group.Here{
@@ -136,8 +136,8 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.watchdog.stop()
 		p, state.moved = p.Give(v.Own()), true
 		err = w.serve(ctx, g, state, p, &v.Here)
-		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated
-		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer's count has changed
+		state.stamp, state.acked = consumers.Stamp{}, consumers.Acked{} // outdated
+		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1   // the consumer's count has changed
 		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
 		return p, err
 	case group.HandOver:
@@ -168,11 +168,9 @@ func (w *logWorker) withPipeline(ctx context.Context, p *group.Progress) context
 
 // ensureConsumer creates the group's consumer, or updates its settings.
 func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, state *consumer) error {
-	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
-		return err
-	}
+	w.Store.Broker.Gate().Protect(g.Name)
 	if g.Scope == group.Once {
-		if err := w.Store.Broker.HoldMembers(g.Name); err != nil {
+		if err := w.Store.Broker.Gate().HoldMembers(g.Name); err != nil {
 			return err
 		}
 	}
@@ -187,8 +185,8 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 	return err
 }
 
-func consumerConfig(g *group.Definition) broker.ConsumerConfig {
-	return broker.ConsumerConfig{
+func consumerConfig(g *group.Definition) consumers.Config {
+	return consumers.Config{
 		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
 	}
 }
@@ -227,7 +225,7 @@ func (w *logWorker) serve(ctx context.Context, g *group.Definition, state *consu
 	if err != nil {
 		return err
 	}
-	if err := w.held.MarkConsumer(ctx, g.Name, broker.Marks{Life: p.Life, Turn: p.Turn.Number}); err != nil {
+	if err := w.held.MarkConsumer(ctx, g.Name, consumers.Marks{Life: p.Life, Turn: p.Turn.Number}); err != nil {
 		return err
 	}
 	// From here on the consumer takes its members' replies itself. The earlier ones must precede any redelivery.

@@ -5,6 +5,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
 )
@@ -33,7 +34,7 @@ func openStore(t *testing.T) *logs.Store {
 func openLog(t *testing.T, store *logs.Store, name geo.LogName, topic geo.Topic) logs.Stored {
 	t.Helper()
 	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}
-	log, err := store.Broker.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: []geo.Topic{topic}})
+	log, err := store.Broker.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{topic}})
 	if err != nil {
 		t.Fatal(err)
 	}

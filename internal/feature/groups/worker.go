@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/consumers"
 	"geomq/internal/service/logs"
 )
 
@@ -58,7 +58,7 @@ type logWorker struct {
 	search        roundSearch
 	ends          partEnds // of the other origins' parts
 	acks          *ackRouter
-	consumers     map[string]broker.Consumer
+	consumers     map[string]consumers.Consumer
 	known         map[string]*consumer
 
 	// See hasOutdatedReport.
@@ -72,7 +72,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	if l.ID.Log.Internal() {
 		return
 	}
-	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}, ends: partEnds{}}
+	w := &logWorker{groupLog: l, started: time.Now(), known: map[string]*consumer{}, consumers: map[string]consumers.Consumer{}, ends: partEnds{}}
 	c.Tombstones.requestCleanUp() // the log may have been unavailable when the consumers of expired groups were removed
 	defer w.pauseOnExit()
 	defer l.status.clearReports()

@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/tenants"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -47,7 +47,7 @@ func (f *forwarder) setEnabled(b geo.Bucket, enabled bool) error {
 		return nil
 	case enabled:
 		topics := []geo.Topic{b.Topic()}
-		if err := f.manager.Broker.Admit(topics); err != nil { // the topics were blocked while this region was the home
+		if err := f.manager.Broker.Gate().Admit(topics); err != nil { // the topics were blocked while this region was the home
 			return err
 		}
 		sub, err := f.manager.Broker.Conn().QueueSubscribe(string(b.Topic()), group, f.handle)
@@ -99,7 +99,7 @@ func (f *forwarder) handle(m *nats.Msg) {
 func (mgr *Manager) forward(m *nats.Msg) []byte {
 	d, known := mgr.Of(bucketOf(m.Subject))
 	if !known || d.Deleted {
-		return broker.PutRefusal(fmt.Sprintf("bucket %s no longer exists", bucketOf(m.Subject)))
+		return tenants.BucketRefusal(fmt.Sprintf("bucket %s no longer exists", bucketOf(m.Subject)))
 	}
 	if d.Home == mgr.Config.Region {
 		return nil // the bucket has just moved here, and its log replies
@@ -112,7 +112,7 @@ func (mgr *Manager) forward(m *nats.Msg) []byte {
 	answer, err := mgr.Network.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return broker.PutRefusal(fmt.Sprintf("%s, the home of bucket %s, timed out: the put may or may not have been stored; read the key before you retry", d.Home, d.Bucket))
+		return tenants.BucketRefusal(fmt.Sprintf("%s, the home of bucket %s, timed out: the put may or may not have been stored; read the key before you retry", d.Home, d.Bucket))
 	case err != nil:
 		return mgr.readOnly(d, err)
 	}
@@ -132,7 +132,7 @@ func (mgr *Manager) readOnly(d Definition, err error) []byte {
 	if err != nil && !errors.Is(err, mirror.ErrNoSource) {
 		mgr.Log.Debug("could not forward a put to the home region", "bucket", d.Bucket, "error", err)
 	}
-	return broker.PutRefusal(fmt.Sprintf("bucket %s is read-only in %s: its home %s is unreachable. Nothing was stored", d.Bucket, mgr.Config.Region, d.Home))
+	return tenants.BucketRefusal(fmt.Sprintf("bucket %s is read-only in %s: its home %s is unreachable. Nothing was stored", d.Bucket, mgr.Config.Region, d.Home))
 }
 
 // Store writes a put that another region has forwarded, and returns JetStream's reply.
@@ -143,25 +143,25 @@ func (mgr *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
 	d, known := mgr.Of(bucketOf(m.Subject))
 	switch {
 	case !known || d.Deleted:
-		return broker.PutRefusal(fmt.Sprintf("%s has no bucket %s", mgr.Config.Region, bucketOf(m.Subject)))
+		return tenants.BucketRefusal(fmt.Sprintf("%s has no bucket %s", mgr.Config.Region, bucketOf(m.Subject)))
 	case d.Home != mgr.Config.Region: // forwarding it again could loop
-		return broker.PutRefusal(fmt.Sprintf("bucket %s has moved to %s: try again", d.Bucket, d.Home))
+		return tenants.BucketRefusal(fmt.Sprintf("bucket %s has moved to %s: try again", d.Bucket, d.Home))
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	answer, err := mgr.Broker.Conn().RequestMsgWithContext(ctx, m)
 	if errors.Is(err, nats.ErrNoResponders) && mgr.drained() {
-		return broker.PutRefusal(fmt.Sprintf("bucket %[1]s is read-only while its home %[2]s is drained: run geomq failback %[2]s, or geomq bucket move %[1]s --home REGION", d.Bucket, d.Home))
+		return tenants.BucketRefusal(fmt.Sprintf("bucket %[1]s is read-only while its home %[2]s is drained: run geomq failback %[2]s, or geomq bucket move %[1]s --home REGION", d.Bucket, d.Home))
 	}
 	if errors.Is(err, nats.ErrNoResponders) {
 		why := "its log is recovering"
 		if log := mgr.Workers.Find(d.Log()); log != nil {
 			why = cmp.Or(log.Gate.Why(), log.State().Fenced, why)
 		}
-		return broker.PutRefusal(fmt.Sprintf("bucket %s is not accepting writes in its home %s: %s", d.Bucket, d.Home, why))
+		return tenants.BucketRefusal(fmt.Sprintf("bucket %s is not accepting writes in its home %s: %s", d.Bucket, d.Home, why))
 	}
 	if err != nil {
-		return broker.PutRefusal(fmt.Sprintf("bucket %s: its home %s may or may not have stored the put: read the key before you retry", d.Bucket, d.Home))
+		return tenants.BucketRefusal(fmt.Sprintf("bucket %s: its home %s may or may not have stored the put: read the key before you retry", d.Bucket, d.Home))
 	}
 	return answer.Data
 }

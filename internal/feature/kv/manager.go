@@ -133,7 +133,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	if d.Deleted {
 		return mgr.release(ctx, d)
 	}
-	mgr.Broker.Reserve(d.Bucket)
+	mgr.Broker.ClientStreams().Reserve([]geo.Topic{d.Bucket.Topic()})
 	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
 		return mgr.unlessSlave(err)
 	}
@@ -144,7 +144,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	if log == nil || !mgr.Role.Writes(ctx, log) {
 		return nil
 	}
-	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
+	state, err := mgr.Broker.Buckets().State(ctx, d.Bucket)
 	if err == nil && state.Log == d.Log().Stream() {
 		err = mgr.dropStale(ctx, d, log, state)
 	} else if err == nil && !mgr.ready(ctx, d, log) {
@@ -153,7 +153,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	if err != nil {
 		return err
 	}
-	if err := mgr.Broker.OpenBucket(ctx, d.Log()); err != nil || mgr.cleaned[d.Bucket] == d.Number {
+	if err := mgr.Broker.Buckets().Open(ctx, d.Log()); err != nil || mgr.cleaned[d.Bucket] == d.Number {
 		return err
 	}
 	err = mgr.removeOldLogs(ctx, d, func(geo.CommitLog) bool { return true })
@@ -188,12 +188,12 @@ func (mgr *Manager) release(ctx context.Context, d Definition) error {
 	if mgr.cleaned[d.Bucket] == d.Number {
 		return nil
 	}
-	err := errors.Join(mgr.forwarder.setEnabled(d.Bucket, false), mgr.Broker.CloseBucket(ctx, d.Bucket))
+	err := errors.Join(mgr.forwarder.setEnabled(d.Bucket, false), mgr.Broker.Buckets().Close(ctx, d.Bucket))
 	if err != nil {
 		return err
 	}
-	mgr.Broker.Release(d.Bucket)
-	if err := mgr.Broker.Admit([]geo.Topic{d.Bucket.Topic()}); err != nil {
+	mgr.Broker.ClientStreams().Release([]geo.Topic{d.Bucket.Topic()})
+	if err := mgr.Broker.Gate().Admit([]geo.Topic{d.Bucket.Topic()}); err != nil {
 		return mgr.unlessSlave(err)
 	}
 	mgr.cleaned[d.Bucket] = d.Number

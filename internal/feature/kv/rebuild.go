@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/broker/tenants"
 	"geomq/internal/service/logs"
 )
 
@@ -22,7 +22,7 @@ type checked struct {
 
 // dropStale removes a bucket's stream if it no longer matches the log that it mirrors, so that keep rebuilds it.
 // A mirror only appends: it notices neither that its source was truncated nor that it was replaced.
-func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state broker.BucketState) error {
+func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state tenants.BucketState) error {
 	held, err := log.Lookup(ctx)
 	if err != nil {
 		return errors.Join(errStale, err)
@@ -36,7 +36,7 @@ func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, 
 	if before := mgr.checked[d.Bucket]; before.epoch == now.epoch {
 		unchecked.First = before.through + 1
 	}
-	stale, err := mgr.Broker.BucketStale(ctx, d.Log(), extent.Epochs.Skipped().Intersect(unchecked))
+	stale, err := mgr.Broker.Buckets().Stale(ctx, d.Log(), extent.Epochs.Skipped().Intersect(unchecked))
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, 
 	if !log.IsOrigin() && !caughtUp(log, extent) {
 		return errStale
 	}
-	if err := mgr.Broker.CloseBucket(ctx, d.Bucket); err != nil {
+	if err := mgr.Broker.Buckets().Close(ctx, d.Bucket); err != nil {
 		return err
 	}
 	mgr.Log.Warn("rebuilding a bucket, because its log was truncated, repaired or restored", "bucket", d.Bucket)

@@ -21,7 +21,7 @@ func (mgr *Manager) Show(ctx context.Context) (all []api.Bucket) {
 
 func (mgr *Manager) copy(ctx context.Context, d Definition) api.BucketCopy {
 	c := api.BucketCopy{Region: mgr.Config.Region, State: api.BucketWaiting, Problem: mgr.problem(d.Bucket)}
-	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
+	state, err := mgr.Broker.Buckets().State(ctx, d.Bucket)
 	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
 		return c
 	}

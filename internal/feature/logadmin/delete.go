@@ -183,7 +183,7 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 
 // prepareFiles keeps the holes of this broker's copy from looking trimmed once the entries before them are deleted.
 func (svc *Service) prepareFiles(id geo.CommitLog, holes, deleted geo.Ranges) error {
-	files, err := svc.Broker.BlockFiles(id)
+	files, err := svc.Broker.Blocks().Copy(id)
 	if err != nil || id.Compacted() {
 		return nil // this broker has no copy, or holes are normal
 	}

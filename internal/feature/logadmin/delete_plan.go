@@ -11,6 +11,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/schedule"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -66,7 +67,7 @@ func (d *deletion) matches(e *entry.Entry) bool {
 // search returns the offsets of extent whose subjects may match topic, and those of corrupt entries that may match too.
 func search(ctx context.Context, s lifecycle.Steps, b *broker.Broker, held logs.Stored, topic geo.Topic, extent geo.Range) (found, unknown geo.Ranges, err error) {
 	// The subject index of a follower may lack entries. Only a retired log is purged there, by reading all of it.
-	files, err := b.BlockFiles(held.ID())
+	files, err := b.Blocks().Copy(held.ID())
 	if err != nil || !held.Leads() {
 		return geo.Ranges{extent}, nil, nil
 	}
@@ -97,7 +98,7 @@ func eachDigest(ctx context.Context, held logs.Stored, r geo.Range, each func(*e
 		if err == nil {
 			err = each(&e, hasher.Entry(&e))
 		}
-		if err != nil && !errors.Is(err, broker.ErrNoEntry) {
+		if err != nil && !errors.Is(err, storage.ErrNoEntry) {
 			return err
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"sync"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/logs"
 )
 
@@ -75,7 +75,7 @@ func (f *FormerOrigins) removedIn(id geo.CommitLog, region geo.Region) bool {
 
 // wanted returns the logs without an origin that this region stores, or that another region keeps. That may be the
 // former origin, if it is among the deployment's members.
-func (f *FormerOrigins) wanted(held []broker.Held, members []geo.Region) (wanted []geo.CommitLog) {
+func (f *FormerOrigins) wanted(held []cluster.Held, members []geo.Region) (wanted []geo.CommitLog) {
 	for i := range held {
 		wanted = append(wanted, held[i].ID)
 	}
@@ -107,7 +107,7 @@ func (f *FormerOrigins) holders() map[geo.CommitLog][]geo.Region {
 }
 
 // syncFormerOrigins starts and stops the workers of logs without an origin, and announces those that are stored here.
-func (r *RetiredLogs) syncFormerOrigins(held []broker.Held) {
+func (r *RetiredLogs) syncFormerOrigins(held []cluster.Held) {
 	wanted := r.Former.wanted(held, r.Settings.Current().Regions)
 	for _, log := range r.Workers.Logs() {
 		if r.Former.Includes(log.ID) && !slices.Contains(wanted, log.ID) {

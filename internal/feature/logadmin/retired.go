@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -40,7 +40,7 @@ type RetiredDeps struct {
 
 // Placement describes the brokers' copies of a log.
 type Placement interface {
-	Describe(broker.Held) []api.Copy
+	Describe(cluster.Held) []api.Copy
 }
 
 // RetiredNode provides the log operations that a RetiredLogs needs.
@@ -119,7 +119,7 @@ func (r *RetiredLogs) Wake() { r.wake.Notify() }
 // admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
 // slave blocks producers anyway.
 func (r *RetiredLogs) admit() {
-	if len(r.Blocked) > 0 && r.Broker.Admit(r.Blocked) == nil {
+	if len(r.Blocked) > 0 && r.Broker.Gate().Admit(r.Blocked) == nil {
 		r.Blocked = nil
 	}
 }
@@ -137,7 +137,7 @@ func (r *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
 }
 
 // reconcile closes an own log to producers, and applies the origin's deletions to a replica.
-func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker.Held) error {
+func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *cluster.Held) error {
 	switch {
 	case log.ID.Origin == logs.ViewRegion:
 		return nil
@@ -171,7 +171,7 @@ func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker
 }
 
 // applyPurges applies the pending purges to a retired log, if this node leads its stream.
-func (r *RetiredLogs) applyPurges(ctx context.Context, log *logs.Log, held *broker.Held) error {
+func (r *RetiredLogs) applyPurges(ctx context.Context, log *logs.Log, held *cluster.Held) error {
 	if log.ID.Origin == logs.ViewRegion || held.Leader != r.Config.Node {
 		return nil
 	}
@@ -257,7 +257,7 @@ func (r *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
 }
 
 // Show returns the status of the retired logs in held.
-func (r *RetiredLogs) Show(held []broker.Held) (shown []api.Log) {
+func (r *RetiredLogs) Show(held []cluster.Held) (shown []api.Log) {
 	for i := range held {
 		h := &held[i]
 		if !r.Retired(h.ID) {

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -95,7 +95,7 @@ func (r *RetiredLogs) describeRemoval(ctx context.Context, s lifecycle.Steps, re
 }
 
 // removable returns the streams of a log and its order, or the named stream, that this region is not configured to hold.
-func (r *RetiredLogs) removable(ctx context.Context, log string) (all []broker.Held, err error) {
+func (r *RetiredLogs) removable(ctx context.Context, log string) (all []cluster.Held, err error) {
 	held, err := r.Broker.CommitLogs(ctx)
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (r *RetiredLogs) removable(ctx context.Context, log string) (all []broker.H
 }
 
 // soleEntries returns the number of a log's entries that no other reachable region has.
-func (r *RetiredLogs) soleEntries(ctx context.Context, held *broker.Held) uint64 {
+func (r *RetiredLogs) soleEntries(ctx context.Context, held *cluster.Held) uint64 {
 	if held.ID.Origin == logs.ViewRegion || held.ID.Log.Internal() {
 		return 0
 	}

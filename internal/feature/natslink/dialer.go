@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/embedded"
 	"geomq/mirror"
 )
 
@@ -127,7 +127,7 @@ func (d *Dialer) connectNATS(ctx context.Context, to geo.Region, address string,
 		return nil, context.DeadlineExceeded
 	}
 	s := &socket{path: d.pathTo(to), timeout: min(timeout, connectTimeout+latency), mtu: mtu, bbr: d.WantsBBR != nil && d.WantsBBR()}
-	nc, err := nats.Connect(address, nats.SetCustomDialer(s), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
+	nc, err := nats.Connect(address, nats.SetCustomDialer(s), embedded.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
 		nats.Timeout(timeout), nats.FlusherTimeout(writeTimeout), nats.NoReconnect(), nats.SyncQueueLen(sinkQueueLen), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors are returned by Receive
 	if err != nil {

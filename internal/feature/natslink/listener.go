@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/embedded"
 	"geomq/mirror"
 )
 
@@ -41,7 +41,7 @@ type Listener struct {
 }
 
 func (l *Listener) connect() (*nats.Conn, error) {
-	return nats.Connect(l.URL, broker.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
+	return nats.Connect(l.URL, embedded.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
 		nats.FlusherTimeout(writeTimeout), nats.SyncQueueLen(sourceQueueLen), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/access"
 	"geomq/internal/testkit"
 	"geomq/mirror"
 )
@@ -29,7 +30,7 @@ func region(t *testing.T) (*broker.Broker, *Dialer) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Close() })
-	return b, &Dialer{Name: "eu-west-1", User: broker.LinkUser, Password: func() string { return broker.LinkPassword(secret) },
+	return b, &Dialer{Name: "eu-west-1", User: access.Link, Password: func() string { return broker.LinkPassword(secret) },
 		Addresses: func(geo.Region) []string { return []string{b.URL()} }}
 }
 

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/lifecycle"
 	"geomq/internal/service/logs"
 )
@@ -43,7 +44,7 @@ func (m *Manager) Queues(ctx context.Context, op api.QueuesRequest, report api.R
 		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
 			return s.Retry(ctx, decide, func(ctx context.Context) error { return m.Decisions.Decide(ctx, now) })
 		})
-		if errors.Is(err, broker.ErrTaken) {
+		if errors.Is(err, storage.ErrKeyExists) {
 			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", api.ErrRefused, log.Name)
 		}
 	}
@@ -121,7 +122,7 @@ func (m *Manager) changeable(ctx context.Context, log configs.Log, now logs.Gene
 }
 
 // checkMigration returns an error if a stream is being migrated into the queue.
-func checkMigration(held []broker.Held, id geo.CommitLog) error {
+func checkMigration(held []cluster.Held, id geo.CommitLog) error {
 	for _, h := range held {
 		if h.ID == id && h.Taking != "" {
 			return fmt.Errorf("%s: %s", id, h.Taking)

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 )
 
@@ -48,7 +49,7 @@ func (m *Manager) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 }
 
 // Start loads the layouts of the region's own logs, and returns the logs that the broker holds.
-func (m *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
+func (m *Manager) Start(ctx context.Context) (held []cluster.Held, err error) {
 	if !m.Role.SharesStreams() { // a cluster may have no leader yet
 		held, err = m.Broker.CommitLogs(ctx)
 	}
@@ -68,7 +69,7 @@ func (m *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
 }
 
 // decideFirst reads the stored decisions, and stores an initial layout for each log that has none.
-func (m *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
+func (m *Manager) decideFirst(ctx context.Context, held []cluster.Held) error {
 	if err := m.read(ctx); err != nil {
 		return err
 	}
@@ -83,7 +84,7 @@ func (m *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
 		return nil
 	}
 	// If another broker was faster, its records win.
-	err := m.Records.Generations.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
+	err := m.Records.Generations.PutAll(ctx, maps.All(firsts), func(storage.Record, []byte) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -91,7 +92,7 @@ func (m *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
 }
 
 // first returns a log's initial generation: that of its local streams if there are any, otherwise the configured one.
-func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generation {
+func first(log *configs.Log, held []cluster.Held, region geo.Region) logs.Generation {
 	g := logs.Generation{Log: log.Name, Spread: log.Spread()}
 	for _, h := range held {
 		if h.ID.Log != log.Name || h.ID.Origin != region {
@@ -107,7 +108,7 @@ func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generat
 
 // read loads the region's decisions from the journal.
 func (m *Manager) read(ctx context.Context) error {
-	return m.Records.Generations.Each(ctx, 1, func(r broker.Record) error {
+	return m.Records.Generations.Each(ctx, 1, func(r storage.Record) error {
 		var g logs.Generation
 		if err := json.Unmarshal(r.Data, &g); err != nil {
 			return fmt.Errorf("cannot decode the queue layout %s: %w", r.Key, err)

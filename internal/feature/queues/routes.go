@@ -57,9 +57,9 @@ func (m *Manager) route(log configs.Log) error {
 	case !own || !m.known.route(log.Name, now.Number):
 		return nil
 	case !spread.Several():
-		return m.Broker.Admit(log.Topics)
+		return m.Broker.Gate().Admit(log.Topics)
 	}
-	return m.Broker.Spread(log.Name, log.Topics, spread, away...)
+	return m.Broker.Gate().Spread(log.Name, log.Topics, spread, away...)
 }
 
 // ResetRoutes records that producers are not routed to any log.

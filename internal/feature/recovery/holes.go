@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/feature/recovery/machine"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/ledger"
@@ -161,7 +161,7 @@ func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.
 	}
 	l, began := rec.origin, time.Now()
 	failed := l.manager.Blocks.RepairBlocks(ctx, l.ID, step.From)
-	if errors.Is(failed, broker.ErrNotInPlace) {
+	if errors.Is(failed, blocks.ErrNotInPlace) {
 		return rec.rebuild(ctx, step)
 	}
 	missing, err := rec.held.Unavailable(ctx)

@@ -3,9 +3,9 @@ package recovery
 import (
 	"context"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
@@ -31,11 +31,11 @@ type Deps struct {
 type Workers interface {
 	Origins() []*Origin
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) (broker.LogConfig, error)
+	OriginConfig(*logs.Log) (streams.LogConfig, error)
 }
 
 // Blocks restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its
-// cluster and then from holders. The error wraps broker.ErrNotInPlace if the whole log must be fetched again.
+// cluster and then from holders. The error wraps blocks.ErrNotInPlace if the whole log must be fetched again.
 type Blocks interface {
 	RepairBlocks(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
 }

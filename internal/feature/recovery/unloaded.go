@@ -7,9 +7,10 @@ import (
 	"log/slog"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/blocks"
+	"geomq/internal/broker/datadir"
 	"geomq/mirror"
 )
 
@@ -18,15 +19,15 @@ const unloadedPollInterval = 2 * time.Second
 
 // Unloaded holds the streams on disk that JetStream cannot load, by name. It is not modified after the start; a stream
 // that is removed from the disk is ignored.
-type Unloaded map[string]broker.Unloaded
+type Unloaded map[string]datadir.Unloaded
 
 // RepairStreams repairs unloadable streams before the broker starts. If unclean is set, the indexes may differ from the
 // files, and are replaced. killedIn then identifies the page cache if the previous process was only killed. In a cluster, stream
 // configurations come from the other brokers.
 func RepairStreams(data, unclean, killedIn string, clustered bool, log *slog.Logger) (Unloaded, error) {
 	if unclean != "" {
-		dropped, err := broker.RecoverIndexes(data, killedIn, log)
-		if err != nil && !errors.Is(err, broker.ErrDataInUse) {
+		dropped, err := blocks.RecoverIndexes(data, killedIn, log)
+		if err != nil && !errors.Is(err, datadir.ErrDataInUse) {
 			return nil, err
 		}
 		if dropped {
@@ -34,13 +35,13 @@ func RepairStreams(data, unclean, killedIn string, clustered bool, log *slog.Log
 		}
 	}
 	if clustered {
-		return nil, advise(broker.CheckStore(data), data)
+		return nil, advise(datadir.Check(data), data)
 	}
-	repaired, torn, err := broker.RepairStreams(data)
+	repaired, torn, err := datadir.Repair(data)
 	for _, stream := range repaired {
 		log.Warn("the checksum of a stream's configuration was corrupt, probably after a power cut, and has been rewritten", "stream", stream)
 	}
-	if errors.Is(err, broker.ErrDataInUse) {
+	if errors.Is(err, datadir.ErrDataInUse) {
 		err = nil // opening the broker reports this more clearly
 	}
 	left := Unloaded{}

@@ -4,14 +4,14 @@ import (
 	"context"
 	"slices"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/checkpoint"
 )
 
 // leaderReports is the part of the result of Broker.Reports that Watch uses.
 type leaderReports interface {
-	Of(geo.CommitLog) broker.LeaderReport
+	Of(geo.CommitLog) cluster.Report
 	News() <-chan struct{}
 }
 

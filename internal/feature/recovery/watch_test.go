@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
@@ -54,8 +54,8 @@ type fakeReports struct {
 	updates chan struct{}
 }
 
-func (r *fakeReports) Of(geo.CommitLog) broker.LeaderReport {
-	return broker.LeaderReport{Broker: "us-east-2", End: geo.Offset(r.end.Load()), At: time.Now()}
+func (r *fakeReports) Of(geo.CommitLog) cluster.Report {
+	return cluster.Report{Broker: "us-east-2", End: geo.Offset(r.end.Load()), At: time.Now()}
 }
 
 func (r *fakeReports) News() <-chan struct{} { return r.updates }

@@ -147,7 +147,7 @@ func (a *autoRepair) done(ctx context.Context) bool {
 
 // repairedInPlace tries to restore only the missing entries, and reports whether that was sufficient.
 func (a *autoRepair) repairedInPlace(ctx context.Context, held logs.Stored, missing geo.Ranges) bool {
-	files, err := a.copy.manager.Broker.BlockFiles(a.copy.ID)
+	files, err := a.copy.manager.Broker.Blocks().Copy(a.copy.ID)
 	if err == nil && !a.copy.manager.Config.Broker.RebuildWholeLogs {
 		_ = files.NoteFront(missing[0]) // it is kept in memory, and the replica stays unclean
 	}

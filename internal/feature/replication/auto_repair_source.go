@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -92,7 +92,7 @@ func (a *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 	if len(has) == 0 {
 		return fmt.Errorf("%w, because that region is missing them too", errNoRepair)
 	}
-	if a.inPlace != nil && !errors.Is(a.inPlace, broker.ErrNotInPlace) { // the next attempt may succeed
+	if a.inPlace != nil && !errors.Is(a.inPlace, blocks.ErrNotInPlace) { // the next attempt may succeed
 		return a.inPlace
 	}
 	r := &repair{copy: c, held: held, from: region, because: a.what("was missing", left)}

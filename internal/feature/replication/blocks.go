@@ -10,17 +10,17 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/service/logs"
 )
 
 // errWholeLogs is the reason why blocks are not repaired if the configuration says so.
-var errWholeLogs = fmt.Errorf("%w, because broker.rebuild_whole_logs is set", broker.ErrNotInPlace)
+var errWholeLogs = fmt.Errorf("%w, because broker.rebuild_whole_logs is set", blocks.ErrNotInPlace)
 
 // corruptionReason marks an origin as unclean, so that its recovery records the loss of corrupt entries.
 const corruptionReason = "a corrupt block file has destroyed entries that no other region has"
@@ -48,7 +48,7 @@ func (b *blockRepair) lastResult() repairResult {
 }
 
 // RepairBlocks restores the missing entries of this broker's copy of a log, from the other brokers of its cluster and then from
-// holders. It returns nil if none is left. The error wraps broker.ErrNotInPlace if the whole log must be fetched again.
+// holders. It returns nil if none is left. The error wraps blocks.ErrNotInPlace if the whole log must be fetched again.
 func (mgr *Manager) RepairBlocks(ctx context.Context, id geo.CommitLog, holders []geo.Region) error {
 	c := mgr.Workers.CopyOf(id)
 	if c == nil || id.Compacted() {
@@ -61,7 +61,7 @@ func (mgr *Manager) RepairBlocks(ctx context.Context, id geo.CommitLog, holders 
 func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect geo.Ranges) repairResult {
 	c.blocks.running.Lock()
 	defer c.blocks.running.Unlock()
-	files, err := c.manager.Broker.BlockFiles(c.ID)
+	files, err := c.manager.Broker.Blocks().Copy(c.ID)
 	if err != nil {
 		return repairResult{err: err}
 	}
@@ -90,7 +90,7 @@ func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect g
 }
 
 // restore fetches damaged entries, and plans what to do about the rest.
-func (c *Copy) restore(ctx context.Context, files *broker.BlockFiles, damaged geo.Ranges, holders []geo.Region) repairResult {
+func (c *Copy) restore(ctx context.Context, files *blocks.Copy, damaged geo.Ranges, holders []geo.Region) repairResult {
 	f := blockFetch{copy: c, files: files, damaged: damaged}
 	if c.manager.Config.Broker.RebuildWholeLogs {
 		f.note(errWholeLogs)
@@ -159,7 +159,7 @@ func (c *Copy) recordRepaired(text string, offsets geo.Ranges) {
 
 // inspect returns the missing offsets. It first checks the block files that overlap suspect or border on a hole, and turns their
 // corrupt entries into holes. Other holders can then fetch the rest of such a file, even if they are damaged too.
-func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect geo.Ranges) (geo.Ranges, error) {
+func (c *Copy) inspect(ctx context.Context, files *blocks.Copy, suspect geo.Ranges) (geo.Ranges, error) {
 	missing, err := c.unexplained(ctx, files)
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect ge
 }
 
 // excise removes the corrupt entries from the block file at an offset. If that fails, so does the repair, which reports them.
-func (c *Copy) excise(files *broker.BlockFiles, at geo.Offset, check broker.BlockCheck) {
+func (c *Copy) excise(files *blocks.Copy, at geo.Offset, check blocks.Check) {
 	if c.manager.Config.Broker.RebuildWholeLogs {
 		return
 	}
@@ -206,7 +206,7 @@ func (c *Copy) excise(files *broker.BlockFiles, at geo.Offset, check broker.Bloc
 }
 
 // unexplained returns the offsets that this broker's copy is missing without a recorded reason, and updates its lost front.
-func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.Ranges, error) {
+func (c *Copy) unexplained(ctx context.Context, files *blocks.Copy) (geo.Ranges, error) {
 	absent, err := files.Missing()
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.R
 }
 
 // eraseDeleted removes the entries whose deletion is recorded from this broker's copy.
-func (c *Copy) eraseDeleted(ctx context.Context, files *broker.BlockFiles) error {
+func (c *Copy) eraseDeleted(ctx context.Context, files *blocks.Copy) error {
 	deletions, err := c.Store.Records.Provisional.WithNumbered(ctx, c.ID)
 	if err != nil || len(deletions) == 0 {
 		return err
@@ -298,7 +298,7 @@ func (c *Copy) blockHolders() (holders []geo.Region) {
 
 // Evict implements scrub.Repairer.
 func (c *Copy) Evict(r geo.Range) {
-	if files, err := c.manager.Broker.BlockFiles(c.ID); err == nil {
+	if files, err := c.manager.Broker.Blocks().Copy(c.ID); err == nil {
 		files.Evict(r)
 	}
 }
@@ -312,7 +312,7 @@ func (c *Copy) Repair(ctx context.Context, r geo.Range) bool {
 func (c *Copy) Replace(ctx context.Context, entries []entry.Entry) bool {
 	c.blocks.running.Lock()
 	defer c.blocks.running.Unlock()
-	files, err := c.manager.Broker.BlockFiles(c.ID)
+	files, err := c.manager.Broker.Blocks().Copy(c.ID)
 	if err != nil || c.manager.Config.Broker.RebuildWholeLogs || len(entries) == 0 {
 		return false
 	}
@@ -329,7 +329,7 @@ func (c *Copy) Replace(ctx context.Context, entries []entry.Entry) bool {
 // AwaitBlocks blocks while the copy's consumers wait for a repair. A consumer that is created meanwhile could skip entries before it
 // is held too.
 func (c *Copy) AwaitBlocks(ctx context.Context) {
-	files, err := c.manager.Broker.BlockFiles(c.ID)
+	files, err := c.manager.Broker.Blocks().Copy(c.ID)
 	if err != nil {
 		return
 	}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/blocks"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -28,7 +28,7 @@ var errFetchStalled = fmt.Errorf("nothing arrived for %s", fetchStall)
 // blockFetch fetches the entries of one repair, and writes them.
 type blockFetch struct {
 	copy    *Copy
-	files   *broker.BlockFiles
+	files   *blocks.Copy
 	damaged geo.Ranges
 
 	restored geo.Ranges
@@ -65,7 +65,7 @@ func (f *blockFetch) facts(missing geo.Ranges) damageFacts {
 	c := f.copy
 	return damageFacts{
 		missing: missing, front: f.files.Front(), holders: f.states, corrupt: f.files.Salvaged(),
-		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), broker.ErrNotInPlace),
+		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), blocks.ErrNotInPlace),
 		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Role.HasStandbys(),
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/blocks"
 )
 
 const (
@@ -41,7 +41,7 @@ func (mgr *Manager) WatchBlocks(ctx context.Context) {
 				w = &blockWatch{copy: c}
 			}
 			watches[c] = w
-			files, err := mgr.Broker.BlockFiles(c.ID)
+			files, err := mgr.Broker.Blocks().Copy(c.ID)
 			if err != nil || w.busy.Load() || !w.due(files) {
 				continue
 			}
@@ -74,7 +74,7 @@ type blockWatch struct {
 }
 
 // due polls the copy, and reports whether it must be checked.
-func (w *blockWatch) due(files *broker.BlockFiles) bool {
+func (w *blockWatch) due(files *blocks.Copy) bool {
 	if w.abstaining {
 		w.abstain(files, files.SnapshotHasHole())
 	}
@@ -93,7 +93,7 @@ func (w *blockWatch) due(files *broker.BlockFiles) bool {
 }
 
 // check repairs the copy if necessary.
-func (w *blockWatch) check(ctx context.Context, files *broker.BlockFiles) {
+func (w *blockWatch) check(ctx context.Context, files *blocks.Copy) {
 	c, first := w.copy, !w.started
 	missing, err := c.unexplained(ctx, files)
 	if err == nil && first && files.Replicated() {
@@ -131,13 +131,13 @@ func (w *blockWatch) check(ctx context.Context, files *broker.BlockFiles) {
 	w.backoff = 0
 }
 
-func (w *blockWatch) beginAbstaining(files *broker.BlockFiles) {
+func (w *blockWatch) beginAbstaining(files *blocks.Copy) {
 	w.lastLeader = time.Now()
 	w.abstain(files, true)
 }
 
 // abstain keeps this broker from leading a log whose hole it could pass on to followers, unless no other broker can lead it.
-func (w *blockWatch) abstain(files *broker.BlockFiles, abstain bool) {
+func (w *blockWatch) abstain(files *blocks.Copy, abstain bool) {
 	if !files.Leaderless() {
 		w.lastLeader = time.Now()
 	}
@@ -150,13 +150,13 @@ func (w *blockWatch) abstain(files *broker.BlockFiles, abstain bool) {
 func (mgr *Manager) scrubFiles(ctx context.Context) {
 	for pause := scrubPollInterval; sys.Sleep(ctx, pause); pause = blockRoundInterval {
 		for _, c := range slices.DeleteFunc(mgr.Workers.Copies(), func(c *Copy) bool { return c.ID.Compacted() }) {
-			files, err := mgr.Broker.BlockFiles(c.ID)
+			files, err := mgr.Broker.Blocks().Copy(c.ID)
 			if err != nil {
 				continue
 			}
 			extent := files.Extent()
 			for next := extent.First; next <= extent.Last && ctx.Err() == nil; {
-				var check broker.BlockCheck
+				var check blocks.Check
 				var ok bool
 				_ = mgr.ScrubLimiter.Read(ctx, func() int { // fails only if ctx is cancelled
 					check, ok, err = files.Check(next)

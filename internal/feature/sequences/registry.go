@@ -34,7 +34,7 @@ const (
 	openPollInterval = 5 * time.Millisecond
 )
 
-// Registry implements broker.Sequences.
+// Registry implements virtual.Sequences.
 type Registry struct {
 	shared *service.Shared
 	node   Node
@@ -141,7 +141,7 @@ func (reg *Registry) Read(r control.Record) {
 	}
 }
 
-// Load implements broker.Sequences.
+// Load implements virtual.Sequences.
 func (reg *Registry) Load(ctx context.Context) error {
 	select {
 	case <-reg.loaded:
@@ -151,10 +151,10 @@ func (reg *Registry) Load(ctx context.Context) error {
 	}
 }
 
-// Region implements broker.Sequences.
+// Region implements virtual.Sequences.
 func (reg *Registry) Region() geo.Region { return reg.shared.Settings.Current().Region }
 
-// Regions implements broker.Sequences.
+// Regions implements virtual.Sequences.
 func (reg *Registry) Regions() []geo.Region {
 	return slices.Concat(reg.shared.Settings.Current().Sites(), reg.shared.Membership.Gone())
 }
@@ -163,7 +163,7 @@ func (reg *Registry) ownOrderLog(log geo.LogName) geo.CommitLog {
 	return geo.CommitLog{Log: log.OrderLog(), Queue: geo.SoleQueue, Origin: reg.Region()}
 }
 
-// CheckWritable implements broker.Sequences.
+// CheckWritable implements virtual.Sequences.
 func (reg *Registry) CheckWritable(log geo.LogName) error {
 	id := reg.ownOrderLog(log)
 	if err := reg.shared.Role.CheckLeader(); err != nil {
@@ -175,7 +175,7 @@ func (reg *Registry) CheckWritable(log geo.LogName) error {
 	return nil
 }
 
-// AwaitOpen implements broker.Sequences.
+// AwaitOpen implements virtual.Sequences.
 func (reg *Registry) AwaitOpen(ctx context.Context, log geo.LogName) error {
 	id := reg.ownOrderLog(log)
 	for {

@@ -36,7 +36,7 @@ func (reg *Registry) readStart(r control.Record) {
 	}
 }
 
-// Supported implements broker.Sequences. The record of a node that was replaced stays for ever. A node therefore does
+// Supported implements virtual.Sequences. The record of a node that was replaced stays for ever. A node therefore does
 // not count if gossip does not know it, and another node of its region has been upgraded.
 func (reg *Registry) Supported() bool {
 	var earlier []nodeID

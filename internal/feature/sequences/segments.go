@@ -71,14 +71,14 @@ func withSegment(list []sequence.Segment, s sequence.Segment) []sequence.Segment
 	return list[max(len(list)-maxSegments, 0):]
 }
 
-// Segments implements broker.Sequences.
+// Segments implements virtual.Sequences.
 func (reg *Registry) Segments(log geo.LogName, region geo.Region) []sequence.Segment {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	return reg.segments[orderID{log, region}]
 }
 
-// RefreshSegments implements broker.Sequences.
+// RefreshSegments implements virtual.Sequences.
 func (reg *Registry) RefreshSegments(ctx context.Context, log geo.LogName) error {
 	if !reg.shared.Role.SharesStreams() {
 		return nil
@@ -86,7 +86,7 @@ func (reg *Registry) RefreshSegments(ctx context.Context, log geo.LogName) error
 	return reg.write(ctx, log, control.Record{}, nil)
 }
 
-// AddSegment implements broker.Sequences.
+// AddSegment implements virtual.Sequences.
 func (reg *Registry) AddSegment(ctx context.Context, log geo.LogName, s sequence.Segment) error {
 	if err := reg.CheckWritable(log); err != nil {
 		return err

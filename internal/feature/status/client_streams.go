@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/tenants"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
@@ -44,12 +44,12 @@ type ClientStreams struct {
 
 	// Owned by Run.
 	listed time.Time
-	full   string             // the disk's state at that time
-	shut   string             // why writes are blocked
-	closed []broker.OwnStream // may include deleted streams
+	full   string                 // the disk's state at that time
+	shut   string                 // why writes are blocked
+	closed []tenants.ClientStream // may include deleted streams
 
 	mu       sync.Mutex // guards the fields below
-	streams  []broker.OwnStream
+	streams  []tenants.ClientStream
 	reported map[geo.Region]api.ClientStreams // last record of each region
 }
 
@@ -163,7 +163,7 @@ func (c *ClientStreams) check(ctx context.Context) error {
 }
 
 // why returns why clients cannot write to their streams, or "".
-func (c *ClientStreams) why(full string, streams []broker.OwnStream) string {
+func (c *ClientStreams) why(full string, streams []tenants.ClientStream) string {
 	sum := uint64(0)
 	for _, s := range streams {
 		sum += s.Bytes

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 	"geomq/internal/service/peers"
@@ -34,7 +34,7 @@ type Deps struct {
 	Confirmations Confirmations
 	Controller    Controller
 	// Extend lets other features add to the status.
-	Extend func(status *api.Status, held []broker.Held)
+	Extend func(status *api.Status, held []cluster.Held)
 }
 
 // Workers provides the node's running logs.
@@ -50,9 +50,9 @@ type History interface {
 
 // Placement describes the brokers' copies of logs.
 type Placement interface {
-	Describe(broker.Held) []api.Copy
+	Describe(cluster.Held) []api.Copy
 	// StallReason returns why a log's brokers accept no writes, or "". Stalls returns that for each open log.
-	StallReason(broker.Held) string
+	StallReason(cluster.Held) string
 	Stalls([]*logs.Log) []error
 }
 
@@ -116,7 +116,7 @@ func (c *Collector) collectLog(stream string) api.Status {
 	status, held := c.local(one, func() { refreshAll(ctx, one) })
 	var others api.Status
 	if len(status.Logs) == 0 {
-		c.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
+		c.Extend(&others, slices.DeleteFunc(held, func(h cluster.Held) bool { return h.ID != id }))
 	}
 	status.Retired = others.Retired
 	return status
@@ -124,10 +124,10 @@ func (c *Collector) collectLog(stream string) api.Status {
 
 // local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
 // are ready.
-func (c *Collector) local(shown []*Log, refreshed func()) (api.Status, []broker.Held) {
+func (c *Collector) local(shown []*Log, refreshed func()) (api.Status, []cluster.Held) {
 	status := api.Status{At: time.Now(), Region: c.Config.Region, Node: c.Config.Node, Regions: c.withAbsent(c.Regions())}
 	limit := listTimeout
-	if c.Broker.Failing() != nil {
+	if c.Broker.Engine().Failing() != nil {
 		limit = failingListTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)

@@ -14,6 +14,8 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/serving"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/diskspace"
@@ -39,8 +41,8 @@ func (quietFeatures) Silent() []geo.Region                     { return []geo.Re
 func (quietFeatures) Now() (states.Table, <-chan struct{})     { return nil, nil }
 func (quietFeatures) Stopped(geo.Region) time.Time             { return time.Time{} }
 func (quietFeatures) Drained() time.Time                       { return time.Time{} }
-func (quietFeatures) Describe(broker.Held) []api.Copy          { return nil }
-func (quietFeatures) StallReason(broker.Held) string           { return "" }
+func (quietFeatures) Describe(cluster.Held) []api.Copy         { return nil }
+func (quietFeatures) StallReason(cluster.Held) string          { return "" }
 func (quietFeatures) Stalls([]*logs.Log) []error               { return nil }
 func (quietFeatures) State(geo.CommitLog) serving.Confirmation { return serving.Confirmation{} }
 
@@ -75,7 +77,7 @@ func newCollector(t *testing.T) (*Collector, *Log) {
 	f := quietFeatures{log}
 	c := New(Deps{
 		Workers: f, Decisions: f, History: f, Placement: f, Balancer: f, Confirmations: f, Controller: f,
-		Extend: func(*api.Status, []broker.Held) {},
+		Extend: func(*api.Status, []cluster.Held) {},
 		Shared: &service.Shared{
 			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Configured: logs.Configured{Logs: func() []configs.Log { return cfg.Logs }},
 			Workers: f, Gate: gate, Role: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
@@ -165,7 +167,7 @@ func TestStatusShowsTheBrokersLogOrMarksItUnknown(t *testing.T) {
 	c.Broker = openBroker(t)
 	c.Records = must.Get(logs.OpenRecords(ctx, c.Broker, "us-east", 1))(t)
 	log.Store = &logs.Store{Broker: c.Broker, Records: c.Records}
-	stream := must.Get(c.Broker.OpenOrigin(ctx, broker.LogConfig{ID: orders, Topics: log.Config.Topics}))(t)
+	stream := must.Get(c.Broker.OpenOrigin(ctx, streams.LogConfig{ID: orders, Topics: log.Config.Topics}))(t)
 	for range 3 {
 		must.Get(c.Broker.Conn().Request("orders.new", nil, testkit.RequestTimeout))(t)
 	}

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/tenants"
 	"geomq/internal/service"
 )
 
@@ -43,7 +43,7 @@ func (m *LeafMonitor) Run(ctx context.Context) {
 	}
 }
 
-func (m *LeafMonitor) update(seen []broker.Leaf) {
+func (m *LeafMonitor) update(seen []tenants.Leaf) {
 	var all []api.Leaf
 	for _, l := range seen {
 		all = append(all, api.Leaf{

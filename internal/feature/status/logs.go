@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/logs"
 	"geomq/mirror"
 )
@@ -65,8 +65,8 @@ type Tuner interface {
 }
 
 // logs describes the shown logs, using the broker's listing.
-func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []api.Log) {
-	held := make(map[geo.CommitLog]broker.Held, len(listed))
+func (c *Collector) logs(shown []*Log, listed []cluster.Held, unknown bool) (all []api.Log) {
+	held := make(map[geo.CommitLog]cluster.Held, len(listed))
 	for _, h := range listed {
 		held[h.ID] = h
 	}
@@ -129,7 +129,7 @@ func (c *Collector) describe(l *Log) api.Log {
 }
 
 // measure adds the broker's current or last known state.
-func (c *Collector) measure(l *Log, log api.Log, held broker.Held) api.Log {
+func (c *Collector) measure(l *Log, log api.Log, held cluster.Held) api.Log {
 	extent := held.Extent
 	log.First = extent.First
 	log.Last = extent.Last

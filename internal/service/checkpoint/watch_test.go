@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 )
 
 func TestPollIsDueBeforeLogOutrunsCheckpoint(t *testing.T) {
@@ -101,7 +101,7 @@ func TestPollIntervalLeavesTimeForCheckpoint(t *testing.T) {
 	const peak, minHeadroom = 300_000, 50_000
 	allowed := minHeadroom/2 + Margin
 	grown := func(every time.Duration) int { return int(peak * every / time.Second) }
-	for every, unnoticed := range map[time.Duration]int{pollInterval: 3 * maxUnpolled, max(clusterPollInterval, broker.LeaderReportInterval): 0} {
+	for every, unnoticed := range map[time.Duration]int{pollInterval: 3 * maxUnpolled, max(clusterPollInterval, cluster.ReportInterval): 0} {
 		slack := time.Duration(allowed-unnoticed-grown(every)) * time.Second / peak
 		if slack < 100*time.Millisecond {
 			t.Errorf("with an interval of %s, a checkpoint must be written within %s", every, slack)

@@ -17,6 +17,8 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/broker/datadir"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/testkit/must"
 )
@@ -67,7 +69,7 @@ func decay(t *testing.T, path string, edit func([]byte) []byte) {
 func createConsumer(t *testing.T, data string, acknowledged int) (dir string) {
 	t.Helper()
 	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
-		_, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
+		_, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
 		must.NoError(t, err)
 		for i := range 10 {
 			_, err = js.Publish(t.Context(), "orders.created", nil, jetstream.WithMsgID(fmt.Sprint(i)))
@@ -154,7 +156,7 @@ func damageJournal(t *testing.T, data string) {
 	t.Helper()
 	createConsumer(t, data, 0)
 	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
-		journal, err := b.OpenJournal(t.Context(), broker.JournalConfig{Name: "DELETIONS"})
+		journal, err := b.OpenJournal(t.Context(), storage.JournalConfig{Name: "DELETIONS"})
 		must.NoError(t, err)
 		for _, key := range journalKeys {
 			_, err = journal.Put(t.Context(), key, []byte("value of "+key))
@@ -180,9 +182,9 @@ func TestDamagedJournalKeepsItsValidRecords(t *testing.T) {
 	}
 	var keys []string
 	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
-		journal, err := b.OpenJournal(t.Context(), broker.JournalConfig{Name: "DELETIONS"})
+		journal, err := b.OpenJournal(t.Context(), storage.JournalConfig{Name: "DELETIONS"})
 		must.NoError(t, err)
-		must.NoError(t, journal.Each(t.Context(), 1, func(r broker.Record) error {
+		must.NoError(t, journal.Each(t.Context(), 1, func(r storage.Record) error {
 			keys = append(keys, r.Key)
 			return nil
 		}))

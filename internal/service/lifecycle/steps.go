@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/broker"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/jsapi"
 )
 
 // Steps reports each step of an operation, from planned to done.
@@ -33,7 +33,7 @@ func (s Steps) Plan(name string, total uint64, note string) {
 func (s Steps) Retry(ctx context.Context, name string, work func(context.Context) error) error {
 	began := time.Now()
 	retryable := func(err error) bool {
-		if !broker.Temporary(err) || time.Since(began) > electionTimeout {
+		if !jsapi.Temporary(err) || time.Since(began) > electionTimeout {
 			return false
 		}
 		s.Report(api.Step{Name: name, State: api.StepRunning, Note: "the region's brokers are electing a leader: retrying"})

@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/ledger"
 )
 
 // counts caches the number of ledger entries per log.
 type counts struct {
-	journal *broker.Journal
+	journal *storage.Journal
 
 	// Only the caller of Count uses these fields.
 	at   time.Time

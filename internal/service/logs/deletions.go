@@ -7,17 +7,17 @@ import (
 	"strconv"
 	"sync"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/mirror"
 )
 
 // pageSize is the maximum number of deletions that After returns.
 const pageSize = 256
 
-// DeletionStore persists the records of a DeletionJournal. broker.Journal implements it.
+// DeletionStore persists the records of a DeletionJournal. storage.Journal implements it.
 type DeletionStore interface {
-	RecordOf(ctx context.Context, key string) (broker.Record, bool, error)
+	RecordOf(ctx context.Context, key string) (storage.Record, bool, error)
 	Put(ctx context.Context, key string, data []byte) (seq uint64, err error)
 	DeleteAll(ctx context.Context, seqs []uint64) error
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/mirror"
 )
 
@@ -30,7 +30,7 @@ type provisionalStore struct{ DeletionStore }
 
 const provisionalPrefix = "provisional/"
 
-func (s provisionalStore) RecordOf(ctx context.Context, key string) (broker.Record, bool, error) {
+func (s provisionalStore) RecordOf(ctx context.Context, key string) (storage.Record, bool, error) {
 	return s.DeletionStore.RecordOf(ctx, provisionalPrefix+key)
 }
 

@@ -6,9 +6,9 @@ import (
 	"iter"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
 )
 
 const (
@@ -78,7 +78,7 @@ func (s *entryScan) read(ctx context.Context) error {
 
 // nextStored returns the next stored entries without waiting for new ones. It returns none if the log ends in holes or
 // is empty.
-func nextStored(ctx context.Context, reader *broker.Replay) ([]entry.Entry, error) {
+func nextStored(ctx context.Context, reader *storage.Replay) ([]entry.Entry, error) {
 	// The entries that the broker announced may have been removed since.
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrStalled)
 	defer cancel()

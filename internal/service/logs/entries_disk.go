@@ -6,16 +6,16 @@ import (
 	"iter"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/blocks"
 )
 
 // EntriesOnDisk is like Entries, but omits the entries that are corrupt on this broker's disk although a cache still has them.
 // It requests their repair.
 func EntriesOnDisk(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	files, err := log.Store.Broker.BlockFiles(log.ID())
+	files, err := log.Store.Broker.Blocks().Copy(log.ID())
 	if err != nil { // only other brokers store the log
 		return Entries(ctx, log, r)
 	}
@@ -30,7 +30,7 @@ const followTimeout = 5 * time.Second
 
 // EntriesOfOwnCopy is like EntriesOnDisk, but never reads from the log's leader. It fails if this broker's copy ends before r.
 func EntriesOfOwnCopy(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	files, err := log.Store.Broker.BlockFiles(log.ID())
+	files, err := log.Store.Broker.Blocks().Copy(log.ID())
 	if err == nil {
 		waiting, cancel := context.WithTimeout(ctx, followTimeout)
 		defer cancel()
@@ -58,7 +58,7 @@ func EntriesOfOwnCopy(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*e
 }
 
 // checkedOnDisk calls read for each block file of r, and omits the entries whose checksums on the disk are wrong.
-func checkedOnDisk(files *broker.BlockFiles, id geo.CommitLog, r geo.Range, read func(geo.Range) iter.Seq2[*entry.Entry, error]) iter.Seq2[*entry.Entry, error] {
+func checkedOnDisk(files *blocks.Copy, id geo.CommitLog, r geo.Range, read func(geo.Range) iter.Seq2[*entry.Entry, error]) iter.Seq2[*entry.Entry, error] {
 	return func(yield func(*entry.Entry, error) bool) {
 		for rest := r; rest.Len() > 0; {
 			check, found, err := files.Check(rest.First)

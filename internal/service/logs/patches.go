@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/scrub"
 )
 
@@ -18,7 +18,7 @@ import (
 // own keys before the block's key points to them, so a crash leaves the old patch, the new one, or none. A missing
 // patch is fetched again.
 type Patches struct {
-	journal *broker.Journal
+	journal *storage.Journal
 	log     geo.CommitLog
 }
 
@@ -95,7 +95,7 @@ func (p Patches) Get(ctx context.Context, block geo.Block) (scrub.Patch, error) 
 // Blocks implements scrub.Patches.
 func (p Patches) Blocks(ctx context.Context) ([]geo.Block, error) {
 	var blocks []geo.Block
-	err := p.journal.Each(ctx, 1, func(r broker.Record) error {
+	err := p.journal.Each(ctx, 1, func(r storage.Record) error {
 		rest, ours := strings.CutPrefix(r.Key, p.log.Stream()+"/")
 		if number, err := strconv.ParseUint(rest, 10, 64); ours && err == nil {
 			blocks = append(blocks, geo.Block(number))

@@ -11,6 +11,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/ledger"
 )
 
@@ -30,17 +31,17 @@ type Records struct {
 	Provisional *ProvisionalDeletions
 	Ledger      *ledger.Ledger
 	Counts      counts
-	patches     *broker.Journal
+	patches     *storage.Journal
 	// Generations records the queue layouts of the logs.
-	Generations *broker.Journal
+	Generations *storage.Journal
 	// Added is called after entries were added to the ledger.
 	Added func(log geo.CommitLog, r geo.Range, entries int, reason string)
 }
 
 // OpenRecords opens the journals, creating them if necessary.
 func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, replicas int) (*Records, error) {
-	open := func(name string) (*broker.Journal, error) {
-		return b.OpenJournal(ctx, broker.JournalConfig{Name: name, Replicas: replicas, Flush: true})
+	open := func(name string) (*storage.Journal, error) {
+		return b.OpenJournal(ctx, storage.JournalConfig{Name: name, Replicas: replicas, Flush: true})
 	}
 	deleted, err := open(deletionsJournal)
 	if err != nil {
@@ -68,10 +69,10 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 }
 
 // ledgerStore stores a ledger in a journal.
-type ledgerStore struct{ journal *broker.Journal }
+type ledgerStore struct{ journal *storage.Journal }
 
 func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
-	return s.journal.PutAll(ctx, all, func(present broker.Record, data []byte) error { return taken(stored(present), data) })
+	return s.journal.PutAll(ctx, all, func(present storage.Record, data []byte) error { return taken(stored(present), data) })
 }
 
 func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, bool, error) {
@@ -80,12 +81,12 @@ func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, b
 }
 
 func (s ledgerStore) Each(ctx context.Context, from uint64, each func(ledger.Stored) error) error {
-	return s.journal.Each(ctx, from, func(r broker.Record) error { return each(stored(r)) })
+	return s.journal.Each(ctx, from, func(r storage.Record) error { return each(stored(r)) })
 }
 
 func (s ledgerStore) Delete(ctx context.Context, seq uint64) error { return s.journal.Delete(ctx, seq) }
 
-func stored(r broker.Record) ledger.Stored {
+func stored(r storage.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
 }
 

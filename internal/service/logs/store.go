@@ -7,6 +7,9 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/jsapi"
+	"geomq/internal/broker/storage"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/mirror"
 )
@@ -75,7 +78,7 @@ func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, 
 	if err := s.Recovery.Creatable(id); err != nil {
 		return nil, err
 	}
-	log, err := s.Broker.OpenReplica(ctx, broker.ReplicaConfig{
+	log, err := s.Broker.OpenReplica(ctx, streams.ReplicaConfig{
 		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
 	})
 	if err != nil {
@@ -86,13 +89,13 @@ func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, 
 
 // Translate maps the broker's errors to those that links act on.
 func Translate(err error) error {
-	var conflict *broker.ConflictError
+	var conflict *jsapi.ConflictError
 	switch {
 	case errors.Is(err, broker.ErrNoLog):
 		return fmt.Errorf("%w: %w", mirror.ErrNoLog, err)
-	case errors.Is(err, broker.ErrFenced):
+	case errors.Is(err, jsapi.ErrFenced):
 		return fmt.Errorf("%w: %w", mirror.ErrFenced, err)
-	case errors.Is(err, broker.ErrSealed):
+	case errors.Is(err, storage.ErrSealed):
 		return fmt.Errorf("%w: %w", mirror.ErrSealed, err)
 	case errors.As(err, &conflict):
 		return fmt.Errorf("%w: %w", mirror.ErrStream, err)
@@ -102,6 +105,6 @@ func Translate(err error) error {
 
 // IsConflict reports whether err means that a stream exists with an incompatible configuration.
 func IsConflict(err error) bool {
-	var conflict *broker.ConflictError
+	var conflict *jsapi.ConflictError
 	return errors.As(err, &conflict)
 }

@@ -8,6 +8,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/storage"
 	"geomq/mirror"
 )
 
@@ -125,7 +126,7 @@ func (s Stored) Delete(ctx context.Context, d geo.Deletion) error {
 }
 
 func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
-	a, err := s.Appender(ctx, broker.AppendConfig{Last: last, Window: s.Store.Window, OnApplied: applied})
+	a, err := s.Appender(ctx, storage.AppenderConfig{Last: last, Window: s.Store.Window, OnApplied: applied})
 	if err != nil {
 		return nil, Translate(err)
 	}
@@ -133,7 +134,7 @@ func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Of
 }
 
 // appender translates the errors of a broker's Appender.
-type appender struct{ *broker.Appender }
+type appender struct{ *storage.Appender }
 
 func (a appender) Err() error { return Translate(a.Appender.Err()) }
 

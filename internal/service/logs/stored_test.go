@@ -12,6 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/ledger"
 	"geomq/internal/service/logs"
@@ -44,7 +45,7 @@ func openReplica(t *testing.T) logs.Stored {
 	}))(t)
 	t.Cleanup(func() { b.Close() })
 	store := &logs.Store{Broker: b, Window: 1 << 20, Tails: noTails{}, Records: must.Get(logs.OpenRecords(ctx, b, "eu-west", 1))(t)}
-	held := store.Of(must.Get(b.OpenReplica(ctx, broker.ReplicaConfig{ID: orders}))(t))
+	held := store.Of(must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: orders}))(t))
 	appender := must.Get(held.Append(ctx, 0, func(geo.Offset) {}))(t)
 	defer appender.Close()
 	for offset := range geo.Offset(8) {

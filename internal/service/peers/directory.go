@@ -75,7 +75,7 @@ func (d *Directory) backend(node gossip.Node) (gateway.Backend, error) {
 		backend.Preference = 1
 		return backend, err
 	}
-	backend, err := gateway.BackendOf(node.Region, node.Name, d.Broker.LocalURL(), node.Admin)
+	backend, err := gateway.BackendOf(node.Region, node.Name, d.Broker.Engine().LocalURL(), node.Admin)
 	backend.Host = cmp.Or(d.Host, backend.Host)
 	return backend, err
 }

@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/tool/lab"
 	"geomq/node"
 )
@@ -146,11 +146,11 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for waited := false; ; waited = true {
-		lock, err := broker.LockDataDir(dir)
+		lock, err := datadir.Lock(dir)
 		if err == nil && waited {
 			<-again.C
 		}
-		if !errors.Is(err, broker.ErrDataInUse) {
+		if !errors.Is(err, datadir.ErrDataInUse) {
 			return lock, err
 		}
 		select {

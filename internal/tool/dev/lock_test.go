@@ -6,13 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/broker"
+	"geomq/internal/broker/datadir"
 )
 
 // A killed process may hold the lock for a moment.
 func TestLockWaitsForKilledProcess(t *testing.T) {
 	dir := t.TempDir()
-	before, err := broker.LockDataDir(dir)
+	before, err := datadir.Lock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,14 +29,14 @@ func TestLockWaitsForKilledProcess(t *testing.T) {
 func TestLockFailsIfDirectoryStaysInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		other, err := broker.LockDataDir(dir)
+		other, err := datadir.Lock(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer other.Close()
 		o := Options{Data: dir}
 		began := time.Now()
-		var used *broker.DataInUseError
+		var used *datadir.DataInUseError
 		if _, err := o.acquire(t.Context()); !errors.As(err, &used) || used.Folder != dir {
 			t.Errorf("%v", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/wan"
+	"geomq/internal/broker/access"
 	"geomq/internal/feature/natslink"
 	"geomq/internal/service/peers"
 )
@@ -40,7 +41,7 @@ func probeMTU(ctx context.Context, prober *peers.Prober, name string, region geo
 		return nil
 	}
 	dialer := natslink.Dialer{
-		Name: prober.Own.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(prober.Secret) }, TLS: prober.TLS,
+		Name: prober.Own.Node, User: access.Link, Password: func() string { return broker.LinkPassword(prober.Secret) }, TLS: prober.TLS,
 	}
 	if prober.TLS != nil && strings.HasPrefix(prober.Own.Admin, "http://") { // TLS is optional
 		dialer.Plaintext = func(string, error) {}

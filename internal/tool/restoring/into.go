@@ -20,6 +20,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/datadir"
 	"geomq/internal/feature/export"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/topology"
@@ -152,7 +153,7 @@ func lockEmpty(data string) (io.Closer, error) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := broker.LockDataDir(data)
+	lock, err := datadir.Lock(data)
 	if err != nil {
 		return nil, err
 	}

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/logs"
 )
 
@@ -50,7 +50,7 @@ func producersID(header []byte) (line [][2]string) {
 
 // Largest returns the maximum size of a dead letter, including its additional headers.
 func Largest(cfg *configs.Config) int64 {
-	return int64(cfg.Broker.MaxPayload) - broker.LeastReserve
+	return int64(cfg.Broker.MaxPayload) - streams.LeastReserve
 }
 
 // StoreExpired dead-letters a transactional message that its producer neither committed nor rolled back. The producer's

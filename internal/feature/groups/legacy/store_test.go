@@ -9,6 +9,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service/checkpoint"
 	"geomq/internal/service/logs"
 	"geomq/internal/testkit"
@@ -38,7 +39,7 @@ func openStore(t *testing.T) *logs.Store {
 // newReplica creates the replica of an origin's ORDERS with these entries.
 func newReplica(t *testing.T, store *logs.Store, origin geo.Region, entries []entry.Entry) logs.Stored {
 	t.Helper()
-	log, err := store.Broker.OpenReplica(t.Context(), broker.ReplicaConfig{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: origin}, First: 1})
+	log, err := store.Broker.OpenReplica(t.Context(), streams.ReplicaConfig{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: origin}, First: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service"
 	"geomq/internal/service/logs"
 )
@@ -29,7 +29,7 @@ type Balancer interface {
 type Workers interface {
 	logs.Set
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) (broker.LogConfig, error)
+	OriginConfig(*logs.Log) (streams.LogConfig, error)
 	// Lead opens and runs a log as its origin until ctx is cancelled.
 	Lead(ctx context.Context, log *logs.Log)
 	// Copy replicates a log from the master until ctx is cancelled.

@@ -49,7 +49,7 @@ type Election struct {
 	mu       sync.Mutex // guards the fields below
 	machine  *vote.Machine
 	claim    *vote.Claim // the owner's current claim, or nil
-	memory   storage
+	memory   voterState
 	writes   []vote.Write  // not yet on disk, in order
 	writing  chan struct{} // closed when the goroutine that persists writes ends; nil if there is none
 	deferred []vote.Event  // events of the owner that wait for writes to be empty, in order

@@ -11,8 +11,8 @@ import (
 	"geomq/internal/service/checkpoint"
 )
 
-// storage is a party's persistent state: the last record of each kind.
-type storage struct {
+// voterState is a party's persistent state: the last record of each kind.
+type voterState struct {
 	Format int `json:"format"`
 	// Whole reports that no promise of the party is missing.
 	Whole   bool                          `json:"whole"`
@@ -24,8 +24,8 @@ type storage struct {
 const storageFormat = 1
 
 // readStorage returns an empty, incomplete state if the file is missing or corrupt, or if a record cannot be decoded.
-func readStorage(path string, restored bool) (storage, error) {
-	empty := storage{Format: storageFormat, last: map[vote.Kind]vote.Record{}}
+func readStorage(path string, restored bool) (voterState, error) {
+	empty := voterState{Format: storageFormat, last: map[vote.Kind]vote.Record{}}
 	body, err := checkpoint.Load(path)
 	if sys.IsMissingOrCorrupt(err) {
 		return empty, nil
@@ -33,7 +33,7 @@ func readStorage(path string, restored bool) (storage, error) {
 	if err != nil || restored {
 		return empty, err
 	}
-	m := storage{last: map[vote.Kind]vote.Record{}}
+	m := voterState{last: map[vote.Kind]vote.Record{}}
 	if err := json.Unmarshal(body, &m); err != nil {
 		return empty, nil
 	}
@@ -51,14 +51,14 @@ func readStorage(path string, restored bool) (storage, error) {
 }
 
 // put blocks until the record is on disk. On error, m is unchanged.
-func (s *storage) put(save func(string, []byte) error, path string, r vote.Record) error {
+func (s *voterState) put(save func(string, []byte) error, path string, r vote.Record) error {
 	last := maps.Clone(s.last)
 	last[r.Kind] = r
 	return s.replace(save, path, s.Whole, last)
 }
 
-func (s *storage) replace(save func(string, []byte) error, path string, whole bool, last map[vote.Kind]vote.Record) error {
-	next := storage{Format: storageFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: last}
+func (s *voterState) replace(save func(string, []byte) error, path string, whole bool, last map[vote.Kind]vote.Record) error {
+	next := voterState{Format: storageFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: last}
 	for kind, r := range last {
 		text, err := r.Encode()
 		if err != nil {
@@ -77,7 +77,7 @@ func (s *storage) replace(save func(string, []byte) error, path string, whole bo
 }
 
 // records returns the records in a valid write order.
-func (s *storage) records() (all []vote.Record) {
+func (s *voterState) records() (all []vote.Record) {
 	for _, kind := range slices.Sorted(maps.Keys(s.last)) {
 		all = append(all, s.last[kind])
 	}

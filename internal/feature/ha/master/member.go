@@ -106,7 +106,7 @@ func (m *Member) Vote(request []byte) (answer []byte) { return m.election.Answer
 // Open marks the node's streams as a slave's copies, and blocks reads of logs without slave_reads. It must be called
 // before clients connect.
 func (m *Member) Open() error {
-	m.Broker.About(m.served)
+	m.Broker.Infos().SetMetadataFunc(m.served)
 	return m.withhold(false)
 }
 

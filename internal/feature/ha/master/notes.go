@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/sys"
 	"geomq/internal/base/vote"
+	"geomq/internal/broker/storage"
 	"geomq/internal/service/logs"
 )
 
@@ -123,7 +123,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 	}
 }
 
-// propose asks the voters to store a generation. The error wraps broker.ErrTaken while another proposal is pending.
+// propose asks the voters to store a generation. The error wraps storage.ErrKeyExists while another proposal is pending.
 func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
@@ -157,7 +157,7 @@ func (n *notes) propose(g logs.Generation) error {
 	case !serves:
 		return n.CheckLeader()
 	case pending:
-		return fmt.Errorf("%w: another change was decided, or is about to be", broker.ErrTaken)
+		return fmt.Errorf("%w: another change was decided, or is about to be", storage.ErrKeyExists)
 	case more > room || !note.Fits():
 		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", api.ErrRefused, region, max(room, 0), more)
 	}

@@ -14,7 +14,7 @@ func (o *ownLogs) withhold(master bool) error {
 			streams = append(streams, l.ID.Stream())
 		}
 	}
-	return o.Broker.Withhold(streams, fmt.Sprintf("%s is a slave, and this log can only be read on its master (slave_reads): connect through a gateway", o.Config.Node))
+	return o.Broker.Gate().Withhold(streams, fmt.Sprintf("%s is a slave, and this log can only be read on its master (slave_reads): connect through a gateway", o.Config.Node))
 }
 
 // Metadata keys that a slave adds to stream info.

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/base/sys"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/streams"
 	"geomq/internal/service"
 )
 
@@ -36,7 +37,7 @@ func NewReconciler(deps ReconcilerDeps) *Reconciler { return &Reconciler{Reconci
 
 // Run compares this broker's copies with their leaders' until ctx is cancelled.
 func (r *Reconciler) Run(ctx context.Context) {
-	var before map[geo.CommitLog]broker.OwnCopy
+	var before map[geo.CommitLog]cluster.OwnCopy
 	quiet := 0 // consecutive rounds without a local change or a finding
 	for r.Role.SharesStreams() && sys.Sleep(ctx, compareInterval) {
 		own, err := r.Broker.OwnCopies()
@@ -75,7 +76,7 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error)
 			failed = fmt.Errorf("adjust the number of copies of %s: %w", h.ID, err)
 		}
 		mine, ok := own[h.ID]
-		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.InSync })
+		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c cluster.Copy) bool { return !c.InSync })
 		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Config.Node {
 			continue
 		}
@@ -89,7 +90,7 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error)
 // adjustCopies sets the number of copies of a log to the configured one. A broker may have been added, and older
 // versions kept only one copy of other regions' control logs. An origin log only gains copies, for example if a broker
 // was partitioned while they were rebuilt, and never while it is fenced, because recovery removes copies on purpose.
-func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
+func (r *Reconciler) adjustCopies(ctx context.Context, held cluster.Held) error {
 	_, known := r.Configured.Named(held.ID.Log)
 	want := r.Configured.Copies(held.ID.Log)
 	managed := known || held.ID.Control()
@@ -99,7 +100,7 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
 	if want > len(r.Broker.Membership().Members()) && len(held.Copies) > 1 {
 		return nil // MemberProblems reports it
 	}
-	if held.Role == broker.Origin && (held.Fenced || len(held.Copies) > want) {
+	if held.Role == streams.Origin && (held.Fenced || len(held.Copies) > want) {
 		return nil
 	}
 	log, err := r.Broker.Lookup(ctx, held.ID)
@@ -111,7 +112,7 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held broker.Held) error {
 
 // repair rebuilds the local copy if it is missing entries that the leader has. If the leader is missing entries, this
 // broker takes over, and the former leader then detects its own corruption.
-func (r *Reconciler) repair(ctx context.Context, held broker.Held, missing int64) error {
+func (r *Reconciler) repair(ctx context.Context, held cluster.Held, missing int64) error {
 	var err error
 	switch {
 	case missing > 0:

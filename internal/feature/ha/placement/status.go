@@ -12,6 +12,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/base/roster"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/logs"
 )
 
@@ -25,19 +26,19 @@ const (
 )
 
 // stale reports whether the last reported state of a log has expired.
-func stale(held broker.Held) bool {
+func stale(held cluster.Held) bool {
 	return !held.Silent.IsZero() && (held.Role == "" || time.Since(held.Silent) > staleAfter)
 }
 
 // StallReason returns the reason why a log accepts no writes according to its brokers, or "".
-func (r *Reconciler) StallReason(held broker.Held) string {
+func (r *Reconciler) StallReason(held cluster.Held) string {
 	if !stale(held) && held.Agrees() {
 		return ""
 	}
 	held = r.withNames(held)
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	switch {
-	case r.Broker.Failing() != nil: // a stopped broker reaches no other, although they may be healthy
+	case r.Broker.Engine().Failing() != nil: // a stopped broker reaches no other, although they may be healthy
 		return fmt.Sprintf("the broker of %s has stopped: check its disk", r.Config.Node)
 	case len(unreachable) == 1 && len(held.Copies) == 1:
 		return fmt.Sprintf("broker %s, which has its only copy, is unreachable: start it again", unreachable[0])
@@ -50,7 +51,7 @@ func (r *Reconciler) StallReason(held broker.Held) string {
 }
 
 // withNames replaces the placeholders among the brokers of a log's copies.
-func (r *Reconciler) withNames(held broker.Held) broker.Held {
+func (r *Reconciler) withNames(held cluster.Held) cluster.Held {
 	held.Copies = slices.Clone(held.Copies)
 	for i, c := range held.Copies {
 		if id, ok := roster.ParsePlaceholder(c.Broker); ok {
@@ -73,7 +74,7 @@ func (r *Reconciler) nameOf(id string) string {
 
 // unreachableBrokers returns the unreachable brokers that have a copy of a log. If the log's state is stale, it may
 // predate their failure, and the former leader may only have lost its quorum.
-func unreachableBrokers(held broker.Held, neighbours func() ([]string, error)) (unreachable []string) {
+func unreachableBrokers(held cluster.Held, neighbours func() ([]string, error)) (unreachable []string) {
 	near, err := neighbours()
 	for _, c := range held.Copies {
 		soleCopy := c.Leads && len(held.Copies) == 1 // its silence cannot be due to a lost quorum
@@ -90,11 +91,11 @@ func unreachableBrokers(held broker.Held, neighbours func() ([]string, error)) (
 type stateCache struct {
 	mu   sync.Mutex // held during a query
 	at   time.Time
-	logs []broker.Held
+	logs []cluster.Held
 }
 
 // get returns the brokers' current or very recent report.
-func (s *stateCache) get(b *broker.Broker) ([]broker.Held, error) {
+func (s *stateCache) get(b *broker.Broker) ([]cluster.Held, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.at) < cacheTTL {
@@ -143,7 +144,7 @@ func (r *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 
 // silence returns how long an offline copy has been unreachable. A log that has lost its leader keeps the leader's last
 // report, so the age of that report is added.
-func silence(held broker.Held, c broker.Copy) time.Duration {
+func silence(held cluster.Held, c cluster.Copy) time.Duration {
 	if !c.Offline || held.Silent.IsZero() {
 		return c.Silent
 	}
@@ -151,7 +152,7 @@ func silence(held broker.Held, c broker.Copy) time.Duration {
 }
 
 // Describe returns the state of each broker's copy of a log.
-func (r *Reconciler) Describe(held broker.Held) []api.Copy {
+func (r *Reconciler) Describe(held cluster.Held) []api.Copy {
 	var copies []api.Copy
 	held = r.withNames(held)
 	unreachable := unreachableBrokers(held, r.Broker.Neighbours)

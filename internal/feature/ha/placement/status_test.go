@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
+	"geomq/internal/broker/cluster"
+	"geomq/internal/broker/streams"
 )
 
 // The leader's last report shows all brokers as healthy, so the survivor must use its own connections.
 func TestTwoBrokersFailSimultaneously(t *testing.T) {
-	held := broker.Held{Role: broker.Origin, Copies: []broker.Copy{{Broker: "a", Leads: true}, {Broker: "b", InSync: true}, {Broker: "c", InSync: true}}}
+	held := cluster.Held{Role: streams.Origin, Copies: []cluster.Copy{{Broker: "a", Leads: true}, {Broker: "b", InSync: true}, {Broker: "c", InSync: true}}}
 	alone := func() ([]string, error) { return []string{"c"}, nil }
 	if away := unreachableBrokers(held, alone); len(away) > 0 {
 		t.Errorf("the leader is reporting, and %q are unreachable", away)
@@ -22,11 +23,11 @@ func TestTwoBrokersFailSimultaneously(t *testing.T) {
 }
 
 func TestSilenceOfABrokerGrowsWithoutALeader(t *testing.T) {
-	offline := broker.Copy{Broker: "b", Offline: true, Silent: 13 * time.Second}
-	if got := silence(broker.Held{}, offline); got != offline.Silent {
+	offline := cluster.Copy{Broker: "b", Offline: true, Silent: 13 * time.Second}
+	if got := silence(cluster.Held{}, offline); got != offline.Silent {
 		t.Errorf("with a leader, the silence is %s, want %s", got, offline.Silent)
 	}
-	leaderless := broker.Held{Silent: time.Now().Add(-time.Minute)}
+	leaderless := cluster.Held{Silent: time.Now().Add(-time.Minute)}
 	if got, want := silence(leaderless, offline), time.Minute+offline.Silent; got < want {
 		t.Errorf("a minute after the leader's last report, the silence is %s, want %s", got, want)
 	}

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 	"geomq/internal/service/logs"
 )
 
@@ -35,7 +35,7 @@ func (r *transferRates) meter(log geo.CommitLog, broker string) *logs.RateMeter 
 }
 
 // sample records the progress of the slaves of all logs.
-func (r *transferRates) sample(all []broker.Held, now time.Time) {
+func (r *transferRates) sample(all []cluster.Held, now time.Time) {
 	for _, h := range all {
 		entries := uint64(max(h.Extent.First, 1)-1) + h.Extent.Entries // skipped offsets have no size
 		for _, c := range h.Copies {
@@ -47,7 +47,7 @@ func (r *transferRates) sample(all []broker.Held, now time.Time) {
 }
 
 // rate returns the recent transfer rate to a broker's copy, in bytes per second.
-func (r *transferRates) rate(h broker.Held, broker string) uint64 {
+func (r *transferRates) rate(h cluster.Held, broker string) uint64 {
 	if h.Extent.Entries == 0 {
 		return 0
 	}

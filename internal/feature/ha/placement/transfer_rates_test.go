@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/broker/cluster"
 )
 
 // 1,000 entries of 100 bytes arrive in two seconds. The 50,000 offsets that an epoch skipped do not count, and two
 // immediate samples count as one.
 func TestSlaveTransferRate(t *testing.T) {
-	held := func(last geo.Offset, entries, behind uint64) []broker.Held {
-		return []broker.Held{{Extent: geo.Extent{First: 1, Last: last, Entries: entries, Bytes: 100 * entries},
-			Copies: []broker.Copy{{Broker: "a", Leads: true}, {Broker: "b", Behind: behind}}}}
+	held := func(last geo.Offset, entries, behind uint64) []cluster.Held {
+		return []cluster.Held{{Extent: geo.Extent{First: 1, Last: last, Entries: entries, Bytes: 100 * entries},
+			Copies: []cluster.Copy{{Broker: "a", Leads: true}, {Broker: "b", Behind: behind}}}}
 	}
 	var l transferRates
 	start := time.Unix(1000, 0)
