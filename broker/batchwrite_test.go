@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"geomq/broker/log/storage"
 	"geomq/geo"
-	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // benchEntries returns entries of 436 bytes on average, including headers.

@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/server/embedded"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/jsapi"
 )
 
 // broadcastWindow is the number of bytes between two flow-control markers of a Broadcaster.

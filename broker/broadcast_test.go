@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/streams"
 )
 
 func TestBroadcastHeaderKeepsTheProducersLines(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

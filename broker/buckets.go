@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
+	"geomq/broker/access/tenants"
 	"geomq/geo"
-	"geomq/internal/broker/tenants"
 )
 
 // Buckets returns the streams through which clients read multi-region buckets.

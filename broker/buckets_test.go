@@ -9,13 +9,13 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/private"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

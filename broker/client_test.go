@@ -11,11 +11,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/wire"
 	"geomq/geo"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

@@ -12,17 +12,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
+	"geomq/broker/access/tenants"
+	"geomq/broker/consume/consumers"
+	"geomq/broker/log/gate"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/embedded"
+	"geomq/broker/server/wire"
 	"geomq/geo"
+	"geomq/geo/schedule"
 	"geomq/geo/users"
-	"geomq/internal/base/schedule"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/tenants"
-	"geomq/internal/broker/wire"
 )
 
 // openGate creates the gate, which outlives server restarts.

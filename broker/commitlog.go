@@ -7,10 +7,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/cluster"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/cluster"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // CommitLog is a cluster's copy of one CommitLog, either the origin or a replica. It is a stateless handle and safe for

@@ -6,12 +6,12 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/cluster"
+	"geomq/broker/consume/consumers"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/embedded"
 	"geomq/geo"
-	"geomq/internal/broker/cluster"
-	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // CommitLog embeds these types for their methods.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/private"
 	"geomq/internal/testkit"
 )
 

@@ -5,13 +5,13 @@ import (
 	"net"
 	"time"
 
+	"geomq/broker/consume/virtual"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
-	"geomq/internal/base/membudget"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/virtual"
+	"geomq/internal/sys/membudget"
 )
 
 // DefaultMaxPayload is the default of Config.MaxPayload.

@@ -16,14 +16,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/consume/consumers"
+	"geomq/broker/log/blocks"
+	"geomq/broker/log/gate"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/broker/blocks"
-	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/dedupe/copyrule"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/internal/base/copyrule"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/must"
 )
 

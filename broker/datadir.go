@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/streams"
 )
 
 // Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
 )
 
 func TestSupersededAppenderCannotWrite(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/broker/embedded"
+	"geomq/broker/server/embedded"
 )
 
 // A route that accepts connections but sends nothing must not delay startup.

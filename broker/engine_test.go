@@ -14,10 +14,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/embedded"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
 	"geomq/internal/testkit/parallel"
 )
 

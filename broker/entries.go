@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
 )
 
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the

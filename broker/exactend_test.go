@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // flood publishes asynchronously on several connections. stop waits until the server has read everything that was

@@ -13,12 +13,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

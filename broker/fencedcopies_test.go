@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
 	"geomq/geo/group"
-	"geomq/internal/broker/access"
 	"geomq/internal/testkit"
 )
 

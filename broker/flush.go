@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
 )
 
 // Flush syncs everything that the log's stream has acknowledged to this server's disk, regardless of the sync policy.

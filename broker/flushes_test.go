@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/internal/broker/private"
-	"geomq/internal/broker/storage"
 )
 
 // flushSpy records a store's last sequence at each flush.

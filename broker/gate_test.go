@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

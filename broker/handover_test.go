@@ -13,12 +13,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/cluster"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/cluster"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/private"
-	"geomq/internal/broker/streams"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/streams"
 )
 
 // checkPinnedQueues pins a queue to each of three brokers. All clients can write each queue, including while it moves,

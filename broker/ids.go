@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 )
 
 // RecallIDs adds the message IDs of escaped entries within DedupeWindow to the server's duplicate detection. Call it

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/wire"
 )
 
 // writeForeign publishes well-formed entries to an ingest prefix without an Appender.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
+	"geomq/broker/access"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/jsapi"
 	"geomq/internal/testkit"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/jsapi"
 )
 
 // journalInACluster writes one journal from three brokers while one of them restarts.

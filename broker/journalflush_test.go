@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/storage"
+	"geomq/broker/log/storage"
+	"geomq/internal/sys"
 )
 
 // syncs counts a journal's fsyncs, by the last part of the path.

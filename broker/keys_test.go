@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/broker/access"
+	"geomq/broker/access"
 	"geomq/internal/testkit"
 )
 

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/internal/broker/private"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // Another log syncs every message. The policy must survive a configuration update and a restart.

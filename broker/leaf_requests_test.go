@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
 	"geomq/geo/confirm"
 	"geomq/geo/group"
-	"geomq/internal/broker/access"
 )
 
 func TestLeafNodesReachConfirmAndFetch(t *testing.T) {

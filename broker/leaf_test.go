@@ -20,12 +20,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/access"
+	"geomq/broker/access/tenants"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/tenants"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
 )

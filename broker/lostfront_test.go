@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/blocks"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/blocks"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/must"
 )
 

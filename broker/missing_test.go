@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // without returns entries except those at the given offsets.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/streams"
 )
 
 // readersMoveAlong checks that a reader follows its queue to another broker without a heartbeat timeout.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/access"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // OpenOrigin creates or adopts the stream of a log that this region writes. An existing stream keeps its queue

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

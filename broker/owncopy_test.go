@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/blocks"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/embedded"
 	"geomq/geo"
-	"geomq/internal/broker/blocks"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/storage"
 )
 
 func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {

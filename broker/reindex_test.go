@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"geomq/broker/log/blocks"
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/blocks"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
 )
 
 // The newest block matches the index, so the server would trust the index for the others.

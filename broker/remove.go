@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 // deletionsStream returns the stream of a log's deletion journal.

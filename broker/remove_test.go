@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 func removalJournal(t *testing.T, b *Broker) *storage.Journal {

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/parallel"
 )
 

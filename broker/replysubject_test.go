@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/broker/jsapi"
+	"geomq/broker/server/jsapi"
 	"geomq/internal/testkit"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )

@@ -14,12 +14,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
+	"geomq/broker/log/gate"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/streams"
-	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/embedded"
 	"geomq/geo"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
+	"geomq/broker/log/storage"
 	"geomq/geo"
-	"geomq/internal/broker/storage"
 )
 
 func sealOf(block geo.Block, absent ...geo.Offset) geo.Seal {

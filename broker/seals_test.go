@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"geomq/broker/log/storage"
 	"geomq/geo"
-	"geomq/internal/broker/storage"
 )
 
 func TestSealCodec(t *testing.T) {

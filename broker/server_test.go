@@ -11,11 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/access"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/embedded"
 	"geomq/geo/users"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/embedded"
+	"geomq/internal/sys"
 )
 
 func TestBusyPortIsNamed(t *testing.T) {

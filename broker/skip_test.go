@@ -14,11 +14,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit/parallel"
 )
 

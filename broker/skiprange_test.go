@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/storage"
 )
 
 // With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,

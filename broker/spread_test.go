@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/gate"
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

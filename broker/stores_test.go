@@ -9,10 +9,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 )
 
 func TestStoreLookupMatchesAPI(t *testing.T) {

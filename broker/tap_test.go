@@ -6,9 +6,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/geo"
-	"geomq/internal/broker/storage"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/streams"
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )

@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 )
 

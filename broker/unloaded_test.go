@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/storage"
 )
 
 // lostPower creates a data directory with a log of 100 entries and two epochs, and lets done damage the log's files.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"geomq/broker/server/datadir"
 	"geomq/geo"
-	"geomq/internal/broker/datadir"
 )
 
 // This happens after the node was once started as another user. The log is reported and left unchanged, and is intact

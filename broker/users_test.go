@@ -11,11 +11,11 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
+	"geomq/broker/access"
+	"geomq/broker/server/embedded"
+	"geomq/broker/server/wire"
 	"geomq/geo/certs"
 	"geomq/geo/users"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/wire"
 	"geomq/internal/testkit"
 )
 

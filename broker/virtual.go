@@ -9,17 +9,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/access"
+	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/virtual"
+	"geomq/broker/log/gate"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/embedded"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/broker/access"
-	"geomq/internal/broker/consumers"
-	"geomq/internal/broker/consumers/cursors"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/embedded"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/jsapi"
-	"geomq/internal/broker/virtual"
-	"geomq/internal/broker/wire"
 )
 
 func newVirtual(b *Broker) *virtual.Server {

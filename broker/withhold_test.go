@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/gate"
+	"geomq/broker/log/storage"
 	"geomq/geo"
-	"geomq/internal/broker/gate"
-	"geomq/internal/broker/storage"
 	"geomq/internal/testkit"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/confirm"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Confirm blocks until a message is replicated to at least k regions besides its origin, so that it survives the loss

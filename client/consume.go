@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 const (

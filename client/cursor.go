@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/internal/logstream"
 )
 
 // Cursor holds the read position in each CommitLog, by stream name. It can be stored as JSON, ideally in the same

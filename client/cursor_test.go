@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/internal/broker/private"
 )
 
 // recreate replaces the log of us-east by one that has an epoch table and three entries from first on.

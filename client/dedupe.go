@@ -7,10 +7,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 // recallBatch is the number of keys fetched per request.

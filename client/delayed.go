@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/base/schedule"
-	"geomq/internal/base/sys"
+	"geomq/geo/schedule"
+	"geomq/internal/sys"
 )
 
 // DeliveryOptions make a message delayed or transactional. With the zero value it is delivered immediately. Other values require

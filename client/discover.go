@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/internal/base/jserr"
-	"geomq/internal/base/sys"
+	"geomq/geo/jserr"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 // Listing streams is retried: after another broker of the region fails, a broker waits 4 s for it, or does not reply

@@ -12,7 +12,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

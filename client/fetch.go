@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/dedupe/copyrule"
 	"geomq/geo"
-	"geomq/internal/base/copyrule"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 // When the number of a log's queues changes, a key may move to another queue. Each such change starts a generation. A

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
+	"geomq/internal/logstream"
 )
 
 // keyRules records which part of a message is the key in each log of a region. It is safe for concurrent use.

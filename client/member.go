@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/base/sys"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 // member processes the batches of one CommitLog sequentially.

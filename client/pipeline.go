@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // pipeline holds the asynchronous messages of a Producer and sends them in order over one connection. If the connection

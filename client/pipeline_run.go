@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/internal/base/jserr"
-	"geomq/internal/base/sys"
+	"geomq/geo/jserr"
+	"geomq/internal/sys"
 )
 
 const (

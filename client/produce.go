@@ -15,8 +15,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/jserr"
-	"geomq/internal/base/sys"
+	"geomq/geo/jserr"
+	"geomq/internal/sys"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/logstream"
 )
 
 // Received is a message as a reader receives it. Except for Replica and Arrived, it is the same in every region.

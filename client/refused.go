@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/base/jserr"
-	"geomq/internal/base/schedule"
+	"geomq/geo/jserr"
+	"geomq/geo/schedule"
 )
 
 // refusalOf classifies a publish error. Errors other than rejections are jserr.Unavailable.

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/internal/logstream"
 )
 
 // errLost ends a session whose connection was lost.

@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/natstest"
 	"geomq/internal/testkit/parallel"
 )

@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/logstream"
 	"geomq/geo"
+	"geomq/geo/filter"
 	"geomq/geo/group"
-	"geomq/internal/base/filter"
-	"geomq/internal/base/sys"
+	"geomq/internal/logstream"
+	"geomq/internal/sys"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/schedule"
+	"geomq/geo/schedule"
 )
 
 const (

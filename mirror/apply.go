@@ -9,7 +9,7 @@ import (
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.

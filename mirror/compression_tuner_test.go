@@ -7,7 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // The test simulates frames that take 2 ms with fast and 4 ms with strong compression, on a path whose bandwidth

@@ -12,8 +12,8 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
-	"geomq/internal/base/sys"
-	"geomq/internal/base/wan"
+	"geomq/geo/wan"
+	"geomq/internal/sys"
 	"geomq/mirror/internal/holders"
 )
 

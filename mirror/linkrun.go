@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
-	"geomq/internal/base/wan"
+	"geomq/geo/wan"
+	"geomq/internal/sys"
 	"geomq/mirror/internal/holders"
 )
 

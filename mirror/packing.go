@@ -9,7 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // linger is how long after the previous frame a busy log's entries wait to be batched. A frame costs as much for one

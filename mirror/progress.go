@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // applied tracks the last offset of a session's replica. It is safe for concurrent use, with at most one waiter.

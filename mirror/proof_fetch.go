@@ -10,8 +10,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
-	"geomq/internal/base/wan"
+	"geomq/geo/wan"
+	"geomq/internal/sys"
 )
 
 // fetchCredit is the maximum number of uncompressed bytes in flight for a fetch.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

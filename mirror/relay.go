@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // A replica that pulls from a relay confirms its entries to that relay, whose own link passes the position on. Each session on

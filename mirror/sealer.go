@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // sealInterval is how often a Sealer checks its log. While producers are busy it waits for up to maxSealIntervals

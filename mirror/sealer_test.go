@@ -14,7 +14,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // sealing runs test in fake time with a log of n entries and its Sealer.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // sinkSession drives one Sink with this pipeline of goroutines:

@@ -17,7 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
 )

@@ -14,7 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

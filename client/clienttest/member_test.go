@@ -12,9 +12,9 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/filter"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/filter"
 	"geomq/internal/testkit"
 )
 

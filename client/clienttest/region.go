@@ -12,9 +12,9 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
+	"geomq/internal/node"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
-	"geomq/node"
 )
 
 // region is one node, across restarts.

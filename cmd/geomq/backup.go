@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/backup"
-	"geomq/backup/store"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/tool/backup"
+	"geomq/internal/tool/backup/store"
 )
 
 const addressHelp = `

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/backup"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/backup"
 )
 
 // backupBar shows the progress of a backup or restore on stderr. It redraws one line on a terminal, and otherwise

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/backup/store"
+	"geomq/internal/tool/backup/store"
 )
 
 // emptyBackups returns an address that has a backup without streams for each ID.

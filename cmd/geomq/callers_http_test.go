@@ -24,7 +24,7 @@ func routeLines(t *testing.T, m *goModule) (lines []string) {
 	}
 	for server, path := range map[string]string{
 		"admin/gatewayhttp": "geomq/internal/admin/gatewayhttp",
-		"monitoring":        "geomq/internal/broker/access",
+		"monitoring":        "geomq/broker/access",
 	} {
 		m.inspect(t, path, func(node ast.Node, info *types.Info) {
 			if pattern, ok := routePattern(node, info); ok {

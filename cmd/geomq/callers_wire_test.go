@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/internal/base/schedule"
+	"geomq/geo/schedule"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/internal/admin/api"
-	"geomq/internal/feature/alerts"
+	"geomq/internal/node/operations/alerts"
 	"geomq/internal/tool/plan"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"geomq/client"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // loadCursor reads a file written by saveCursor. A missing file is an empty cursor.

@@ -12,9 +12,9 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/geo/schedule"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/schedule"
 )
 
 func newDelayed(a *app) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/internal/admin/api"
-	"geomq/internal/feature/settings"
+	"geomq/internal/node/operations/settings"
 	"geomq/internal/tool/doctor"
 )
 

@@ -15,7 +15,7 @@ import (
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/gatewayhttp"
-	"geomq/internal/base/logwriter"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
+	"geomq/internal/sys/logwriter"
 )
 
 type gatewayFlags struct {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/client/importer"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/importer"
 )
 
 type importFlags struct {

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/client/importer"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/tool/importer"
 )
 
 const (

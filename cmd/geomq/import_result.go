@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/client/importer"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/tool/importer"
 )
 
 // importCounts is the JSON form of an import's result.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/client/importer"
+	"geomq/internal/tool/importer"
 )
 
 func TestImportProgressText(t *testing.T) {

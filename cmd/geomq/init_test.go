@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/layout"

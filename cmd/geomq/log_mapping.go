@@ -7,7 +7,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node"
+	"geomq/internal/node"
 )
 
 func newMapping(a *app) *cobra.Command {

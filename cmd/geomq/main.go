@@ -4,8 +4,8 @@ import (
 	"context"
 	"os"
 
-	"geomq/internal/base/gcpacer"
-	"geomq/internal/base/membudget"
+	"geomq/internal/sys/gcpacer"
+	"geomq/internal/sys/membudget"
 )
 
 func main() {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/backup"
-	"geomq/backup/store"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/tool/backup"
+	"geomq/internal/tool/backup/store"
 	"geomq/internal/tool/restoring"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/backup"
 	"geomq/configs"
+	"geomq/internal/tool/backup"
 )
 
 func TestRestoreNamesTheAdvertisedAdminAddress(t *testing.T) {

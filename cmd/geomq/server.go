@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/configs"
-	"geomq/internal/base/logwriter"
+	"geomq/internal/sys/logwriter"
 )
 
 // serveFunc runs one node until ctx is cancelled, and applies each configuration from reloads. It calls ready with the

@@ -12,8 +12,8 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/geo/schedule"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/schedule"
 	"geomq/internal/tool/copies"
 )
 

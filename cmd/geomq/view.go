@@ -9,7 +9,7 @@ import (
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // view is one presentation of a status. `geomq status` and the `ls` commands are views.

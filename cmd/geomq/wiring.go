@@ -5,10 +5,10 @@ import (
 	"log/slog"
 
 	"geomq/configs"
-	"geomq/internal/base/gcpacer"
-	"geomq/internal/base/membudget"
+	"geomq/internal/node"
+	"geomq/internal/sys/gcpacer"
+	"geomq/internal/sys/membudget"
 	"geomq/internal/tool/dev"
-	"geomq/node"
 )
 
 // serveNode is the serveFunc that runs a real node.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 var (

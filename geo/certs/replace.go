@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Files in a CA's directory that record how far its replacement has come.

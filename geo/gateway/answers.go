@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/serving"
+	"geomq/geo/serving"
 )
 
 // anyLog is the key of the answer that follows from a backend's readiness and Isolation alone. It stands for every log

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"geomq/internal/base/clientreports"
-	"geomq/internal/base/sys"
+	"geomq/geo/clientreports"
+	"geomq/internal/sys"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"geomq/geo/cancelpull"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/internal/base/cancelpull"
 )
 
 // consumerKind says whether a consumer continues at another backend.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/internal/base/cancelpull"
+	"geomq/geo/cancelpull"
 )
 
 const (

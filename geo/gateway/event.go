@@ -3,7 +3,7 @@ package gateway
 import (
 	"time"
 
-	"geomq/internal/base/serving"
+	"geomq/geo/serving"
 )
 
 // Event is an input to a Machine.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Gateway routes client connections to backends.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/serving"
 	"geomq/geo/states"
-	"geomq/internal/base/serving"
 )
 
 // Machine decides where new connections go and which connections must close. It is not safe for concurrent use.

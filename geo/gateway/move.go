@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // A client may be writing at any moment, so closing its connection can lose a publish or an acknowledgement. A client

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // prober checks the liveness of one backend over a persistent connection.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"geomq/geo/certs"
-	"geomq/internal/base/serving"
-	"geomq/internal/base/sys"
+	"geomq/geo/serving"
+	"geomq/internal/sys"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/serving"
 	"geomq/geo/states"
-	"geomq/internal/base/serving"
 )
 
 // A backend that is dead, fenced or draining loses all its clients. This file decides when a client leaves a backend

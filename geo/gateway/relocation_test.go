@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/serving"
 	"geomq/geo/states"
-	"geomq/internal/base/serving"
 )
 
 // answers are a region's answers for the logs A and B, as one letter each: works, degraded, refuses, closed, or - if it

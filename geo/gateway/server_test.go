@@ -21,7 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/gateway"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 	"geomq/internal/testkit/parallel"

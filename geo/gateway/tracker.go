@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

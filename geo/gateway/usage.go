@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"geomq/geo"
-	"geomq/internal/base/schedule"
-	"geomq/internal/base/serving"
+	"geomq/geo/schedule"
+	"geomq/geo/serving"
 )
 
 // logSet is a set of logs, as their sorted names with spaces in between.

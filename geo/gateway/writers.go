@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // downstreamWriter forwards data from a backend to the client.

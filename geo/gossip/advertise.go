@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

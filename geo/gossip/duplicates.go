@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // duplicateTimeout is how long another incarnation of this node has to answer before it is presumed ended. If it

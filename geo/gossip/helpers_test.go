@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // testTimeout bounds every wait in the tests.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

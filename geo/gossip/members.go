@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // notifyFanout is the number of nodes that are notified directly when a node leaves or changes its metadata.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit/must"
 )
 

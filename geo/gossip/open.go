@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // syncLoop periodically exchanges state with a random node. memberlist's own exchange skips suspected nodes. A machine

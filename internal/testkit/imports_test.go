@@ -9,23 +9,23 @@ import (
 )
 
 // layers lists the layers from the bottom up. A package belongs to the layer with the longest directory that contains it.
-// It may import its own layer, the first layer, and the layers in imports.
+// It may import its own layer, the layers sys and geo (which sys may not import), and the layers in imports.
 var layers = []struct{ name, dirs, imports string }{
-	{"base", "geo internal/base", ""},
-	{"dedupe", "dedupe", ""},
+	{"sys", "internal/sys", ""},
+	{"geo", "geo", ""},
 	{"configs", "configs", ""},
-	{"broker", "broker internal/broker", ""},
+	{"dedupe", "dedupe", ""},
 	{"mirror", "mirror", "dedupe"},
-	{"client", "client", "dedupe"},
+	{"broker", "broker", "dedupe"},
+	{"client", "client internal/logstream", "dedupe"},
 	{"api", "internal/admin/api", "mirror"},
 	{"admin", "internal/admin", "api mirror"},
-	{"service", "internal/service", "api broker configs dedupe mirror"},
-	{"feature", "internal/feature", "api broker configs dedupe mirror service"},
-	{"node", "node", "api admin broker configs feature mirror service"},
-	{"backup", "backup", "api admin broker feature mirror service"},
-	{"tool", "internal/tool", "api admin backup broker client configs feature mirror node service"},
-	{"clienttest", "client/clienttest", "api admin configs node tool"},
-	{"cmd", "cmd", "api admin backup client configs feature mirror node tool"},
+	{"service", "internal/node/service", "api broker configs dedupe mirror"},
+	{"feature", "internal/node/replication internal/node/availability internal/node/messaging internal/node/operations", "api broker configs dedupe mirror service"},
+	{"node", "internal/node", "admin api broker configs dedupe feature mirror service"},
+	{"tool", "internal/tool", "admin api broker client configs feature mirror node service"},
+	{"clienttest", "client/clienttest", "admin api configs node tool"},
+	{"cmd", "cmd", "admin api client configs feature mirror node tool"},
 	{"testbase", "internal/testkit/must internal/testkit/natstest", ""},
 	{"test", "test internal/testkit", "api admin client configs tool"},
 	{"deploy", "deploy", ""},
@@ -33,41 +33,41 @@ var layers = []struct{ name, dirs, imports string }{
 
 // exceptions lists the imports that the layers do not allow.
 var exceptions = []string{
-	"internal/service/peers imports internal/admin/apiclient", // it connects features to other nodes
-	"internal/feature/rocketmq imports client",                // it is a client of the broker
+	"internal/node/service/peers imports internal/admin/apiclient", // it connects features to other nodes
+	"internal/node/messaging/rocketmq imports client",              // it is a client of the broker
 }
 
 // private is the only package that may use nats-server's internals.
-const private = "geomq/internal/broker/private"
+const private = "geomq/broker/server/private"
 
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/internal/broker/datadir",           // files of a stopped server
-	"geomq/internal/broker/access",            // the connection of a rejected client
-	"geomq/internal/broker/backpressure",      // the buffers of connections and queues
-	"geomq/internal/broker/blocks",            // block files
-	"geomq/internal/broker/cluster",           // Raft groups
-	"geomq/internal/broker/consumers",         // consumers
-	"geomq/internal/broker/consumers/cursors", // the store from which cursors read
-	"geomq/internal/broker/consumers/driver",  // the types that both drivers use
-	"geomq/internal/broker/consumers/legacy",  // the JetStream consumers of groups
-	"geomq/internal/broker/embedded",          // the server and its accounts
-	"geomq/internal/broker/gate",              // subscriptions, while embedded starts the server
-	"geomq/internal/broker/jsapi",             // local answers to requests of the JetStream API
-	"geomq/internal/broker/storage",           // the entries of logs
+	"geomq/broker/server/datadir",           // files of a stopped server
+	"geomq/broker/access",                   // the connection of a rejected client
+	"geomq/broker/server/backpressure",      // the buffers of connections and queues
+	"geomq/broker/log/blocks",               // block files
+	"geomq/broker/cluster",                  // Raft groups
+	"geomq/broker/consume/consumers",        // consumers
+	"geomq/broker/consume/cursors",          // the store from which cursors read
+	"geomq/broker/consume/consumers/driver", // the types that both drivers use
+	"geomq/broker/consume/consumers/legacy", // the JetStream consumers of groups
+	"geomq/broker/server/embedded",          // the server and its accounts
+	"geomq/broker/log/gate",                 // subscriptions, while embedded starts the server
+	"geomq/broker/server/jsapi",             // local answers to requests of the JetStream API
+	"geomq/broker/log/storage",              // the entries of logs
 }
 
 // foreign lists the layers that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker", "testbase"},
 	"github.com/nats-io/nats.go":       {"broker", "client", "node", "service", "feature", "test", "testbase", "tool"},
-	"github.com/hashicorp/memberlist":  {"base"},
-	"github.com/minio/minio-go":        {"backup"},
-	"gopkg.in/ini":                     {"backup"},
+	"github.com/hashicorp/memberlist":  {"geo"},
+	"github.com/minio/minio-go":        {"tool"},
+	"gopkg.in/ini":                     {"tool"},
 	"go.yaml.in/yaml":                  {"configs"},
 	"github.com/spf13/cobra":           {"cmd"},
-	"github.com/klauspost/compress":    {"mirror", "client", "test", "broker"},
+	"github.com/klauspost/compress":    {"mirror", "tool", "test", "broker"},
 	"github.com/prometheus/client":     {"admin"},
 	"github.com/nats-io/nats.go/micro": {},
 }
@@ -112,7 +112,7 @@ func brokenRule(from, to string) string {
 	switch {
 	case to == private && !slices.Contains(privateUsers, from):
 		return fmt.Sprintf("only %v may", privateUsers)
-	case fromLayer == "feature" && toLayer == "feature" && !strings.HasPrefix(to, from+"/"):
+	case fromLayer == "feature" && toLayer == "feature" && featureOf(to) != featureOf(from):
 		return "a feature must not import another feature"
 	case !slices.Contains(allowed, toLayer):
 		return fmt.Sprintf("the layer %s may import only %v", fromLayer, allowed)
@@ -128,9 +128,18 @@ func layerOf(path string) (name string, allowed []string) {
 			if strings.HasPrefix(path+"/", "geomq/"+dir+"/") && len(dir) > longest {
 				longest = len(dir)
 				name = layer.name
-				allowed = append(strings.Fields(layer.imports), layer.name, layers[0].name)
+				allowed = append(strings.Fields(layer.imports), layer.name, "sys")
+				if name != "sys" {
+					allowed = append(allowed, "geo")
+				}
 			}
 		}
 	}
 	return name, allowed
+}
+
+// featureOf returns the directory of the feature to which a package belongs, such as "messaging/groups".
+func featureOf(path string) string {
+	dirs := strings.Split(strings.TrimPrefix(path, "geomq/internal/node/"), "/")
+	return strings.Join(dirs[:min(len(dirs), 2)], "/")
 }

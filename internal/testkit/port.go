@@ -3,7 +3,7 @@ package testkit
 import (
 	"testing"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

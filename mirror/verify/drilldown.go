@@ -5,7 +5,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // examine compares a differing piece offset by offset, as far as all holders still have it. It returns false if the

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/feature/rocketmq/remoting"
+	"geomq/internal/node/messaging/rocketmq/remoting"
 )
 
 // slowPath dials connections that each read 200 kB/s while slow is set.

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/broker/native"
+	"geomq/broker/server/native"
 	"geomq/internal/testkit"
 )
 

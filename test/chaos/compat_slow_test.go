@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"

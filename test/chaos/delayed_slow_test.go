@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client"
-	"geomq/internal/base/schedule"
+	"geomq/geo/schedule"
 	"geomq/internal/testkit"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/internal/base/schedule"
+	"geomq/geo/schedule"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

@@ -14,7 +14,7 @@ import (
 
 	"geomq/client"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

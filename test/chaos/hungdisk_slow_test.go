@@ -21,9 +21,9 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/schedule"
 	"geomq/geo/states"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/schedule"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"

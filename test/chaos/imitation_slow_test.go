@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/internal/base/jserr"
+	"geomq/geo/jserr"
 	"geomq/internal/testkit"
 )
 

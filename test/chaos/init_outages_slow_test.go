@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // outageMeter finds the periods in which a counter of an application does not grow.

@@ -19,9 +19,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/internal/admin/api"
-	"geomq/internal/broker/datadir"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"

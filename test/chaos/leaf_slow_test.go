@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/native"
 	"geomq/configs"
-	"geomq/internal/broker/native"
 	"geomq/internal/testkit"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // traffic describes the messages that each region's producer publishes.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/configs"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/broker/streams"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/copies"

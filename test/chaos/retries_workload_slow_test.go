@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/base/schedule"
+	"geomq/geo/schedule"
 )
 
 // The kinds of acknowledgements.

@@ -19,8 +19,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/base/schedule"
-	"geomq/internal/base/sys"
+	"geomq/geo/schedule"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )

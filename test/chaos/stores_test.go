@@ -23,7 +23,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/topology"
+	"geomq/internal/node/service/topology"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )

@@ -17,7 +17,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/control"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 

@@ -14,7 +14,7 @@ import (
 const slowShards = 8
 
 // sampledPackages call parallel.Sample, so go test ./... runs only some of their deployments.
-var sampledPackages = []string{"backup", "broker", "node", "test/chaos", "test/docs"}
+var sampledPackages = []string{"broker", "internal/node", "internal/tool/backup", "test/chaos", "test/docs"}
 
 // A suite is a set of tests and the way to run them.
 type suite struct {
@@ -88,7 +88,8 @@ func isolated(s suite, tests []test) *suite {
 
 // mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
 func mostlyFakeTime(t test) bool {
-	return t.in("geo", "mirror", "internal/admin", "internal/base", "internal/service", "internal/feature", "internal/broker/sequence")
+	return t.in("geo", "mirror", "internal/admin", "internal/sys", "broker/consume/sequence") ||
+		t.in("internal/node") && t.Dir != "internal/node"
 }
 
 // gateSuites returns the suites that .ci/run runs for every commit.
@@ -109,7 +110,7 @@ func gateSuites(all testSet) []*suite {
 		all.packages(suite{name: "simulate-links", dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
 		all.packages(suite{name: "simulate-votes", dir: ".", args: []string{"-rapid.checks=200"}},
-			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "internal/base/vote" }),
+			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
 		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
 		all.module(suite{name: "examples", dir: "examples/tracing"}),
 		all.module(suite{name: "rocketmq", dir: "test/rocketmq"}),
@@ -141,7 +142,7 @@ func slowSuites(all testSet) []*suite {
 func fullSuites(all testSet) []*suite {
 	return []*suite{
 		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
-			func(t test) bool { return t.Dir == "internal/broker/private" }),
+			func(t test) bool { return t.Dir == "broker/server/private" }),
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}, timeout: 30 * time.Minute}, all.tagged("load,slow")),
 		isolated(suite{name: "features", workers: 1, build: []string{"-tags=slow,features"}, timeout: 30 * time.Minute},
 			all.tagged("features,slow")),
@@ -153,7 +154,9 @@ func fullSuites(all testSet) []*suite {
 		isolated(suite{name: "planned", workers: 1, build: []string{"-tags=slow,planned"}, timeout: 45 * time.Minute}, all.tagged("planned,slow")),
 		// Some tests run twenty subtests at once on one deployment, whose instrumented brokers then miss deadlines.
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}, args: []string{"-test.parallel=5"}},
-			all.where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
+			all.where(func(t test) bool {
+				return t.in("internal", "broker/access", "broker/cluster", "broker/consume", "broker/log", "broker/server") && t.tags == "" && !t.isBenchmark()
+			})),
 		all.module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
 		// .ci/full runs this suite through deploy/with-release-server, so that the programs that tests build have that server too.
 		all.module(suite{name: "release-server", dir: ".", build: []string{"-modfile=release.mod", "-tags=deployment"}}),

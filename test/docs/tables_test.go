@@ -24,7 +24,7 @@ import (
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiserver"
-	"geomq/internal/base/membudget"
+	"geomq/internal/sys/membudget"
 	"geomq/mirror/verify"
 )
 

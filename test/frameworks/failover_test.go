@@ -15,7 +15,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/lab"

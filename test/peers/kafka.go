@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

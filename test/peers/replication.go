@@ -9,7 +9,7 @@ import (
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

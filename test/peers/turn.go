@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // A turn is one system's part of a round.

@@ -24,7 +24,7 @@ type BackupSource interface {
 	Saved(context.Context) (saved.Region, error)
 	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
 	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
-	// SavedMessages writes a range of messages in the format of package internal/feature/export.
+	// SavedMessages writes a range of messages in the format of package internal/node/operations/export.
 	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
 }
 

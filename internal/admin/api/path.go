@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/wan"
+	"geomq/geo/wan"
 )
 
 // pathCut is the condition of a path from a region that this node cannot reach, although another region can.

@@ -3,7 +3,7 @@ package api
 import (
 	"geomq/geo"
 	"geomq/geo/gateway"
-	"geomq/internal/base/serving"
+	"geomq/geo/serving"
 )
 
 // LogReporter is a Backend that tells gateways which logs it serves.

@@ -32,7 +32,7 @@ func (c *Client) SavedStream(ctx context.Context, q api.SavedQuery) (stream save
 	return stream, err
 }
 
-// SavedMessages returns a range of a stream in the format of package internal/feature/export. Reads fail if the node stops
+// SavedMessages returns a range of a stream in the format of package internal/node/operations/export. Reads fail if the node stops
 // sending.
 func (c *Client) SavedMessages(ctx context.Context, q api.SavedQuery) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)

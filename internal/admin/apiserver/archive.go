@@ -11,7 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
 	"geomq/geo/users"
+	"geomq/geo/wan"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/wan"
 )
 
 const (

@@ -23,11 +23,11 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/apiserver"
+	"geomq/internal/node"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
-	"geomq/node"
 )
 
 const (

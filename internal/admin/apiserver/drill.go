@@ -10,7 +10,7 @@ import (
 
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

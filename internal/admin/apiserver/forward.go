@@ -18,7 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // forwardHeader marks a forwarded request, which is never forwarded again.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // A node samples the groups' backlogs every backlogStep, and keeps backlogSteps samples in memory.

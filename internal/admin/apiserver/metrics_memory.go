@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"geomq/internal/base/membudget"
+	"geomq/internal/sys/membudget"
 )
 
 // MemoryCollectors returns the metrics of a budget, which may be nil.

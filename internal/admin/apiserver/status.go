@@ -8,9 +8,9 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
-	"geomq/internal/base/serving"
 )
 
 func serveHealth(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }

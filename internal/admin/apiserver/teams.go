@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"geomq/geo"
+	"geomq/geo/schedule"
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/schedule"
 )
 
 // teamHeader marks a forwarded request, and a response, that is limited to the caller's team. A forwarding node relays no other response to a team's

@@ -9,8 +9,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/geo/wan"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/wan"
 	"geomq/mirror"
 )
 

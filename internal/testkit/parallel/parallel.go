@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"geomq/client"
 	"geomq/geo/confirm"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const (

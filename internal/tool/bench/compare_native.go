@@ -7,10 +7,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/native"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/native"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

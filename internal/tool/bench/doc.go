@@ -111,7 +111,7 @@
 //   - Replicas could do without Raft if each broker applied the same frames. But JetStream replicates a consumer only
 //     with its stream, so clients' consumers on such a replica would not survive the loss of a broker.
 //   - Brokers report to each other every 150 ms, so a failed broker is detected within a second. With fewer reports, a
-//     follower would rely on each for longer than the reserved offsets in internal/service/checkpoint allow.
+//     follower would rely on each for longer than the reserved offsets in internal/node/service/checkpoint allow.
 //   - A node talks to its server over TCP. A pipe has no buffer, so a server that waits for its disk could block the
 //     node's writes.
 //   - Regions exchange health reports twice a second. Half as many would leave half the margin before a region is

@@ -12,10 +12,10 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/node"
+	"geomq/internal/sys"
 	"geomq/internal/tool/dev"
 	"geomq/internal/tool/lab"
-	"geomq/node"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

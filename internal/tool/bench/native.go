@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"geomq/internal/broker/native"
+	"geomq/broker/server/native"
 	"geomq/internal/tool/lab"
 )
 

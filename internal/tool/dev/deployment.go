@@ -12,7 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
 )
 

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
+	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/datadir"
+	"geomq/internal/node"
+	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
-	"geomq/node"
 )
 
 const (

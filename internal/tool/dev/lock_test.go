@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/internal/broker/datadir"
+	"geomq/broker/server/datadir"
 )
 
 // A killed process may hold the lock for a moment.

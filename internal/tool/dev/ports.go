@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"geomq/configs"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 const loopback = "127.0.0.1"

@@ -3,7 +3,7 @@ package dev
 import (
 	"testing"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Ports are reserved before any node listens.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"geomq/configs"
-	"geomq/node"
+	"geomq/internal/node"
 )
 
 var errStopped = errors.New("the node has stopped")

@@ -10,7 +10,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/service/peers"
+	"geomq/internal/node/service/peers"
 )
 
 // State is the result of a check.

@@ -11,7 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/node/service/diskspace"
 )
 
 // Permissions are evaluated for another user, and the topmost inaccessible directory is reported.

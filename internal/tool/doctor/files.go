@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/service/diskspace"
+	"geomq/internal/node/service/diskspace"
 )
 
 // files checks that the node's user can read the configured files, and that secrets are not world-readable.

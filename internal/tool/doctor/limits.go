@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"geomq/configs"
-	"geomq/internal/base/wan"
-	"geomq/internal/service/memory"
+	"geomq/geo/wan"
+	"geomq/internal/node/service/memory"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/access"
 	"geomq/geo"
+	"geomq/geo/wan"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/wan"
-	"geomq/internal/broker/access"
-	"geomq/internal/feature/natslink"
-	"geomq/internal/service/peers"
+	"geomq/internal/node/replication/natslink"
+	"geomq/internal/node/service/peers"
 )
 
 // assessBBR evaluates link.host_congestion and the result of wan.CheckBBR.

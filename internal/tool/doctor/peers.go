@@ -15,12 +15,12 @@ import (
 
 	"github.com/google/uuid"
 
+	"geomq/broker/server/datadir"
 	"geomq/geo/certs"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/service/peers"
+	"geomq/internal/node/service/peers"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/service/peers"
+	"geomq/internal/node/service/peers"
 )
 
 // selfTimeout limits a request to the local node.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/internal/base/membudget"
+	"geomq/internal/sys/membudget"
 )
 
 // fileSystems maps magic numbers to the file system types that are not local disks.

@@ -11,7 +11,7 @@ import (
 
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // CheckHealth returns an error if a drill is not safe.

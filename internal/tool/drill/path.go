@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Clients, as in Path.Client.

@@ -9,7 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // The names by which Options.Skip selects kinds of paths.

@@ -9,7 +9,7 @@ import (
 
 	"geomq/client"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // replicas reads the stored probes in every region, and compares them with the acknowledgements.

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/internal/feature/rocketmq/remoting"
+	"geomq/internal/node/messaging/rocketmq/remoting"
 )
 
 // The defaults of RocketMQ's Java client.

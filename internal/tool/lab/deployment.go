@@ -11,7 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Options configures a Deployment.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Proxy accepts connections on loopback and forwards them to a target.

@@ -9,7 +9,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // Log is the log that every node of a Topology starts with, and Topic is its topic.

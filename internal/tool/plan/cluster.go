@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"geomq/configs"
-	"geomq/internal/base/membudget"
-	"geomq/internal/service/memory"
+	"geomq/internal/node/service/memory"
+	"geomq/internal/sys/membudget"
 )
 
 // These are the costs of one idle broker in a cluster of three: a base, each part, and each cursor, which is one group on

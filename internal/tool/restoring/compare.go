@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/snapshot"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/broker/snapshot"
 )
 
 // Difference is one way in which a restored region differs from its backup.

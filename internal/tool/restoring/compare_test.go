@@ -12,15 +12,15 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/backup"
-	"geomq/backup/store"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/feature/export"
+	"geomq/internal/node/operations/export"
 	"geomq/internal/testkit/must"
+	"geomq/internal/tool/backup"
+	"geomq/internal/tool/backup/store"
 )
 
 func openBroker(t *testing.T) (*broker.Broker, jetstream.JetStream) {

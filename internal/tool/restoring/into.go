@@ -13,17 +13,17 @@ import (
 	"sync"
 	"time"
 
-	"geomq/backup"
-	"geomq/backup/store"
 	"geomq/broker"
+	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/base/sys"
-	"geomq/internal/broker/datadir"
-	"geomq/internal/feature/export"
-	"geomq/internal/service/checkpoint"
-	"geomq/internal/service/topology"
+	"geomq/internal/node/operations/export"
+	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/node/service/topology"
+	"geomq/internal/sys"
+	"geomq/internal/tool/backup"
+	"geomq/internal/tool/backup/store"
 )
 
 var (

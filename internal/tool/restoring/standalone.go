@@ -16,7 +16,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/saved"
-	"geomq/internal/base/sys"
+	"geomq/internal/sys"
 )
 
 // ConfigFile returns the path at which Standalone writes a region's configuration.

@@ -9,15 +9,15 @@ import (
 	"slices"
 	"time"
 
-	"geomq/backup"
 	"geomq/broker"
+	"geomq/broker/log/snapshot"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/broker/snapshot"
-	"geomq/internal/feature/migrate"
-	"geomq/internal/service/logs"
+	"geomq/internal/node/operations/migrate"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/tool/backup"
 )
 
 // ledger is the stream of acknowledged entries that are in no log any more.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/base/wan"
+	"geomq/geo/wan"
 )
 
 // decide returns the decision for the current state.

@@ -1,0 +1,140 @@
+package access
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/server/datadir"
+)
+
+// page is a NATS monitoring endpoint and its allowed query parameters. Parameters that list subscriptions or stream
+// configurations are not allowed, because those contain Tokens.
+type page struct {
+	serve   func(*server.Server, http.ResponseWriter, *http.Request)
+	allowed []string
+}
+
+// VirtualStreams lists the streams that the server does not know.
+type VirtualStreams interface {
+	Details(ctx context.Context, consumers, config bool) ([]server.StreamDetail, error)
+}
+
+// Cursors lists the consumers that the server does not know.
+type Cursors interface {
+	Count(stream string) int
+	CursorInfos(ctx context.Context, stream string) ([]*server.ConsumerInfo, error)
+}
+
+// Monitoring serves the monitoring endpoints of the running server, with secrets redacted.
+func Monitoring(running func() *server.Server, virtual VirtualStreams, cursors Cursors) http.Handler {
+	// Not at package level: the linker would keep the whole server in programs that start none.
+	pages := map[string]page{
+		"/varz":    {(*server.Server).HandleVarz, nil},
+		"/connz":   {(*server.Server).HandleConnz, []string{"sort", "limit", "offset", "cid", "state", "acc"}},
+		"/leafz":   {(*server.Server).HandleLeafz, []string{"acc"}},
+		"/routez":  {(*server.Server).HandleRoutez, nil},
+		"/jsz":     {(*server.Server).HandleJsz, []string{"acc", "accounts", "streams", "consumers", "offset", "limit", "leader-only", "stream-leader-only"}},
+		"/healthz": {(*server.Server).HandleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
+	}
+	mux := http.NewServeMux()
+	for path, p := range pages {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			query, allowed := r.URL.Query(), url.Values{}
+			for _, name := range p.allowed {
+				if query.Has(name) {
+					allowed.Set(name, query.Get(name))
+				}
+			}
+			r = r.Clone(r.Context())
+			r.URL.RawQuery = allowed.Encode()
+			w = redactingWriter{w}
+			if path == "/jsz" && (isSet(query, "streams") || isSet(query, "consumers")) {
+				details, err := virtual.Details(r.Context(), isSet(query, "consumers"), isSet(query, "config"))
+				if err != nil { // an autoscaler must not conclude that there is no backlog
+					http.Error(w, "cannot list the logs: "+err.Error()+"; retry", http.StatusServiceUnavailable)
+					return
+				}
+				w = jszWriter{w, r, details, cursors}
+			}
+			p.serve(running(), w, r)
+		})
+	}
+	return mux
+}
+
+func isSet(query url.Values, name string) bool {
+	set, _ := strconv.ParseBool(query.Get(name)) // the server reports an invalid value
+	return set
+}
+
+// jszWriter adds streams and cursors to the logs' account in a response of /jsz. It relies on the response being written in one call.
+type jszWriter struct {
+	http.ResponseWriter
+	request *http.Request
+	streams []server.StreamDetail
+	cursors Cursors
+}
+
+// Write implements io.Writer.
+func (w jszWriter) Write(response []byte) (int, error) {
+	var info server.JSInfo
+	if json.Unmarshal(response, &info) != nil {
+		return w.ResponseWriter.Write(response) // an error message
+	}
+	for _, account := range info.AccountDetails {
+		if account.Name == datadir.AppAccount {
+			info.Consumers += w.addCursors(account.Streams)
+			account.Streams = append(account.Streams, w.streams...)
+		}
+	}
+	extended, err := json.MarshalIndent(info, "", "  ")
+	if err != nil {
+		return 0, err
+	}
+	_, err = w.ResponseWriter.Write(extended)
+	return len(response), err
+}
+
+// cursorsTimeout limits the wait for the cursors of parts that other brokers lead.
+const cursorsTimeout = 2 * time.Second
+
+// addCursors adds the cursors to streams, and returns their number.
+func (w jszWriter) addCursors(streams []server.StreamDetail) (total int) {
+	ctx, cancel := context.WithTimeout(w.request.Context(), cursorsTimeout)
+	defer cancel()
+	var queries sync.WaitGroup
+	defer queries.Wait()
+	for i := range streams {
+		stream := &streams[i]
+		count := w.cursors.Count(stream.Name)
+		stream.State.Consumers += count
+		total += count
+		if count == 0 || !isSet(w.request.URL.Query(), "consumers") {
+			continue
+		}
+		queries.Go(func() {
+			infos, _ := w.cursors.CursorInfos(ctx, stream.Name) // those of a part without a leader are omitted
+			for _, info := range infos {
+				info.Config = nil
+			}
+			stream.Consumer = append(stream.Consumer, infos...)
+		})
+	}
+	return total
+}
+
+// redactingWriter removes Tokens from responses. It relies on each response being written in one call.
+type redactingWriter struct{ http.ResponseWriter }
+
+// Write implements io.Writer.
+func (d redactingWriter) Write(answer []byte) (int, error) {
+	_, err := d.ResponseWriter.Write(withoutTokens(answer))
+	return len(answer), err
+}

@@ -1,0 +1,69 @@
+package tenants
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/access"
+	"geomq/broker/consume/consumers"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
+)
+
+// ServeGroups answers the requests below prefix, which concern a virtual stream or a consumer. A client that creates
+// or updates a consumer for which isGroup is true gets the existing one
+// unchanged: applications send this request whenever they start. Other requests go to JetStream.
+//
+// The result serves a request that arrived earlier. It cannot be published again, because its reply subject is reserved.
+func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, isGroup func(stream, name string) bool) (nats.MsgHandler, error) {
+	handle := dispatch(prefix, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
+			return
+		}
+		if caller.Account == datadir.AppAccount {
+			if answer, ok := groups.Answer(endpoint, m.Data); ok {
+				_ = m.Respond(answer) // the client may be gone
+				return
+			}
+		}
+		_, names, _ := strings.Cut(endpoint, ".CREATE.")
+		stream, names, _ := strings.Cut(names, ".")
+		name, _, _ := strings.Cut(names, ".")
+		if caller.Account != datadir.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
+			s.forward(m, endpoint)
+			return
+		}
+		s.bind(m, groups, stream, name)
+	})
+	sub, err := s.api.System.Subscribe(prefix+">", handle)
+	if err != nil {
+		return nil, err
+	}
+	return func(m *nats.Msg) {
+		m.Sub = sub
+		handle(m)
+	}, s.api.System.Flush()
+}
+
+// bind answers with the group's consumer if it delivers messages the way the request expects.
+func (s *ClientStreams) bind(m *nats.Msg, groups *consumers.Manager, stream, name string) {
+	var have server.JSApiConsumerInfoResponse
+	answer, ok := groups.Answer("CONSUMER.INFO."+stream+"."+name, nil)
+	if !ok || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
+		s.refuse(m, &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: "the consumer of group " + name + " on " + stream + " is not available yet: try again"})
+		return
+	}
+	var request server.CreateConsumerRequest
+	err := json.Unmarshal(m.Data, &request)
+	want, topics := request.Config, jsapi.Filters(have.Config)
+	otherFilter := len(jsapi.Filters(&want)) > 0 && !slices.Equal(jsapi.Filters(&want), topics)
+	if err != nil || otherFilter || want.DeliverSubject != "" || want.HeadersOnly || want.AckPolicy != server.AckExplicit {
+		s.refuse(m, Refuse("%s is a consumer group: a pull consumer for %s with explicit acknowledgements; request that, or use another name", name, topics))
+		return
+	}
+	_ = m.Respond(answer) // the client may be gone
+}

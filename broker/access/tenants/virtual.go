@@ -1,0 +1,70 @@
+package tenants
+
+import (
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/access"
+	"geomq/broker/consume/virtual"
+	"geomq/broker/server/datadir"
+)
+
+// CallerOf returns the caller for a client with all rights.
+func CallerOf(caller server.ClientInfo) virtual.Caller {
+	return virtual.Caller{Account: caller.Account, Broker: caller.Server, Connection: caller.ID, Program: caller.Name}
+}
+
+// isPlainClient reports whether a request comes from a client in the logs' account, and not from geomq or JetStream.
+func isPlainClient(caller server.ClientInfo) bool {
+	return FromClient(caller) && caller.Account == datadir.AppAccount && caller.User != access.Agent
+}
+
+// AnswerVirtual responds to a request if it concerns a virtual stream, and reports whether it did.
+func (s *ClientStreams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Caller) bool {
+	response, ok := s.virtual.Answer(c, endpoint, m.Data)
+	if r, _ := parse(endpoint); !ok && r.configures() {
+		if name := s.virtualSource(m.Data, c); name != "" {
+			s.refuse(m, Refuse("%s merges the streams of several regions and cannot be a source or be mirrored: name each origin's stream, LOG@REGION, as a source", name))
+			return true
+		}
+	}
+	if ok {
+		_ = m.Respond(response) // the client may be gone
+	}
+	return ok
+}
+
+// virtualSource returns the name of a virtual stream that a stream's configuration takes messages from, or "".
+func (s *ClientStreams) virtualSource(config []byte, c virtual.Caller) string {
+	var cfg server.StreamConfig
+	_ = json.Unmarshal(config, &cfg) // validate reports invalid JSON
+	for _, source := range append(cfg.Sources, cfg.Mirror) {
+		if source != nil && source.External == nil && s.virtual.Has(c, source.Name) {
+			return source.Name
+		}
+	}
+	return ""
+}
+
+// WithVirtual adds the virtual streams to a response to STREAM.NAMES or STREAM.LIST.
+func (s *ClientStreams) WithVirtual(c virtual.Caller, endpoint string, request, response []byte) []byte {
+	return s.virtual.AddToList(c, endpoint, request, response)
+}
+
+// IsList reports whether an endpoint lists streams.
+func IsList(endpoint string) bool { return endpoint == "STREAM.NAMES" || endpoint == "STREAM.LIST" }
+
+// list responds to STREAM.NAMES or STREAM.LIST in the logs' account.
+func (s *ClientStreams) list(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+	response, err := s.Request(m.Header, endpoint, m.Data)
+	if err != nil {
+		s.refuse(m, Unavailable)
+		return
+	}
+	if isPlainClient(caller) {
+		response = s.WithVirtual(CallerOf(caller), endpoint, m.Data, response)
+	}
+	_ = m.Respond(response) // the client may be gone
+}

@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"testing"
+
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+func TestLeaderChangeIsSignalledOnlyForThatLog(t *testing.T) {
+	r := NewReports("a")
+	id := geo.CommitLog{Log: "A", Queue: geo.SoleQueue, Origin: "r"}
+	for _, step := range []struct {
+		ends    string
+		changed bool
+	}{{`"B@r":1`, false}, {`"A@r":0`, true}, {`"A@r":5,"B@r":1`, false}, {``, true}} {
+		changed := r.LeaderChange(id)
+		r.receive([]byte(`{"broker":"b","ends":{` + step.ends + `}}`))
+		if sys.IsClosed(changed) != step.changed {
+			t.Errorf("after the report {%s}, signalled is %t", step.ends, !step.changed)
+		}
+	}
+}
+
+func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
+	reports := NewReports("a")
+	for _, step := range []struct {
+		report string
+		want   bool
+	}{
+		{`{"broker":"b","batches":true}`, false}, // c is connected, but has not reported
+		{`{"broker":"c"}`, false},
+		{`{"broker":"c","batches":true}`, true},
+		{`{"broker":"b"}`, false},
+	} {
+		reports.receive([]byte(step.report))
+		reports.updatePeers(&message{}, 2)
+		if reports.AnswerBatches() != step.want {
+			t.Errorf("after %s, AnswerBatches is %t", step.report, !step.want)
+		}
+	}
+}

@@ -1,0 +1,101 @@
+// Package driver defines the operations on the consumer of a group, which packages cursors and legacy implement.
+package driver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/server/private"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// Driver manages the consumers of groups on one part. consumers.Log documents the methods. Except for Create, they return
+// an error that wraps ErrNoConsumer if the driver does not have the consumer.
+type Driver interface {
+	Create(ctx context.Context, cfg Config) (Consumer, error)
+	Update(ctx context.Context, cfg Config) (Consumer, error)
+	Remove(ctx context.Context, name string) error
+
+	Consumer(ctx context.Context, name string) (Consumer, error)
+	Info(ctx context.Context, name string) (*server.ConsumerInfo, error)
+	Snapshot(ctx context.Context, name string) (group.Snapshot, error)
+
+	SetPaused(ctx context.Context, name string, paused bool) error
+	Mark(ctx context.Context, name string, marks Marks) error
+	Limit(ctx context.Context, name string, through geo.Offset) error
+	// Position returns the offset through which it has applied done.
+	Position(ctx context.Context, name string, to Target) (geo.Offset, error)
+	Acknowledge(ctx context.Context, name string, acks []group.Ack) (last geo.Offset, err error)
+}
+
+// ErrNoConsumer is returned if a consumer does not exist or does not belong to a group. Create it, or list Consumers
+// again.
+var ErrNoConsumer = errors.New("no such group consumer")
+
+// Config describes a group's consumer on a CommitLog. Clients pull from it by
+// its name and acknowledge each entry.
+type Config struct {
+	Name string
+	// Topic filters the log. It must be within the log's topics, so that clients do not receive geomq's internal
+	// entries.
+	Topic geo.Topic
+	// Topics replaces Topic if it is not empty.
+	Topics geo.Topics
+	// AckWait, Backoff and MaxDeliver control when and how often an unacknowledged entry is redelivered. A MaxDeliver
+	// of 0 is unlimited.
+	AckWait    time.Duration
+	Backoff    []time.Duration
+	MaxDeliver int
+	// MaxAckPending is how many entries may be delivered and not acknowledged.
+	MaxAckPending int
+}
+
+// Marks are opaque values that the caller stores in a consumer's metadata.
+type Marks struct{ Life, Turn uint64 }
+
+// Consumer is the state of a group's consumer.
+type Consumer struct {
+	Name   string
+	Marks  Marks
+	Paused bool
+	// Shut is set while the members' requests are held back. If it differs from Paused, a pause or resume was
+	// interrupted.
+	Shut bool
+	// New is set if nothing has been delivered since the consumer was created or reset.
+	New bool
+	// Deliveries counts the deliveries since then, including repeated ones.
+	Deliveries uint64
+	// Delivered is the highest offset that has been delivered.
+	Delivered geo.Offset
+	// Open counts unacknowledged entries, Waiting the members' pending requests, and Pending the undelivered entries.
+	Open, Waiting int
+	Pending       uint64
+	// Inside counts the requests that wait at the consumer itself.
+	Inside int
+	// Active is the time of the last delivery or acknowledgement, if any.
+	Active time.Time
+
+	// Cursor is set unless the consumer is a JetStream consumer. The other fields apply only to cursors.
+	Cursor bool
+	// Limited is set while the consumer has a limit.
+	Limited bool
+	// Unreadable is the missing or corrupt offset at which the consumer waits, or 0.
+	Unreadable geo.Offset
+	// Unconfirmed is set if the consumer has waited for some time for other regions to confirm its next message.
+	Unconfirmed bool
+	// Inherited is the last offset that its JetStream consumer had passed. That one may have skipped corrupt entries.
+	Inherited geo.Offset
+}
+
+// Acked is a consumer's acknowledgement state.
+type Acked = private.Acked
+
+// Stamp is a cheap fingerprint of a consumer's state.
+type Stamp struct {
+	File                   private.Stamp
+	Load, Version, Backlog uint64
+}

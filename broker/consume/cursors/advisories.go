@@ -1,0 +1,68 @@
+package cursors
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"time"
+
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// reasonRemoved is JetStream's reason for giving up on a pending message that its stream no longer has.
+const reasonRemoved = "Unacknowledged message was deleted"
+
+// advise publishes one of JetStream's advisories, if it has a subscriber.
+func (c *consumer) advise(prefix, eventType string, build func(event server.TypedEvent, domain string) any) {
+	subject := prefix + "." + c.part.name + "." + c.name
+	if !c.part.out.sender.HasInterest(subject) {
+		return
+	}
+	event := server.TypedEvent{Type: eventType, ID: rand.Text(), Time: time.Now().UTC()}
+	body, _ := json.Marshal(build(event, c.part.service.api.Cluster)) // cannot fail: plain data
+	c.part.out.send(output{inbox: subject, body: body})
+}
+
+func (c *consumer) adviseNak(d jsapi.Delivery) {
+	c.advise(server.JSAdvisoryConsumerMsgNakPre, server.JSConsumerDeliveryNakAdvisoryType, func(event server.TypedEvent, domain string) any {
+		return server.JSConsumerDeliveryNakAdvisory{
+			TypedEvent: event, Domain: domain, Stream: c.part.name, Consumer: c.name, ConsumerSeq: d.Consumer, StreamSeq: d.Stream, Deliveries: d.Count,
+		}
+	})
+}
+
+func (c *consumer) adviseTerminated(d jsapi.Delivery, reason string) {
+	c.advise(server.JSAdvisoryConsumerMsgTerminatedPre, server.JSConsumerDeliveryTerminatedAdvisoryType, func(event server.TypedEvent, domain string) any {
+		return server.JSConsumerDeliveryTerminatedAdvisory{
+			TypedEvent: event, Domain: domain, Stream: c.part.name, Consumer: c.name, ConsumerSeq: d.Consumer, StreamSeq: d.Stream, Deliveries: d.Count,
+			Reason: reason,
+		}
+	})
+}
+
+func (c *consumer) adviseExhausted(offset geo.Offset) {
+	c.advise(server.JSAdvisoryConsumerMaxDeliveryExceedPre, server.JSConsumerDeliveryExceededAdvisoryType, func(event server.TypedEvent, domain string) any {
+		return server.JSConsumerDeliveryExceededAdvisory{
+			TypedEvent: event, Domain: domain, Stream: c.part.name, Consumer: c.name, StreamSeq: uint64(offset), Deliveries: c.cursor.Leases()[offset].Deliveries,
+		}
+	})
+}
+
+func (c *consumer) adviseAction(prefix string, action server.ActionAdvisoryType) {
+	c.advise(prefix, server.JSConsumerActionAdvisoryType, func(event server.TypedEvent, domain string) any {
+		return server.JSConsumerActionAdvisory{TypedEvent: event, Domain: domain, Stream: c.part.name, Consumer: c.name, Action: action}
+	})
+}
+
+func (c *consumer) advisePause() {
+	c.advise(server.JSAdvisoryConsumerPausePre, server.JSConsumerPauseAdvisoryType, func(event server.TypedEvent, domain string) any {
+		advisory := server.JSConsumerPauseAdvisory{TypedEvent: event, Domain: domain, Stream: c.part.name, Consumer: c.name}
+		if until := c.config().PauseUntil; until != nil {
+			advisory.Paused = true
+			advisory.PauseUntil = *until
+		}
+		return advisory
+	})
+}

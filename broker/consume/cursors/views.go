@@ -1,0 +1,162 @@
+package cursors
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/consume/consumers/driver"
+	"geomq/broker/consume/cursors/machine"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
+	"geomq/dedupe/copyrule"
+	"geomq/geo"
+)
+
+// The methods in this file describe a cursor to geomq and to clients.
+
+func (c *consumer) backlog() uint64 {
+	n := c.reader.pending(c.cursor.Last())
+	if c.blockedAt > c.cursor.Last() { // the store does not count a missing entry
+		return max(n, 1)
+	}
+	return n
+}
+
+func (c *consumer) state(now time.Time) driver.Consumer {
+	s := c.cursor.Settings()
+	state := driver.Consumer{
+		Name: c.name, Marks: driver.Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused,
+		New: c.cursor.Sequence() == 0, Deliveries: c.cursor.Sequence(), Delivered: c.cursor.Last(),
+		Open: c.cursor.Open(), Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
+		Cursor: true, Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
+		Unconfirmed: c.part.gate.blocks(c, now),
+	}
+	if c.ackedAt.After(state.Active) {
+		state.Active = c.ackedAt
+	}
+	return state
+}
+
+func (c *consumer) stamp() driver.Stamp {
+	stamp := driver.Stamp{Load: c.load, Version: c.cursor.Version()}
+	if !c.cursor.Settings().Paused {
+		stamp.Backlog = c.backlog()
+	}
+	return stamp
+}
+
+func (c *consumer) acked(now time.Time) driver.Acked {
+	acked := driver.Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
+	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
+	if processed := c.cursor.Processed(); len(processed) > 0 {
+		acked.Processed = copyrule.Processed{Topics: c.reader.topics, Offsets: processed}
+	}
+	var held int64
+	for offset, lease := range c.cursor.Leases() {
+		if lease.State == machine.Exhausted {
+			acked.GivenUp = append(acked.GivenUp, offset)
+			continue
+		}
+		acked.Open = append(acked.Open, offset)
+		acked.Redeliveries = max(acked.Redeliveries, max(lease.Deliveries, 1)-1)
+		if lease.Since <= now.UnixNano() {
+			held = max(held, lease.Since)
+		}
+	}
+	if held > 0 {
+		acked.Held = time.Unix(0, held)
+	}
+	slices.Sort(acked.Open)
+	slices.Sort(acked.GivenUp)
+	return acked
+}
+
+// withConfig returns s with the settings in cfg. It applies JetStream's defaults and checks.
+func withConfig(s machine.Settings, cfg driver.Config) (machine.Settings, error) {
+	normal := driver.WithConfig(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, cfg)
+	if err := private.NormalizeConsumer(&normal, false); err != nil {
+		return s, err
+	}
+	s.Topics = jsapi.Filters(&normal)
+	s.AckWait = normal.AckWait
+	s.Backoff = slices.Clone(normal.BackOff)
+	s.MaxDeliver = normal.MaxDeliver
+	s.MaxAckPending = normal.MaxAckPending
+	s.MaxWaiting = normal.MaxWaiting
+	return s, nil
+}
+
+func (c *consumer) config() *server.ConsumerConfig {
+	s := c.cursor.Settings()
+	cfg := driver.WithMarks(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, driver.Marks{Life: s.Life, Turn: s.Turn})
+	cfg = driver.WithConfig(cfg, driver.Config{
+		Name: c.name, Topics: s.Topics, AckWait: s.AckWait, Backoff: s.Backoff, MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending,
+	})
+	if s.Paused {
+		cfg.PauseUntil = driver.IndefinitePause(s.Created)
+	}
+	return &cfg
+}
+
+// floor returns the sequences through which all messages are acknowledged or exhausted.
+func (c *consumer) floor() server.SequencePair {
+	floor := server.SequencePair{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last())}
+	for offset, lease := range c.cursor.Leases() {
+		if lease.State != machine.Exhausted {
+			floor.Consumer = min(floor.Consumer, lease.Sequence-1)
+			floor.Stream = min(floor.Stream, uint64(offset)-1)
+		}
+	}
+	return floor
+}
+
+func (c *consumer) info(now time.Time) *server.ConsumerInfo {
+	floor := c.floor()
+	info := &server.ConsumerInfo{
+		Stream: c.part.name, Name: c.name, Created: c.cursor.Settings().Created, Config: c.config(), TimeStamp: now.UTC(),
+		Delivered:     server.SequenceInfo{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last()), Last: optionalTime(c.deliveredAt)},
+		AckFloor:      server.SequenceInfo{Consumer: floor.Consumer, Stream: floor.Stream, Last: optionalTime(c.ackedAt)},
+		NumAckPending: c.cursor.Open(), NumWaiting: c.pulls.present(now), NumPending: c.backlog(),
+	}
+	for _, lease := range c.cursor.Leases() {
+		if lease.Deliveries > 1 || lease.State == machine.Exhausted {
+			info.NumRedelivered++
+		}
+	}
+	if until := info.Config.PauseUntil; until != nil {
+		info.Paused = true
+		info.PauseRemaining = until.Sub(now)
+	}
+	if s := c.part.service; s.clustered() {
+		info.Cluster = &server.ClusterInfo{Name: s.api.Cluster, Leader: s.cfg.Name}
+	}
+	return info
+}
+
+func optionalTime(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UTC())
+}
+
+// export returns the cursor as a JetStream consumer in a backup.
+func (c *consumer) export() server.SnapshotConsumerState {
+	state := &server.ConsumerState{
+		Delivered: server.SequencePair{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last())}, AckFloor: c.floor(),
+		Pending: map[uint64]*server.Pending{}, Redelivered: map[uint64]uint64{},
+	}
+	for offset, lease := range c.cursor.Leases() {
+		if lease.State == machine.Exhausted {
+			state.Redelivered[uint64(offset)] = lease.Deliveries
+			continue
+		}
+		state.Pending[uint64(offset)] = &server.Pending{Sequence: lease.Sequence, Timestamp: max(lease.Since, int64(time.Second))}
+		if lease.Deliveries > 1 {
+			state.Redelivered[uint64(offset)] = lease.Deliveries - 1
+		}
+	}
+	return server.SnapshotConsumerState{ConsumerConfig: c.config(), ConsumerState: state}
+}

@@ -1,0 +1,381 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/sequence"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+// Metadata of the consumers that back an ephemeral consumer: the id of its broker, and the namespace of its stream.
+const metaOwner, metaStream = "geomq.owner", "geomq.stream"
+
+// backingThreshold is the inactive threshold of those consumers. It removes them if their broker fails.
+const backingThreshold = time.Minute
+
+// ephemerals creates and deletes ephemeral consumers.
+type ephemerals struct {
+	api      *jsapi.Client
+	catalog  Catalog
+	log      *slog.Logger
+	locks    *jsapi.Locks // by stored consumer name
+	peers    *peers
+	reader   *partReader
+	relay    *relay
+	sessions *sessionTable
+
+	families families
+}
+
+// ephemeral describes an ephemeral consumer. Its configuration does not change after creation.
+type ephemeral struct {
+	manager *ephemerals // maintains the backing consumers
+	cfg     server.ConsumerConfig
+	topics  geo.Topics
+	created time.Time
+	// pausedUntil is the end of the pause with which the consumer starts.
+	pausedUntil time.Time
+	// cursor is nil if the consumer acknowledges messages.
+	cursor *cursor
+	// adding is held while a backing consumer is added.
+	adding sync.Mutex
+	// start is nil unless the consumer, or the one that it continues, starts at a point in time.
+	start *start
+}
+
+// putEphemeral creates an ephemeral consumer, or returns the existing one if it has the requested configuration.
+func (s *ephemerals) putEphemeral(
+	ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest,
+) (*session, error) {
+	e := &ephemeral{manager: s, cfg: request.Config, created: time.Now().UTC()}
+	var err error
+	if e.topics, err = normalize(&r.Stream, &e.cfg, request.Pedantic); err != nil {
+		return nil, err
+	}
+	e.pausedUntil = requestedPause(&e.cfg)
+	switch {
+	case existing != nil && sameConfig(&existing.ephemeral.cfg, &e.cfg):
+		return existing, nil
+	case existing != nil && request.Action == server.ActionCreate:
+		return nil, server.NewJSConsumerAlreadyExistsError()
+	case existing != nil:
+		return nil, refused("the ephemeral consumer %s of %s cannot be updated; delete it first, or use a durable consumer", r.Consumer, r.Stream.Name)
+	case s.catalog.Group(e.cfg.Name) != nil:
+		return nil, refused("%s is the name of a consumer group; use another name", r.Consumer)
+	}
+	parts, err := s.reader.readableParts(&r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if !s.sessions.reserveEphemeral() {
+		limit := refused("broker %s has %d ephemeral consumers on logs, its limit; delete some, or use durable consumers",
+			s.peers.name, maxEphemerals)
+		limit.ErrCode = uint16(server.JSMaximumConsumersLimitErr)
+		return nil, limit
+	}
+	defer s.sessions.releaseEphemeral()
+	var previous *cursor
+	if e.cfg.AckPolicy == server.AckNone {
+		e.cursor = &cursor{order: s.reader.orderOf(r.Stream.Log), family: familyOf(r.Consumer, e.cfg.Name, r.Stream.Log, e.topics)}
+		e.cursor.filtered = r.Stream.Partial || !slices.Equal(e.topics, r.Stream.Topics)
+		previous = s.families.lastOf(e.cursor.family)
+		e.start = s.inheritedStart(ctx, parts, e, previous)
+	}
+	first, err := s.initialPosition(ctx, &r.Stream, parts, e, previous)
+	if err == nil && e.cursor != nil {
+		err = e.cursor.open(ctx, first, e)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.openEphemeral(ctx, &r.Stream, parts, e, first)
+}
+
+// inheritedStart returns the start of the ordered consumer that e continues, or nil. previous is its last cursor at this
+// broker, or nil.
+func (s *ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, e *ephemeral, previous *cursor) *start {
+	continues := e.cfg.OptStartSeq > 1 || startsByTime(&e.cfg)
+	switch {
+	case e.cursor.family.prefix == "" || !continues:
+		return nil
+	case previous != nil:
+		return previous.start
+	}
+	return s.loadBookmark(ctx, parts[0], e.cursor)
+}
+
+// initialPosition returns the position of a new consumer. It sets e.start if the consumer needs one and has inherited none.
+func (s *ephemerals) initialPosition(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, previous *cursor,
+) (sequence.Position, error) {
+	if previous != nil && e.cfg.OptStartSeq > 1 && e.cfg.OptStartSeq < sequence.Base {
+		// Clients recreate an ordered consumer for each fetch. With only the sum, each would repeat messages.
+		if p := previous.position(); p.Sum() == e.cfg.OptStartSeq-1 {
+			return p, nil
+		}
+	}
+	if startsByTime(&e.cfg) && e.start != nil {
+		return s.localPosition(ctx, parts, e.start)
+	}
+	m, err := s.reader.requestedStart(ctx, stream, parts, &e.cfg, e.topics)
+	if err != nil {
+		return nil, err
+	}
+	if startsByTime(&e.cfg) {
+		e.start = newStart(m)
+		return s.localPosition(ctx, parts, e.start)
+	}
+	p := sequence.Position{}
+	for _, part := range parts {
+		p[part] = m.Floor(part.Stream()).Offset
+	}
+	return p, nil
+}
+
+// localPosition returns the position that is as close to a start as this region's copies allow.
+func (s *ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, st *start) (sequence.Position, error) {
+	p, err := s.reader.ends(ctx, parts)
+	for part, end := range p {
+		p[part] = min(end, st.floor(part).Offset)
+	}
+	return p, err
+}
+
+// openEphemeral creates the backing consumers and the session.
+func (s *ephemerals) openEphemeral(
+	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first sequence.Position,
+) (*session, error) {
+	infos := make([]*server.ConsumerInfo, len(parts))
+	err := errors.Join(parallel(len(parts), func(i int) (err error) {
+		infos[i], err = s.createBacking(ctx, stream, parts[i], e, first[parts[i]])
+		return err
+	})...)
+	var sources []*source
+	for i, info := range infos {
+		if info != nil {
+			sources = append(sources, newSource(parts[i], info))
+		}
+	}
+	if e.cursor != nil {
+		for i, info := range infos {
+			requested := max(first[parts[i]], e.start.floor(parts[i]).Offset)
+			if info != nil && geo.Offset(info.Delivered.Stream) > requested { // older messages have expired
+				e.cursor.skip(parts[i], geo.Offset(info.Delivered.Stream))
+			}
+		}
+	}
+	var one *session
+	if err == nil {
+		one, err = s.relay.openSession(*stream, e.cfg.Name, e)
+	}
+	if err != nil {
+		s.deleteBacking(context.WithoutCancel(ctx), e.cfg.Name, sources)
+		return nil, err
+	}
+	if e.cursor != nil {
+		s.families.add(e.cursor)
+	}
+	one.addSources(sources)
+	return one, nil
+}
+
+func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
+	src := &source{part: part, pending: info.NumPending, ready: info.NumPending > 0}
+	if info.Config.DeliverPolicy == server.DeliverLastPerSubject {
+		src.snapshot = info.NumPending
+	}
+	return src
+}
+
+// createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet, or if
+// the replica may still receive messages that precede the consumer's start.
+func (s *ephemerals) createBacking(
+	ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset,
+) (*server.ConsumerInfo, error) {
+	start, err := e.start.locate(ctx, s.catalog, part)
+	if err != nil || !start.Exact() {
+		return nil, err
+	}
+	floor = max(floor, start.Offset)
+	cfg := server.ConsumerConfig{
+		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
+		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
+		Metadata: map[string]string{metaOwner: s.peers.id, metaStream: stream.namespace()},
+	}
+	if e.cfg.AckPolicy != server.AckNone {
+		cfg.AckPolicy = server.AckExplicit // the session implements the policy all
+		cfg.AckWait = e.cfg.AckWait
+		cfg.BackOff = e.cfg.BackOff
+		cfg.MaxDeliver = e.cfg.MaxDeliver
+		cfg.MaxAckPending = e.cfg.MaxAckPending
+	}
+	if floor > 0 {
+		cfg.DeliverPolicy, cfg.OptStartSeq = server.DeliverByStartSequence, uint64(floor)+1
+	} else if e.cfg.DeliverPolicy == server.DeliverLastPerSubject {
+		cfg.DeliverPolicy = server.DeliverLastPerSubject
+	}
+	// The time makes the configuration unique, so that JetStream does not return an orphan, which has another position.
+	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
+	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
+	if isKnownGroup(s.catalog, cfg.Name) { // JetStream does not know the group's cursor
+		if err := s.deleteOrphan(ctx, part, cfg.Name, stream); err != nil {
+			return nil, err
+		}
+	}
+	var response server.JSApiConsumerCreateResponse
+	err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {
+		if err = s.deleteOrphan(ctx, part, cfg.Name, stream); err == nil {
+			response = server.JSApiConsumerCreateResponse{}
+			err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+		}
+	}
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return response.ConsumerInfo, err
+}
+
+// deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
+func (s *ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) error {
+	switch info, err := s.reader.backingInfo(ctx, part.Stream(), name); {
+	case isAbsent(err):
+		return nil
+	case err != nil:
+		return fmt.Errorf("%s has a consumer %s that does not respond: %v", part, name, err)
+	case consumers.OfGroup(info.Config) && s.catalog.Group(name) == nil:
+		// The group has just been deleted. If its consumer were deleted here, its worker could then delete the new one.
+		if !sys.Sleep(ctx, applyInterval) {
+			return fmt.Errorf("the consumer of the deleted group %s has not been removed from %s yet", name, part)
+		}
+		return s.deleteOrphan(ctx, part, name, stream)
+	case info.Config.Metadata[metaStream] != stream.namespace():
+		return server.NewJSConsumerAlreadyExistsError()
+	}
+	return s.api.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil)
+}
+
+// releaseName deletes the backing consumers of an ordered consumer that could not be created. For a few seconds
+// JetStream places consumers on a broker that has failed, and these would block the name that the client retries.
+// They cannot be inspected, so this is safe only for a generated name.
+func (s *ephemerals) releaseName(stream *Stream, name string) {
+	defer s.locks.Lock(name)()
+	if s.inUse(stream, name) {
+		return
+	}
+	var sources []*source
+	for _, part := range s.catalog.Parts(stream.Log) {
+		sources = append(sources, &source{part: part})
+	}
+	s.deleteBacking(context.Background(), name, sources)
+}
+
+// inUse reports whether an ephemeral consumer or a group has the name. The caller must hold its lock.
+func (s *ephemerals) inUse(stream *Stream, name string) bool {
+	one := s.sessions.get(stream, name)
+	isEphemeral := one != nil && one.ephemeral != nil
+	return isEphemeral || s.catalog.Group(name) != nil
+}
+
+func (s *ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	parallel(len(sources), func(i int) error { // on failure, backingThreshold removes the consumer
+		return s.api.Call(ctx, "CONSUMER.DELETE."+sources[i].part.Stream()+"."+name, nil, nil)
+	})
+}
+
+// ephemeralInfo returns the info of an ephemeral consumer. If a backing consumer is gone, so is the consumer.
+func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
+	e, parts := one.ephemeral, one.parts()
+	infos := make([]*server.ConsumerInfo, len(parts))
+	err := errors.Join(parallel(len(parts), func(i int) (err error) {
+		infos[i], err = s.reader.backingInfo(ctx, parts[i].Stream(), one.name)
+		return err
+	})...)
+	if isAbsent(err) {
+		one.mu.Lock()
+		defer one.mu.Unlock()
+		one.abort()
+		return nil, server.NewJSConsumerNotFoundError()
+	}
+	if err != nil {
+		return nil, err
+	}
+	cfg := e.cfg
+	total := &server.ConsumerInfo{Config: &cfg, Created: e.created, NumWaiting: one.numWaiting()}
+	for _, info := range infos {
+		addCounts(total, info)
+	}
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	showPause(total, one.pausedUntil)
+	total.PushBound = e.cfg.DeliverSubject != "" && one.sender.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
+	if e.cursor != nil { // the backing consumers count messages that the session has read ahead
+		total.NumPending += total.Delivered.Consumer - min(one.delivered, total.Delivered.Consumer)
+		total.Delivered.Consumer, total.Delivered.Stream = one.delivered, e.cursor.last
+		total.AckFloor = total.Delivered
+	}
+	return total, nil
+}
+
+// refreshEphemeral checks that the backing consumers still exist, creates the missing ones, and renews the bookmark.
+func (s *ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
+	if suspect {
+		short, cancel := context.WithTimeout(ctx, partTimeout)
+		_, err := s.ephemeralInfo(short, one)
+		cancel()
+		one.noteHealth(err)
+	}
+	for _, part := range one.missingParts() {
+		s.addMissing(ctx, one, part)
+	}
+	if !one.ephemeral.needsBookmark() {
+		return
+	}
+	delay := bookmarkInterval
+	if err := s.saveBookmark(ctx, &one.stream, one.ephemeral); err != nil {
+		s.log.Debug("could not store the start of an ordered consumer, retrying", "consumer", one.name, "error", err)
+		delay = bookmarkRetry
+	}
+	one.ephemeral.start.saveAgainIn(delay)
+}
+
+// addMissing creates the backing consumer on a part that has none yet. After a failure it is called again later.
+func (s *ephemerals) addMissing(ctx context.Context, one *session, part geo.CommitLog) {
+	e := one.ephemeral
+	e.adding.Lock()
+	defer e.adding.Unlock()
+	if !slices.Contains(one.missingParts(), part) {
+		return
+	}
+	var floor geo.Offset
+	if e.cursor != nil {
+		floor = e.cursor.position()[part]
+	}
+	if info, _ := s.createBacking(ctx, &one.stream, part, e, floor); info != nil {
+		one.addSources([]*source{newSource(part, info)})
+	}
+}
+
+// unavailableTimeout is how long a backing consumer may be unavailable. It has one copy, so its broker may be gone for good.
+const unavailableTimeout = 5 * time.Second
+
+// cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
+func (s *ephemerals) cleanUp(one *session) {
+	defer s.locks.Lock(one.name)()
+	if !s.inUse(&one.stream, one.name) {
+		s.deleteBacking(context.Background(), one.name, one.close(""))
+	}
+}

@@ -1,0 +1,186 @@
+package virtual
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/consumers/driver"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/group"
+)
+
+// partReader queries the parts of virtual streams.
+type partReader struct {
+	api       *jsapi.Client
+	broker    Broker
+	catalog   Catalog
+	consumers *consumers.Manager
+	log       *slog.Logger
+
+	orders orders
+}
+
+// partTimeout bounds a query to one part, so that a part on a failed broker does not fail the whole request.
+const partTimeout = 2 * time.Second
+
+// parallel calls f for each index below n concurrently, and returns the errors by index.
+func parallel(n int, f func(i int) error) []error {
+	errs := make([]error, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { errs[i] = f(i) })
+	}
+	wg.Wait()
+	return errs
+}
+
+func (r *partReader) parts(stream *Stream) ([]geo.CommitLog, error) {
+	parts := r.catalog.Parts(stream.Log)
+	if len(parts) == 0 {
+		return nil, errStarting
+	}
+	return parts, nil
+}
+
+// readableParts is like parts, but fails at a broker where clients may not read the log.
+func (r *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
+	parts, err := r.parts(stream)
+	for _, part := range parts {
+		if reason := r.broker.Withheld(part.Stream()); reason != "" {
+			return nil, forbidden("%s", reason)
+		}
+	}
+	return parts, err
+}
+
+// extent returns the first and last offset of a stream at its leader. A stream that does not exist is empty.
+func (r *partReader) extent(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
+	info, err := r.api.Current(ctx, id.Stream())
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return geo.Range{}, nil
+	}
+	if err != nil {
+		return geo.Range{}, err
+	}
+	return extentOf(&info.State), nil
+}
+
+func extentOf(state *server.StreamState) geo.Range {
+	return geo.Range{First: geo.Offset(state.FirstSeq), Last: geo.Offset(state.LastSeq)}
+}
+
+// count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
+func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
+	if found, known := r.consumers.Cursors().Driver(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
+		return found.Len(), true
+	}
+	store, err := r.api.LocalStore(part.Stream())
+	if err != nil {
+		return 0, false
+	}
+	total, _, err = store.NumPendingMulti(uint64(after)+1, sublistOf(topics), false)
+	return total, err == nil
+}
+
+func isOlder(a, b *server.StoredMsg) bool { return a.Time.Before(b.Time) }
+func isNewer(a, b *server.StoredMsg) bool { return a.Time.After(b.Time) }
+
+// choose sends the requests to all parts. Of the messages found, it returns the preferred one and the index of its part.
+func (r *partReader) choose(ctx context.Context, parts []geo.CommitLog, prefer func(a, b *server.StoredMsg) bool, requests []server.JSApiMsgGetRequest) (best *server.StoredMsg, index int, err error) {
+	for i, part := range parts {
+		for _, request := range requests {
+			m, err := r.message(ctx, part, request)
+			if err != nil {
+				return nil, 0, err
+			}
+			if m != nil && (best == nil || prefer(m, best)) {
+				best, index = m, i
+			}
+		}
+	}
+	return best, index, nil
+}
+
+// message returns a message of a part, or nil if there is none.
+func (r *partReader) message(ctx context.Context, part geo.CommitLog, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
+	var response server.JSApiMsgGetResponse
+	err := r.api.Read(ctx, "STREAM.MSG.GET."+part.Stream(), request, &response)
+	if jsapi.HasCode(err, jsapi.CodeNoMessage) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return response.Message, err
+}
+
+// published returns the header and body of a stored message as its producer sent them.
+func published(offset geo.Offset, header, body []byte) ([]byte, []byte) {
+	if entry.MayBeStored(header, offset) {
+		if e, err := entry.FromStored(offset, nil, header, body); err == nil {
+			return e.Header, e.Body
+		}
+	}
+	return header, body
+}
+
+func (r *partReader) backingInfo(ctx context.Context, part, name string) (*server.ConsumerInfo, error) {
+	id, err := geo.ParseCommitLog(part)
+	if err != nil {
+		return nil, err
+	}
+	return r.consumers.Info(ctx, id, name)
+}
+
+// isBlocked reports whether a consumer on a part delivers nothing regardless of its backlog: it is paused, has reached
+// MaxAckPending, or is unavailable.
+func (r *partReader) isBlocked(part, name string) bool {
+	if r.broker.Holds(part, name) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
+	defer cancel()
+	info, err := r.backingInfo(ctx, part, name)
+	if err != nil || info.Paused {
+		return true
+	}
+	limit := info.Config.MaxAckPending
+	return limit > 0 && info.NumAckPending >= limit
+}
+
+// partInfo returns a group's counts on one part.
+func (r *partReader) partInfo(ctx context.Context, stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
+	info, err := r.backingInfo(ctx, p.Log.Stream(), g.Name)
+	if err != nil || r.isOutdated(info, g, p.Log) {
+		return r.remoteInfo(stream, g, p)
+	}
+	// The counts of a paused consumer are outdated, unless only the group's pause has interrupted its work.
+	interrupted := p.Assigned && info.NumAckPending > 0 && g.Paused(time.Now())
+	if info.Paused && !interrupted {
+		return r.remoteInfo(stream, g, p)
+	}
+	return info
+}
+
+// remoteInfo returns the counts of a part on which another region works, from the position that it has reported.
+func (r *partReader) remoteInfo(stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
+	last := max(p.Done.Last(), p.Done.Floor())
+	info := &server.ConsumerInfo{NumPending: p.Left}
+	info.Delivered.Stream, info.AckFloor.Stream = uint64(last), uint64(p.Done.Floor())
+	if n, ok := r.count(p.Log, g.Filter(), last); ok && p.Log.Log == stream.Log {
+		info.NumPending, info.NumAckPending = n, int(uint64(last)-geo.Ranges(p.Done).Len())
+	}
+	return info
+}
+
+// isOutdated reports whether a consumer on a part still has its position from before a reset, or that of a deleted group
+// of the same name.
+func (r *partReader) isOutdated(info *server.ConsumerInfo, g *group.Definition, part geo.CommitLog) bool {
+	parts := r.catalog.Parts(part.Log)
+	return len(parts) > 0 && driver.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
+}

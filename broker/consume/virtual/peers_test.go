@@ -1,0 +1,48 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/rpc"
+)
+
+// election is a Catalog that names another leader at each call, until it reaches the last.
+type election struct {
+	Catalog
+	leaders []string
+}
+
+func (e *election) Leader() string {
+	leader := e.leaders[0]
+	if len(e.leaders) > 1 {
+		e.leaders = e.leaders[1:]
+	}
+	return leader
+}
+
+func TestRequestsAreForwardedToRunningBrokers(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	p := &peers{api: startJetStream(t), catalog: &election{leaders: []string{"failed", "", "elected"}}}
+	err := rpc.Serve(ctx, p.api.Conn, "geomq.virtual."+brokerID("elected")+".api", rpc.InOrder, func(m *nats.Msg, r apiRequest) {
+		rpc.Reply(m, []any{r.Forwarded, r.ToLeader})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := p.toLeader(ctx, &apiRequest{}); fmt.Sprintf("%s", got) != "[1,true]" {
+		t.Errorf("the new leader received %s, want one hop to the leader; error: %v", got, err)
+	}
+	if _, err := p.toLeader(ctx, &apiRequest{Forwarded: maxForwards}); err == nil {
+		t.Error("a request was forwarded beyond the limit")
+	}
+	if _, err := p.toOwner(ctx, brokerID("failed"), &apiRequest{}); !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
+		t.Errorf("the consumer of a failed broker: got %v, want consumer not found", err)
+	}
+}

@@ -1,0 +1,97 @@
+package virtual
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/consume/consumers"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// maxFilters bounds the filter subjects of a consumer, which are compared in pairs.
+const maxFilters = 256
+
+// normalize checks a consumer's configuration and fills in JetStream's defaults. It returns the topics to consume.
+func normalize(stream *Stream, cfg *server.ConsumerConfig, pedantic bool) (geo.Topics, error) {
+	if n := len(cfg.FilterSubjects); n > maxFilters {
+		return nil, refused("a consumer of %s can have %d filter subjects, not %d; use wildcards", stream.Name, maxFilters, n)
+	}
+	if err := consumers.Normalize(cfg, pedantic); err != nil {
+		return nil, err
+	}
+	if err := checkSupported(stream, cfg); err != nil {
+		return nil, err
+	}
+	if cfg.Durable == "" {
+		cfg.InactiveThreshold = cmp.Or(cfg.InactiveThreshold, server.JsDeleteWaitTimeDefault)
+	}
+	maps.DeleteFunc(cfg.Metadata, func(key, _ string) bool {
+		ours := strings.HasPrefix(key, "geomq.") && key != group.OrderedMetadata
+		return ours || strings.HasPrefix(key, serverMetadata)
+	})
+	return topicsOf(stream, cfg)
+}
+
+// checkSupported refuses the JetStream features that cannot span several streams.
+func checkSupported(stream *Stream, cfg *server.ConsumerConfig) *server.ApiError {
+	var feature string
+	switch {
+	case cfg.AckPolicy == server.AckFlowControl:
+		feature = "the ack policy flow_control"
+	case cfg.Direct || cfg.Sourcing:
+		feature = "sourcing"
+	case cfg.ReplayPolicy != server.ReplayInstant:
+		feature = "replay_policy original"
+	case cfg.SampleFrequency != "" && strings.TrimRight(cfg.SampleFrequency, "0%") != "":
+		feature = "sample_freq"
+	case cfg.PriorityPolicy != server.PriorityNone || len(cfg.PriorityGroups) > 0:
+		feature = "priority groups"
+	case cfg.DeliverPolicy == server.DeliverLastPerSubject && (cfg.Durable != "" || cfg.AckPolicy != server.AckNone):
+		feature = "last_per_subject for consumers that are durable or acknowledge messages"
+	default:
+		return nil
+	}
+	return refused("%s does not support %s; omit it, or consume one origin's stream, %s@REGION", stream.Name, feature, stream.Log)
+}
+
+// topicsOf returns the subjects of the stream that pass a consumer's valid filters.
+func topicsOf(stream *Stream, cfg *server.ConsumerConfig) (geo.Topics, error) {
+	filters := jsapi.Filters(cfg)
+	if len(filters) == 0 {
+		filters = geo.Topics{">"}
+	}
+	common := stream.Topics.Intersect(filters)
+	if len(common) == 0 {
+		return nil, refused("the filter %s matches none of the subjects of %s (%s)", filters, stream.Name, stream.Topics)
+	}
+	// Filters that overlap in part may cover each other within the stream's topics, which JetStream would refuse.
+	return slices.DeleteFunc(slices.Clone(common), func(topic geo.Topic) bool {
+		return slices.ContainsFunc(common, func(other geo.Topic) bool { return other != topic && other.Covers(topic) })
+	}), nil
+}
+
+// sameConfig reports whether two normalized configurations are equal.
+func sameConfig(a, b *server.ConsumerConfig) bool { return string(marshal(a)) == string(marshal(b)) }
+
+func marshal(cfg *server.ConsumerConfig) json.RawMessage {
+	data, _ := json.Marshal(cfg) // it was decoded from JSON
+	return data
+}
+
+// checkUpdate refuses the changes that JetStream does not allow for an existing consumer.
+func checkUpdate(old, cfg *server.ConsumerConfig) error {
+	if err := consumers.CheckUpdate(*old, *cfg); err != nil {
+		return err
+	}
+	if old.Durable != cfg.Durable {
+		return refused("the durable name of consumer %s cannot be updated; delete the consumer first, or use another name", cfg.Name)
+	}
+	return nil
+}

@@ -1,0 +1,169 @@
+package virtual
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+)
+
+// Keys in a stream's metadata. Tools ignore those that begin with serverMetadata when they compare configurations.
+const (
+	serverMetadata  = "_nats."
+	metaVirtual     = "geomq.virtual"
+	metaUnavailable = "geomq.unavailable"
+)
+
+// streamAPI serves the requests about streams.
+type streamAPI struct {
+	api        *jsapi.Client
+	catalog    Catalog
+	maxPayload int64
+	consumers  *consumerAPI
+	names      *streamNames
+	peers      *peers
+	reader     *partReader
+	sessions   *sessionTable
+}
+
+func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
+	var request struct {
+		server.JSApiStreamInfoRequest
+		geo.MomentRequest
+	}
+	if err := r.decode(&request); err != nil {
+		return nil, err
+	}
+	if request.Now {
+		if _, err := s.reader.parts(&r.Stream); err != nil {
+			return nil, err
+		}
+		now := s.catalog.Now(ctx, r.Stream.Log)
+		return geo.MomentResponse{Now: &now}, nil
+	}
+	info, err := s.streamInfo(ctx, &r.Stream, false, func(ctx context.Context, part string) (*server.StreamInfo, error) {
+		if request.SubjectsFilter == "" {
+			return s.api.Current(ctx, part)
+		}
+		var response server.JSApiStreamInfoResponse
+		err := s.api.Read(ctx, "STREAM.INFO."+part, server.JSApiStreamInfoRequest{SubjectsFilter: request.SubjectsFilter}, &response)
+		return response.StreamInfo, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	response := server.JSApiStreamInfoResponse{StreamInfo: info}
+	response.Type = server.JSApiStreamInfoResponseType
+	response.Total = len(info.State.Subjects)
+	response.Limit = len(info.State.Subjects)
+	return response, nil
+}
+
+// streamInfo combines the infos of a stream's parts, which get returns. Parts that do not answer are named in the metadata.
+// With asSums, the first and last sequence are sums of offsets, like the sequences in the info of a durable consumer.
+func (s *streamAPI) streamInfo(
+	ctx context.Context, stream *Stream, asSums bool, get func(context.Context, string) (*server.StreamInfo, error),
+) (*server.StreamInfo, error) {
+	parts, err := s.reader.parts(stream)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	infos := make([]*server.StreamInfo, len(parts))
+	errs := parallel(len(parts), func(i int) (err error) {
+		infos[i], err = get(ctx, parts[i].Stream())
+		return err
+	})
+	total := &server.StreamInfo{Config: s.config(stream), TimeStamp: time.Now().UTC()}
+	var unavailable []string
+	extents := map[geo.CommitLog]geo.Range{}
+	for i, info := range infos {
+		if errs[i] != nil {
+			if !jsapi.HasCode(errs[i], jsapi.CodeStreamNotFound) {
+				unavailable = append(unavailable, parts[i].Stream())
+			}
+			continue
+		}
+		if i == 0 {
+			total.Created, total.Config.Replicas = info.Created, info.Config.Replicas
+		}
+		state := info.State
+		extents[parts[i]] = extentOf(&state)
+		if stream.Partial {
+			if n, ok := s.reader.count(parts[i], stream.Topics, 0); ok {
+				state.Msgs = n
+			}
+		}
+		addState(&total.State, &state, stream.Topics)
+	}
+	if total.State.LastSeq > 0 {
+		total.State.FirstSeq++
+	}
+	if order := s.reader.orderOf(stream.Log); !asSums && order.inUse(ctx) {
+		total.State.FirstSeq, total.State.LastSeq, err = order.Bounds(ctx, extents)
+		if err != nil { // the other counts are still useful
+			unavailable = append(unavailable, string(stream.Log.OrderLog()))
+		}
+		if len(unavailable) > 0 {
+			total.State.FirstSeq = 1 // an unavailable part may have older messages
+		}
+	}
+	total.State.Consumers = len(groupsOf(s.catalog, stream)) + s.sessions.countEphemeralsOf(stream)
+	if len(unavailable) > 0 {
+		total.Config.Metadata[metaUnavailable] = strings.Join(unavailable, " ")
+	}
+	return total, nil
+}
+
+// addState adds a part to the total. The total's FirstSeq counts the offsets before the first message.
+func addState(total, part *server.StreamState, topics geo.Topics) {
+	total.Msgs += part.Msgs
+	total.Bytes += part.Bytes
+	total.NumDeleted += part.NumDeleted
+	total.FirstSeq += max(part.FirstSeq, 1) - 1
+	total.LastSeq += part.LastSeq
+	if part.Msgs > 0 && (total.FirstTime.IsZero() || part.FirstTime.Before(total.FirstTime)) {
+		total.FirstTime = part.FirstTime
+	}
+	if part.LastTime.After(total.LastTime) {
+		total.LastTime = part.LastTime
+	}
+	for subject, n := range part.Subjects {
+		if total.Subjects == nil {
+			total.Subjects = map[string]uint64{}
+		}
+		if topics.Matches(subject) {
+			total.Subjects[subject] += n
+		}
+	}
+	total.NumSubjects = max(total.NumSubjects, part.NumSubjects, len(total.Subjects)) // a lower bound
+}
+
+// config returns a stream's configuration, including its declaration.
+func (s *streamAPI) config(stream *Stream) server.StreamConfig {
+	cfg := stream.config()
+	var declared declaration
+	if json.Unmarshal(s.catalog.Declaration(stream.Name), &declared) == nil {
+		declared.applyTo(&cfg)
+	}
+	cfg.Metadata[serverMetadata+metaVirtual] = string(stream.Log)
+	return cfg
+}
+
+// config returns the configuration of a stream that no application has declared.
+func (s *Stream) config() server.StreamConfig {
+	return server.StreamConfig{
+		Name: s.Name, Description: "all origins and queues of the geomq log " + string(s.Log), Subjects: s.Topics.Strings(),
+		Retention: server.LimitsPolicy, Storage: server.FileStorage, Discard: server.DiscardOld, Replicas: 1,
+		MaxAge: s.MaxAge, MaxBytes: cmp.Or(s.MaxBytes, -1), MaxMsgs: cmp.Or(s.MaxMsgs, -1), Duplicates: s.Duplicates,
+		MaxConsumers: -1, MaxMsgsPer: -1, MaxMsgSize: -1, DenyDelete: true, DenyPurge: true,
+		Metadata: map[string]string{metaVirtual: string(s.Log)},
+	}
+}

@@ -1,0 +1,119 @@
+package gate
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
+	"geomq/geo"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
+)
+
+var topics = []geo.Topic{"orders.>"}
+
+// apiPrefixes are the two prefixes at which clients reach JetStream.
+var apiPrefixes = []string{jsapi.Prefix, "$JS.us-east.API."}
+
+// gatedServer is a plain server with a Gate, and one client. Its stream ORDERS captures topics, and has the consumer BILLING.
+type gatedServer struct {
+	*Gate
+	t       *testing.T
+	server  *server.Server
+	app     *server.Account
+	members *HeldPulls
+	nc      *nats.Conn
+	js      jetstream.JetStream
+}
+
+func newGatedServer(t *testing.T, cfg Config) *gatedServer {
+	s := &gatedServer{t: t}
+	cfg.Background = t.Context()
+	cfg.Cluster = "us-east"
+	cfg.SystemAccount = "SYS"
+	cfg.Log = slog.New(slog.DiscardHandler)
+	cfg.Server = func() *server.Server { return s.server }
+	cfg.Token = func(purpose string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(purpose))) }
+	cfg.Wire = func() wire.Config { return wire.Config{URL: s.server.ClientURL()} }
+	cfg.Closed = func() bool { return t.Context().Err() != nil }
+	s.members = NewHeldPulls(HeldPullsConfig{
+		Cluster: cfg.Cluster, Server: cfg.Server,
+		Dial: func(ctx context.Context, _ string) (*wire.Conn, error) { return wire.Dial(ctx, cfg.Wire()) },
+	})
+	cfg.Members = s.members
+	s.Gate = New(cfg)
+	s.start()
+	t.Cleanup(s.Close)
+	t.Cleanup(s.members.Close)
+	return s
+}
+
+// start installs the Gate in a new, empty server.
+func (s *gatedServer) start() {
+	t := s.t
+	account := server.NewAccount(datadir.AppAccount)
+	natstest.Start(t, &server.Options{
+		JetStream: true, JetStreamDomain: "us-east",
+		Accounts: []*server.Account{account, server.NewAccount("SYS")}, SystemAccount: "SYS",
+		Users: []*server.User{{Username: "app", Account: account}}, NoAuthUser: "app",
+	}, func(next *server.Server) {
+		must.NoError(t, s.Install(next, func() { s.server = next }))
+	})
+	s.app = must.Get(s.server.LookupAccount(datadir.AppAccount))(t)
+	must.NoError(t, s.app.EnableJetStream(nil, nil))
+	must.NoError(t, s.app.AddMapping(jsapi.RawPrefix+">", jsapi.Prefix+">"))
+	s.nc = natstest.Connect(t, s.server)
+	s.js = must.Get(testkit.JetStream(s.nc))(t)
+	must.NoError(t, s.Serve(s.nc))
+	must.NoError(t, s.members.Serve(s.nc, func(string) bool { return false }))
+	s.createStream("ORDERS", "orders.>")
+	// The Gate redirects the endpoints with a consumer's name, which nothing serves here.
+	const consumer = `{"stream_name":"ORDERS","config":{"name":"BILLING","inactive_threshold":3600000000000}}`
+	s.request(jsapi.RawPrefix+"CONSUMER.CREATE.ORDERS", consumer)
+}
+
+func (s *gatedServer) createStream(name, subject string) {
+	s.t.Helper()
+	cfg := jetstream.StreamConfig{Name: name, Subjects: []string{subject}, Storage: jetstream.MemoryStorage, AllowDirect: true}
+	must.Get(s.js.CreateStream(s.t.Context(), cfg))(s.t)
+}
+
+// createQueues creates a stream for each queue, with the queue's number as its name.
+func (s *gatedServer) createQueues(spread geo.Spread) {
+	for queue := range geo.Queue(spread.Queues) {
+		s.createStream(queue.Label(), QueuesPrefix("ORDERS", spread, s.cfg.Token)+queue.Label()+"."+BothEntrances+"orders.>")
+	}
+}
+
+func (s *gatedServer) request(subject, body string) *nats.Msg {
+	s.t.Helper()
+	return must.Get(s.nc.Request(subject, []byte(body), testkit.RequestTimeout))(s.t)
+}
+
+// noStream stands for "no responders" in wantStoredIn.
+const noStream = "no stream"
+
+// wantStoredIn publishes a message, which stream must acknowledge.
+func (s *gatedServer) wantStoredIn(stream, subject string, header nats.Header) {
+	s.t.Helper()
+	got := noStream
+	ack, err := s.js.PublishMsg(s.t.Context(), &nats.Msg{Subject: subject, Header: header}, jetstream.WithRetryAttempts(0))
+	if !errors.Is(err, jetstream.ErrNoStreamResponse) {
+		must.NoError(s.t, err)
+		got = ack.Stream
+	}
+	if got != stream {
+		s.t.Errorf("%s %v was stored in %s, want %s", subject, header, got, stream)
+	}
+}

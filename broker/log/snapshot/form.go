@@ -1,0 +1,74 @@
+package snapshot
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+)
+
+// Form decodes the messages of a saved log without a broker.
+type Form struct {
+	Extent geo.Extent
+	// Gaps are the offsets that this copy is recorded to have skipped.
+	Gaps geo.Ranges
+	log  storage.ReadSource
+}
+
+// FormOf returns the Form of a saved log.
+func FormOf(s saved.Stream) (*Form, error) {
+	var cfg server.StreamConfig
+	log, is := s.Log()
+	if !is {
+		return nil, fmt.Errorf("%s is not a log", s.String())
+	}
+	if err := json.Unmarshal(s.Config, &cfg); err != nil {
+		return nil, fmt.Errorf("the configuration of %s: %w", s.String(), err)
+	}
+	epochs, err := geo.ParseEpochs(cfg.Metadata[streams.EpochsKey])
+	if err != nil {
+		return nil, err
+	}
+	gaps, err := streams.ParseRanges(cfg.Metadata[streams.GapsKey])
+	if err != nil {
+		return nil, err
+	}
+	return &Form{
+		Extent: geo.Extent{First: s.First, Last: s.Last, Entries: s.Messages, Bytes: s.Bytes, Epochs: epochs},
+		Gaps:   gaps,
+		log: storage.ReadSource{
+			ID: log, Replica: s.Role == saved.Replica,
+			End:     func(context.Context) (geo.Offset, error) { return s.Last, nil },
+			Escaped: func(context.Context) (geo.Ranges, error) { return streams.Escaped(&cfg) },
+		},
+	}, nil
+}
+
+// Entry returns the canonical entry of m. The bool is false for a filler.
+func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) {
+	if bytes.HasPrefix(m.Subject, []byte(storage.FillerPrefix)) {
+		return e, false, nil
+	}
+	e, err = f.log.Canonical(m)
+	return e, true, err
+}
+
+// SealsOf returns the name of the stream that stores a log's seals.
+func SealsOf(log geo.CommitLog) string { return storage.SealStream(log) }
+
+// Seal decodes a message of a seal stream.
+func Seal(m *entry.Entry) (geo.Seal, error) { return storage.DecodeSeal(m.Body) }
+
+// Record decodes a message of a journal.
+func Record(m *entry.Entry) (storage.Record, error) {
+	return storage.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, time.Unix(0, m.Time))
+}

@@ -1,0 +1,84 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync/atomic"
+	"syscall"
+
+	"geomq/broker/server/private"
+	"geomq/internal/sys"
+)
+
+// ErrSyncFailed means that the disk has failed to store data that was written to the page cache. That data may still be
+// readable, but no later fsync makes it durable.
+var ErrSyncFailed = errors.New("the disk failed to sync written data")
+
+// IsSyncFailure reports whether the error of a file operation means that writeback has failed. A write that is refused, as on
+// a full disk, loses no earlier data.
+func IsSyncFailure(err error) bool {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok {
+		return false
+	}
+	switch failed.Op {
+	case "sync":
+		return !errors.Is(failed, fs.ErrClosed)
+	case "write", "close": // NFS reports the failure at the next of these calls
+		return errors.Is(failed, syscall.EIO)
+	}
+	return false
+}
+
+// A Syncer syncs the files of a running server. The kernel reports a failed writeback only once, so a Syncer remembers it,
+// and fails all later syncs. The zero value is ready for use, and is safe for concurrent use.
+type Syncer struct {
+	failure atomic.Pointer[error]
+}
+
+// Fsync syncs a file or directory.
+func (s *Syncer) Fsync(path string) error {
+	err := sys.Fsync(path)
+	s.Observe(err)
+	if failure := s.Err(); failure != nil {
+		return failure
+	}
+	return err
+}
+
+// Observe records err if it reports a failed writeback.
+func (s *Syncer) Observe(err error) {
+	if IsSyncFailure(err) {
+		err = fmt.Errorf("%w: %w", ErrSyncFailed, err)
+		s.failure.CompareAndSwap(nil, &err)
+	}
+}
+
+// Err returns the first failure, which wraps ErrSyncFailed, or nil.
+func (s *Syncer) Err() error {
+	if failure := s.failure.Load(); failure != nil {
+		return *failure
+	}
+	return nil
+}
+
+// Reset forgets the failure. Call it after Resync.
+func (s *Syncer) Reset() { s.failure.Store(nil) }
+
+// SyncTails syncs the block files that a server has open for writing. When it stops, the server syncs them too, but ignores the
+// result, which the kernel then reports to nobody else.
+func (s *Syncer) SyncTails(data string) {
+	for _, path := range newestBlocks(data) {
+		s.Observe(sys.Fsync(path))
+	}
+}
+
+// SyncRaftLog syncs the block files of a Raft group. It does nothing for a group that is kept in memory or has been removed.
+func (s *Syncer) SyncRaftLog(data, group string) {
+	files := private.Files(Group(data, group))
+	numbers, _ := files.Blocks()
+	for _, number := range numbers {
+		s.Observe(sys.Fsync(files.Path(number)))
+	}
+}

@@ -1,0 +1,95 @@
+package embedded
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/server/private"
+)
+
+// serverSource returns the source code of the nats-server that is linked into this test.
+func serverSource(t *testing.T) string {
+	entry := reflect.ValueOf(server.NewServer).Pointer()
+	file, _ := runtime.FuncForPC(entry).FileLine(entry)
+	files, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.go"))
+	if len(files) == 0 {
+		t.Fatalf("no source code beside %s: run the test without -trimpath", file)
+	}
+	var source strings.Builder
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source.Write(text)
+	}
+	return source.String()
+}
+
+// If this fails after an upgrade of nats-server, update the formats in log.go.
+func TestLogFormatsMatchServerSource(t *testing.T) {
+	source := serverSource(t)
+	for _, code := range []string{
+		"Noticef(" + strconv.Quote(recoveredNotice),
+		"Noticef(" + strconv.Quote(leaderNotice) + ", account, streamName)",
+		"Warnf(" + strconv.Quote(plaintextWarning),
+		"Errorf(" + strconv.Quote(streamWriteError) + ", mset.acc.Name, mset.cfg.Name, err)",
+		// These add the prefixes below.
+		`Errorf(fmt.Sprintf("Filestore [%s] %s", fs.cfg.Name, format), args...)`,
+		`Warnf(fmt.Sprintf("Filestore [%s] %s", fs.cfg.Name, format), args...)`,
+		`fmt.Sprintf("RAFT [%s - %s] %s", n.id, n.group, format)`,
+		`fmt.Sprintf("%s - %s", s, format)`,
+	} {
+		if !strings.Contains(source, code) {
+			t.Errorf("the server no longer has %s", code)
+		}
+	}
+	const store, client = "Filestore [ORDERS@us-east] ", "127.0.0.1:4000 - cid:7 - "
+	prefixes := map[string]string{
+		"fs.error": store, "mb.fs.warn": store, "n.error": "RAFT [yrzKKRBu - S-R3F-a1] ", "c.Errorf": client, "logf": client,
+	}
+	args := []any{"/data/ORDERS@us-east/msgs/1.blk"}
+	isWarning := func(format string) bool {
+		_, ok := private.ParseWarning(format, args)
+		return ok
+	}
+	for _, c := range []struct {
+		words      string
+		calls      int
+		recognized func(format string) bool
+	}{
+		{"critical write error", 5, isWriteError},
+		{"handshake error", 3, func(format string) bool { return isHandshakeError(format, args) }},
+		{"loadBlock error", 1, isWarning},
+		{"indexCacheBuf corrupt record state", 1, isWarning},
+	} {
+		call := regexp.MustCompile(fmt.Sprintf(`(?i)([\w.]+)\("([^"]*%s[^"]*)"`, c.words))
+		calls := 0
+		for line := range strings.Lines(source) {
+			if !strings.Contains(strings.ToLower(line), strings.ToLower(c.words)) || strings.Contains(line, "websocket") {
+				continue
+			}
+			if match := call.FindStringSubmatch(line); match != nil {
+				calls++
+				if !c.recognized(prefixes[match[1]] + match[2]) {
+					t.Errorf("not recognized: %s", line)
+				}
+			}
+		}
+		if calls != c.calls {
+			t.Errorf("the server logs %q in %d places, want %d", c.words, calls, c.calls)
+		}
+	}
+}

@@ -1,0 +1,270 @@
+package private
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/scanner"
+	"go/token"
+	"go/types"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/internal/testkit/must"
+)
+
+var update = flag.Bool("update", false, "record the server's source as reviewed")
+
+var serverPackage = reflect.TypeFor[server.Server]().PkgPath()
+
+// declaration is a function, type, constant or variable in a package's source.
+type declaration struct {
+	function *ast.FuncDecl // nil for the others
+	position token.Position
+	text     []byte
+}
+
+// parseDeclarations returns the declarations in a directory, except those of tests. Methods have names such as stream.purge.
+func parseDeclarations(dir string) (map[string]declaration, error) {
+	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	found := map[string]declaration{}
+	files := token.NewFileSet()
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		file, err := parser.ParseFile(files, path, text, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		ast.Inspect(file, func(node ast.Node) bool {
+			name := declaredName(node)
+			if name == "" {
+				return true
+			}
+			function, _ := node.(*ast.FuncDecl)
+			start := files.Position(node.Pos())
+			found[name] = declaration{function, start, text[start.Offset:files.Position(node.End()).Offset]}
+			return false
+		})
+	}
+	return found, err
+}
+
+func declaredName(node ast.Node) string {
+	switch d := node.(type) {
+	case *ast.TypeSpec:
+		return d.Name.Name
+	case *ast.ValueSpec:
+		return d.Names[0].Name
+	case *ast.FuncDecl:
+		if d.Recv == nil {
+			return d.Name.Name
+		}
+		receiver, _, _ := strings.Cut(types.ExprString(d.Recv.List[0].Type), "[")
+		return strings.TrimPrefix(receiver, "*") + "." + d.Name.Name
+	}
+	return ""
+}
+
+// hash ignores comments and indentation.
+func (d declaration) hash() string {
+	var tokens scanner.Scanner
+	tokens.Init(token.NewFileSet().AddFile("", -1, len(d.text)), d.text, nil, 0)
+	hash := sha256.New()
+	for {
+		_, kind, literal := tokens.Scan()
+		if kind == token.EOF {
+			return fmt.Sprintf("%.8x", hash.Sum(nil))
+		}
+		fmt.Fprintln(hash, kind, literal)
+	}
+}
+
+// signature describes how a function is called. A receiver is the first argument, and all pointers are alike.
+func (d declaration) signature() string {
+	if d.function == nil {
+		return "not a function"
+	}
+	arguments := append(typesOf(d.function.Recv), typesOf(d.function.Type.Params)...)
+	return fmt.Sprint(arguments, " returning ", typesOf(d.function.Type.Results))
+}
+
+func typesOf(fields *ast.FieldList) (names []string) {
+	if fields == nil {
+		return nil
+	}
+	for _, field := range fields.List {
+		name := types.ExprString(field.Type)
+		switch {
+		case strings.HasPrefix(name, "*"), name == "unsafe.Pointer":
+			name = "pointer"
+		case strings.HasPrefix(name, "func("), name == "msgHandler":
+			name = "function"
+		}
+		for range max(len(field.Names), 1) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// serverSource returns the declarations of the server that is linked into the test.
+var serverSource = sync.OnceValues(func() (map[string]declaration, error) {
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", serverPackage).Output()
+	if err != nil {
+		return nil, fmt.Errorf("find the server's source: %w", err)
+	}
+	source, err := parseDeclarations(strings.TrimSpace(string(dir)))
+	if err == nil && !bytes.Contains(source["VERSION"].text, []byte(server.VERSION)) {
+		err = fmt.Errorf("the go command finds another nats-server than %s; run the test through deploy/with-release-server", server.VERSION)
+	}
+	return source, err
+})
+
+// linkedFunctions returns this package's declarations of the server's functions, by the server's names.
+func linkedFunctions(t *testing.T) map[string]declaration {
+	own, err := parseDeclarations(".")
+	must.NoError(t, err)
+	unused := "Old"
+	if oldServer {
+		unused = "New"
+	}
+	linked := map[string]declaration{}
+	for name, d := range own {
+		if d.function == nil || d.function.Body != nil || strings.HasSuffix(name, unused) {
+			continue
+		}
+		comments := d.function.Doc.List
+		_, target, _ := strings.Cut(comments[len(comments)-1].Text, serverPackage+".")
+		linked[strings.NewReplacer("(*", "", ")", "").Replace(target)] = d
+	}
+	return linked
+}
+
+// The compiler cannot check a function that is linked by name, and a mismatch would corrupt data.
+func TestServerFunctionSignatures(t *testing.T) {
+	if err := CheckVersion(server.VERSION); err != nil {
+		t.Error(err)
+	}
+	source, err := serverSource()
+	must.NoError(t, err)
+	for name, own := range linkedFunctions(t) {
+		if got, want := own.signature(), source[name].signature(); got != want {
+			t.Errorf("%s: the signature is %s, but that of the server's %s is %s", own.position, got, name, want)
+		}
+	}
+}
+
+// readTable returns the remaining words of a file's lines by their first word.
+func readTable(t *testing.T, path string) map[string][]string {
+	text, err := os.ReadFile(path)
+	must.NoError(t, err)
+	table := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] != "#" {
+			table[words[0]] = append(table[words[0]], words[1:]...)
+		}
+	}
+	return table
+}
+
+// dependents returns geomq's files by the declarations of the server on which they depend.
+func dependents(t *testing.T) map[string][]string {
+	files := map[string][]string{}
+	for name := range linkedFunctions(t) {
+		files[name] = []string{"server/private/functions.go"}
+	}
+	for file, names := range readTable(t, "testdata/imitated.txt") {
+		_, err := os.Stat(filepath.Join("../..", file))
+		must.NoError(t, err)
+		for _, name := range names {
+			files[name] = append(files[name], file)
+		}
+	}
+	return files
+}
+
+func reviewedPath(version string) string { return "testdata/reviewed-" + version + ".txt" }
+
+// TestServerSourceIsReviewed lists the declarations that geomq links or imitates, and that differ from those of the last review.
+// A version that is not in knownServers is compared with the newest one that is.
+func TestServerSourceIsReviewed(t *testing.T) {
+	const absent = "absent"
+	source, err := serverSource()
+	must.NoError(t, err)
+	files := dependents(t)
+	names := slices.Sorted(maps.Keys(files))
+	hashes := map[string]string{}
+	var record []byte
+	for _, name := range names {
+		hashes[name] = absent
+		if d, ok := source[name]; ok {
+			hashes[name] = d.hash()
+		}
+		record = fmt.Appendln(record, name, hashes[name])
+	}
+	if *update {
+		must.NoError(t, os.WriteFile(reviewedPath(server.VERSION), record, 0o644))
+		return
+	}
+
+	baseline := server.VERSION
+	if CheckVersion(baseline) != nil {
+		baseline = knownServers[len(knownServers)-1]
+	}
+	exists := map[string]bool{}
+	for _, version := range knownServers {
+		reviewed := readTable(t, reviewedPath(version))
+		for _, name := range names {
+			hash := strings.Join(reviewed[name], "")
+			exists[name] = exists[name] || hash != absent
+			switch {
+			case hash == "":
+				t.Errorf("%s has no hash for %s; review it, and run this test with -update on that version", name, version)
+			case version == baseline && hash != hashes[name]:
+				t.Errorf("%s (%s) differs from %s; compare it with %s", name, source[name].position, version, files[name])
+			}
+		}
+	}
+	for _, name := range names {
+		if !exists[name] {
+			t.Errorf("no supported server declares %s, which testdata/imitated.txt lists for %s", name, files[name])
+		}
+	}
+}
+
+// The two builds must differ only in the server, and in what that requires.
+func TestModuleFilesAreInStep(t *testing.T) {
+	const serverModule = "github.com/nats-io/nats-server/v2"
+	mayDiffer := []string{"go", "toolchain", serverModule, "github.com/nats-io/jwt/v2", "github.com/nats-io/nkeys"}
+	source := readTable(t, "../../../go.mod")
+	release := readTable(t, "../../../release.mod")
+	both := maps.Clone(source)
+	maps.Copy(both, release)
+	for name := range both {
+		if !slices.Equal(source[name], release[name]) && !slices.Contains(mayDiffer, name) {
+			t.Errorf("%s is %s in go.mod, but %s in release.mod; see CONTRIBUTING.md", name, source[name], release[name])
+		}
+	}
+	built := []string{strings.TrimPrefix(source[serverModule][0], "v"), strings.TrimPrefix(release[serverModule][0], "v")}
+	if !slices.Equal(slices.Compact(built), knownServers) {
+		t.Errorf("the module files have nats-server %s, but version.go supports %s", built, knownServers)
+	}
+}

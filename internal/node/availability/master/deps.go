@@ -1,0 +1,53 @@
+package master
+
+import (
+	"context"
+
+	"geomq/broker/log/streams"
+	"geomq/geo"
+	"geomq/internal/node/service"
+	"geomq/internal/node/service/logs"
+)
+
+// Deps are the dependencies of a Member.
+type Deps struct {
+	*service.Shared
+	Queues    Queues
+	Workers   Workers
+	Balancer  Balancer
+	Readiness logs.Readiness
+	// ServeLinks serves the links of other regions, which connect to the master.
+	ServeLinks func(context.Context) error
+}
+
+// Balancer reports whether another node of the region has disk space for producers.
+type Balancer interface {
+	SpaceElsewhere(context.Context) bool
+}
+
+// Workers runs the region's own logs on a node.
+type Workers interface {
+	logs.Set
+	// OriginConfig returns the configuration of a log's origin stream.
+	OriginConfig(*logs.Log) (streams.LogConfig, error)
+	// Lead opens and runs a log as its origin until ctx is cancelled.
+	Lead(ctx context.Context, log *logs.Log)
+	// Copy replicates a log from the master until ctx is cancelled.
+	Copy(ctx context.Context, log *logs.Log)
+	// Pause runs change while the copy's link is paused.
+	Pause(ctx context.Context, log *logs.Log, change func(context.Context) error) error
+	// RepairStatus describes the repair of a copy that is in progress, or returns "".
+	RepairStatus(log *logs.Log) string
+}
+
+// Queues provides the queue layouts of logs.
+type Queues interface {
+	// Known returns the newest generation of a region's log.
+	Known(log geo.LogName, origin geo.Region) (g logs.Generation, known bool)
+	// Inherit applies the generation decided by earlier masters, overriding local state.
+	Inherit(logs.Generation)
+	// Adopt applies a newly decided generation.
+	Adopt(logs.Generation)
+	// ResetRoutes records that producers are not routed to any queue.
+	ResetRoutes()
+}

@@ -1,0 +1,198 @@
+package master
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/broker/log/storage"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/vote"
+	"geomq/internal/admin/api"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/sys"
+)
+
+// In a region with an elected master, the queue layouts of logs are stored in a note at the voters. A change takes
+// effect once a majority has it on disk, so the next master knows of it and completes it. No note is needed while all
+// logs have their original single queue.
+
+const decidePollInterval = 50 * time.Millisecond
+
+// notes manages the current term's note.
+type notes struct {
+	*shared
+	term *term // its lock guards applied and unconfigured
+	// proposing serialises proposals.
+	proposing sync.Mutex
+	applied   geo.Offset // number of the term's last applied note
+	// unconfigured holds the decisions about logs that are not in this node's configuration.
+	unconfigured layouts
+}
+
+// layouts is the content of a note: the current generations of the region's logs.
+type layouts []logs.Generation
+
+// of returns the index of a log, or -1.
+func (l layouts) of(log geo.LogName) int {
+	return slices.IndexFunc(l, func(g logs.Generation) bool { return g.Log == log })
+}
+
+// inherit applies the decisions of earlier masters before any log is opened. A log that the note omits uses its locally
+// known generation. If there is none, it has one queue if it has been written, and otherwise the configured layout.
+func (n *notes) inherit(note vote.Position) {
+	decided := n.read(note)
+	for _, log := range n.Configured.Own() {
+		g, known := n.Queues.Known(log.Name, n.Config.Region)
+		if at := decided.of(log.Name); at >= 0 {
+			g = decided[at]
+		} else if !known {
+			g = logs.Generation{Log: log.Name, Spread: log.Spread()}
+			if n.written(geo.CommitLog{Log: log.Name, Queue: geo.SoleQueue, Origin: n.Config.Region}) {
+				g.Spread = geo.Spread{}
+			}
+		}
+		n.Queues.Inherit(g)
+	}
+	n.term.mu.Lock()
+	defer n.term.mu.Unlock()
+	n.applied = 1
+	n.unconfigured = slices.DeleteFunc(decided, func(g logs.Generation) bool {
+		return slices.ContainsFunc(n.Configured.Own(), func(l configs.Log) bool { return l.Name == g.Log })
+	})
+	if now := n.noted(); len(now) > 0 || note.Note != "" {
+		n.term.wanted[vote.NoteLog] = n.write(1, now)
+	}
+}
+
+// written reports whether earlier masters may have written to a queue.
+func (n *notes) written(id geo.CommitLog) bool {
+	n.term.mu.Lock()
+	defer n.term.mu.Unlock()
+	return n.term.plans[id.Stream()].Table.Latest().First > 1
+}
+
+// noted returns the generations that the voters must store. term.mu must be held.
+func (n *notes) noted() layouts {
+	all := slices.Clone(n.unconfigured)
+	for _, log := range n.Configured.Own() {
+		if g, _ := n.Queues.Known(log.Name, n.Config.Region); g.Number > 0 || g.Spread.Several() {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// write builds the term's note with that number. term.mu must be held.
+func (n *notes) write(number geo.Offset, all layouts) vote.Position {
+	text, _ := json.Marshal(all) // cannot fail
+	return vote.Position{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
+}
+
+func (n *notes) read(note vote.Position) (all layouts) {
+	if note.Note == "" {
+		return nil
+	}
+	if err := json.Unmarshal([]byte(note.Note), &all); err != nil {
+		n.Log.Error("could not decode the stored queue layouts", "text", note.Note, "error", err)
+	}
+	return all
+}
+
+// Decide blocks until the generation takes effect. If ctx is cancelled first, it may still take effect, even under the
+// next master.
+func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
+	epoch := n.term.Epoch()
+	if err := n.propose(g); err != nil {
+		return err
+	}
+	for {
+		if known, _ := n.Queues.Known(g.Log, n.Config.Region); known.Number >= g.Number {
+			return nil
+		}
+		if n.CheckLeader() != nil || n.term.Epoch() != epoch {
+			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", api.ErrRefused, n.Config.Node)
+		}
+		if !sys.Sleep(ctx, decidePollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// propose asks the voters to store a generation. The error wraps storage.ErrKeyExists while another proposal is pending.
+func (n *notes) propose(g logs.Generation) error {
+	n.proposing.Lock()
+	defer n.proposing.Unlock()
+	region := n.Config.Region
+	if unsupported := n.election.WithoutNotes(); len(unsupported) > 0 {
+		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", api.ErrRefused, unsupported, region)
+	}
+	room := n.election.Status().FreeLogSlots
+	n.term.mu.Lock()
+	last, noted := n.term.wanted[vote.NoteLog]
+	more := 0
+	for _, queue := range g.Queues() {
+		if _, known := n.term.wanted[geo.CommitLog{Log: g.Log, Queue: queue, Origin: region}.Stream()]; !known {
+			more++
+		}
+	}
+	if !noted {
+		more++
+	}
+	next := n.noted()
+	if at := next.of(g.Log); at >= 0 {
+		next[at] = g
+	} else {
+		next = append(next, g)
+	}
+	note := n.write(max(last.Offset, n.applied)+1, next)
+	known, _ := n.Queues.Known(g.Log, region)
+	serves, pending := n.term.serves, last.Offset > n.applied || known.Number >= g.Number
+	n.term.mu.Unlock()
+	switch {
+	case !serves:
+		return n.CheckLeader()
+	case pending:
+		return fmt.Errorf("%w: another change was decided, or is about to be", storage.ErrKeyExists)
+	case more > room || !note.Fits():
+		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", api.ErrRefused, region, max(room, 0), more)
+	}
+	n.term.want(note)
+	return nil
+}
+
+// applyNote applies a note once a majority of the voters has stored it.
+func (n *notes) applyNote() {
+	n.term.mu.Lock()
+	note := n.term.granted[vote.NoteLog]
+	changed := n.term.serves && note.Offset > n.applied
+	if changed {
+		n.applied = note.Offset
+	}
+	n.term.mu.Unlock()
+	if !changed {
+		return
+	}
+	for _, g := range n.read(note) {
+		if known, _ := n.Queues.Known(g.Log, n.Config.Region); known.Number < g.Number {
+			n.Queues.Adopt(g)
+		}
+	}
+}
+
+// supersedeNote overwrites an earlier master's note that this master did not inherit. It never took effect, but the
+// next master would apply it.
+func (n *notes) supersedeNote() {
+	n.term.mu.Lock()
+	_, noted := n.term.wanted[vote.NoteLog]
+	alone := n.term.serves && !noted
+	note := n.write(1, nil)
+	n.term.mu.Unlock()
+	if alone && n.election.Status().Noted {
+		n.term.want(note)
+	}
+}

@@ -1,0 +1,234 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/entry"
+	"geomq/geo/group"
+	"geomq/geo/states"
+	"geomq/internal/admin/api"
+	"geomq/internal/node/messaging/delayed/machine"
+	"geomq/internal/node/replication/controllog"
+	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/node/service/diskspace"
+	"geomq/internal/node/service/ledger"
+	"geomq/internal/node/service/logs"
+	"geomq/mirror"
+)
+
+// disks holds the simulated disk usage by data directory.
+var disks sync.Map
+
+func init() {
+	machine.FirstCheckDelay, machine.CheckInterval = 300*time.Millisecond, 500*time.Millisecond
+	measureDisk = func(dataDir string) (diskspace.Usage, error) {
+		if usage, ok := disks.Load(dataDir); ok {
+			return usage.(diskspace.Usage), nil
+		}
+		return diskspace.Usage{Free: 1 << 40, Total: 1 << 40}, nil
+	}
+}
+
+// SetFree sets the free percentage that the next disk check reports.
+func SetFree(dataDir string, percent uint64) {
+	disks.Store(dataDir, diskspace.Usage{Free: percent << 30, Total: 100 << 30})
+}
+
+// Broker returns the node's broker, so that tests can simulate damage.
+func (n *Node) Broker() *broker.Broker { return n.shared.Broker }
+
+// Routes returns the patterns of the admin API.
+func (n *Node) Routes() []string { return n.endpoints.admin.Routes() }
+
+// Backend returns the implementation of the node's admin API.
+func (n *Node) Backend() Backend { return newBackend(n) }
+
+// Backend implements the admin API.
+type Backend = backend
+
+// Decide injects a decision about a region.
+func (n *Node) Decide(s states.Decision) { n.metadata.decisions.Apply(s) }
+
+// RecordQueues records a new queue layout without applying it, as if the node had crashed.
+func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {
+	now, _ := n.components.queues.Known(log, n.cfg.Region)
+	next := now.Next(s)
+	_, err := n.shared.Records.Generations.Put(ctx, next.Key(), next.Encode())
+	return err
+}
+
+// WithLinkPaused runs work while the log's link is paused.
+func (n *Node) WithLinkPaused(ctx context.Context, id geo.CommitLog, work func() error) error {
+	for _, d := range n.workers.all() {
+		if d.ID == id {
+			return d.copy.Pause(ctx, func(context.Context) error { return work() })
+		}
+	}
+	return broker.ErrNoLog
+}
+
+// Event writes a record into the region's control log.
+func (n *Node) Event(r control.Record) { n.events.Record(r) }
+
+// CountControlKeys reads a control log as its writer does, and returns the number of keys.
+func (n *Node) CountControlKeys(ctx context.Context, region geo.Region) (int, error) {
+	held, err := n.shared.Store.Lookup(ctx, geo.ControlLog(region))
+	if err != nil {
+		return 0, err
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return 0, err
+	}
+	keys := map[string]bool{}
+	for e, err := range (controllog.Stored{Stored: held}).Entries(ctx, extent.Range()) {
+		if err != nil {
+			return 0, err
+		}
+		r, err := control.Decode(e.Body)
+		if err != nil {
+			return 0, err
+		}
+		keys[r.Key] = true
+	}
+	return len(keys), nil
+}
+
+// RecordDeletion records a deletion and removes nothing, as a crash would leave it.
+func (n *Node) RecordDeletion(ctx context.Context, id geo.CommitLog, d geo.Deletion) error {
+	return n.shared.Records.Deletions.Record(ctx, id, d)
+}
+
+// Keep puts an entry of a log into the node's ledger.
+func (n *Node) Keep(ctx context.Context, log geo.CommitLog, e entry.Entry) error {
+	return n.shared.Records.Ledger.Put(ctx, ledger.Record{Log: log, Entry: e, Found: n.cfg.Region, Reason: "a test keeps it", At: time.Now()})
+}
+
+// PublishAgain republishes a ledger entry without marking it as republished.
+func (n *Node) PublishAgain(ctx context.Context, id string) (api.Republished, error) {
+	record, err := n.shared.Records.Ledger.Show(ctx, id)
+	if err != nil {
+		return api.Republished{}, err
+	}
+	log, err := n.components.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
+	if err != nil {
+		return api.Republished{}, err
+	}
+	return n.components.logAdmin.PublishAgain(ctx, log, &record)
+}
+
+// Held returns the entries of a log without their local storage times.
+func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, err error) {
+	held, err := n.shared.Store.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for e, err := range logs.Entries(ctx, held, extent.Range()) {
+		if err != nil {
+			return nil, err
+		}
+		own := e.Clone()
+		own.Kept = 0
+		all = append(all, own)
+	}
+	return all, nil
+}
+
+// NextEpochStart returns the first offset at which a new epoch of an own log could start if its tail were lost now, or
+// 0 without a checkpoint.
+func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
+	note, ok := n.shared.DataDir.Checkpoints.Checkpoint(id.Stream())
+	if !ok {
+		return 0
+	}
+	return note.Ceiling + checkpoint.Margin + 1
+}
+
+// Replica returns the replica that a link writes to.
+func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
+	return n.shared.Store.Open(ctx, id)
+}
+
+// TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
+func (n *Node) TailSafe(id geo.CommitLog) (bool, string) {
+	return n.shared.DataDir.Marker.TailSafe(id.Stream())
+}
+
+// Forget drops a replica's metadata, which is the first step of a rebuild.
+func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error {
+	return n.shared.Records.Forget(ctx, id)
+}
+
+// HalfPause interrupts the pausing of a group's consumer, so that its members are blocked but the broker was not
+// notified.
+func (n *Node) HalfPause(id geo.CommitLog, group string) error {
+	log, err := n.shared.Broker.Lookup(context.Background(), id)
+	if err != nil {
+		return err
+	}
+	over, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := log.PauseConsumer(over, group); !errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the broker was notified: %w", err)
+	}
+	return nil
+}
+
+// Master returns the region's master as known to this node.
+func (n *Node) Master() geo.Region { return geo.Region(n.components.master.Master()) }
+
+// LinkPassword returns the password of the deployment's links.
+func (n *Node) LinkPassword() string { return broker.LinkPassword(n.secret()) }
+
+// LinkPasswordOf returns the link password that is derived from a gossip key.
+func LinkPasswordOf(key configs.GossipKey) string {
+	all, err := secrets(&configs.Config{Gossip: configs.Gossip{Key: key}})
+	if err != nil {
+		panic(err)
+	}
+	return broker.LinkPassword(all[0])
+}
+
+// Definitions returns all groups, including tombstones.
+func (n *Node) Definitions() []*group.Definition {
+	all, _ := n.metadata.positions.Definitions()
+	return all
+}
+
+// Definition returns the group of that name, or nil.
+func (n *Node) Definition(name string) *group.Definition {
+	return n.metadata.positions.Definition(name)
+}
+
+// GroupIdle reports whether the node counts the current time towards a group's inactive threshold.
+func (n *Node) GroupIdle(name string) bool { return n.catalog.Idle(n.Definition(name)) }
+
+// Deletions returns the deletion records of a log that have not expired.
+func (n *Node) Deletions(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
+	return n.shared.Store.Records.Deletions.All(ctx, id)
+}
+
+// LinkConnecting reports whether the link of a log is connecting, or has never run.
+func (n *Node) LinkConnecting(id geo.CommitLog) bool {
+	return n.workers.of(id).Link.Status().State == mirror.StateConnecting
+}
+
+// LinkStopped reports whether the link of a log has run and is not running now.
+func (n *Node) LinkStopped(id geo.CommitLog) bool {
+	return n.workers.of(id).Link.Status().State == mirror.StateClosed
+}
+
+// GatewayClients returns the number of clients that gateways have reported in the node's region.
+func (n *Node) GatewayClients() int { return n.clients.InRegion() }

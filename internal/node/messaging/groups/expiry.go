@@ -1,0 +1,224 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"geomq/broker/consume/consumers"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/node/service/lifecycle"
+)
+
+const (
+	// lookahead is how many undelivered messages of a filtered group are tracked. The subject of a
+	// removed message is unknown, so only tracked ones can be counted as lost.
+	lookahead = 10_000
+	// overdueAfter is the least time in flight after which a removed message counts as lost.
+	overdueAfter = time.Second
+	// purgeGrace is how long a loss stays unreported, so that the record of a purge can arrive.
+	purgeGrace = 3 * time.Second
+	// lossEventInterval limits the events about a continuing loss.
+	lossEventInterval = time.Minute
+)
+
+// expiryMonitor detects messages that retention removes before one group has acknowledged them in
+// one log. Its durable state is in group.Expiry.
+type expiryMonitor struct {
+	incarnation uint64
+	turn        group.Turn
+
+	matching geo.Ranges // pending offsets that match a filtered group's topic
+	scanned  geo.Offset // the end of the search for them
+
+	overdue, delivered geo.Offset // the consumer's position at the two latest marks
+	markedAt           time.Time
+
+	suspectedAt time.Time // zero while nothing is suspected
+	reported    uint64    // the count in the latest event
+	reportedAt  time.Time
+}
+
+// check returns the updated Expiry of a part that this region works on. before is the progress
+// without the consumer's latest state, which includes skipped messages.
+func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before Share, here group.Here) (group.Expiry, error) {
+	e := before.Expiry
+	if m.incarnation != before.Life || m.turn != before.Turn {
+		*m = expiryMonitor{incarnation: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
+	}
+	if w.ID.Compacted() { // gaps are normal in such a log
+		return e, nil
+	}
+	if !state.informed && e.Version > 0 { // until other regions have been queried, only the first sample is taken
+		return e, nil
+	}
+	c := w.consumers[g.Name]
+	extent, err := offsetsSince(ctx, w, c, &state.acked)
+	if err != nil {
+		return e, err
+	}
+	s := group.Sample{Removed: max(extent.First, 1) - 1}
+	if here.Life == before.Life {
+		s.Delivered, s.Deliveries = state.acked.Last, state.acked.Deliveries
+	}
+	if time.Since(m.markedAt) > overdueAfter {
+		m.overdue = m.delivered
+		m.delivered = s.Delivered
+		m.markedAt = time.Now()
+	}
+	s.Overdue = m.overdue
+	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
+	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
+		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
+		if c.Cursor && c.Pending == 0 {
+			ahead.Last = 0
+		}
+		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
+			return before.Expiry, err
+		}
+		s.Pending = m.matching
+	}
+	if e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed {
+		if err := verifySample(ctx, w, g.Name, &s, here.Life == before.Life); err != nil {
+			return before.Expiry, err
+		}
+	}
+	// A purge may remove messages before its record arrives. They must not be confirmed together with a later loss.
+	if purged := w.coord.purgedThrough(w.ID); e.Suspected > 0 && e.SuspectedThrough <= purged {
+		e = e.Confirm(purged)
+		m.suspectedAt = time.Time{}
+	}
+	e = m.report(w, g, before.Part, e.Observe(s))
+	if e != before.Expiry || e.Version == 0 {
+		e.Version++
+	}
+	return e, nil
+}
+
+// offsetsSince returns the log's offsets as of a time that is not before acked.
+func offsetsSince(ctx context.Context, w *logWorker, c consumers.Consumer, acked *consumers.Acked) (geo.Range, error) {
+	if c.Cursor && w.log.known {
+		return geo.Range{First: max(acked.Stored.First, w.log.offsets.First), Last: max(acked.Stored.Last, w.log.offsets.Last)}, nil
+	}
+	extent, err := w.held.Extent(ctx)
+	return geo.Range{First: extent.First, Last: extent.Last}, err
+}
+
+// track updates the matching offsets among pending, and returns their first range within ahead.
+func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
+	var found geo.Ranges
+	search := geo.Range{First: max(ahead.First, m.scanned+1), Last: ahead.Last}
+	if capacity := lookahead - int(m.matching.Intersect(ahead).Len()); capacity > 0 && search.Len() > 0 {
+		if found, m.scanned, err = w.held.Matching(topics, search, capacity); err != nil {
+			return next, err
+		}
+	}
+	m.matching = geo.Common(pending, geo.Union(m.matching, found, geo.RangesOf(inFlight)))
+	if undelivered := m.matching.Intersect(ahead); len(undelivered) > 0 {
+		next = undelivered[0]
+	}
+	return next, nil
+}
+
+// verifySample removes everything from s that could cause a false alarm.
+func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample, active bool) error {
+	extent, err := w.held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	explained, err := w.held.Explained(ctx, extent.Epochs)
+	if err != nil {
+		return err
+	}
+	s.Pending = geo.Minus(s.Pending, explained.Add(geo.Range{First: 1, Last: w.coord.purgedThrough(w.ID)}))
+	if !active || s.Removed <= s.Delivered {
+		return nil
+	}
+	// The consumer's file lags: messages beyond its position may have been delivered by now.
+	c, err := w.held.Consumer(ctx, name)
+	if c.Deliveries > s.Deliveries {
+		s.Removed = s.Delivered
+	}
+	return err
+}
+
+// report confirms a suspected loss after purgeGrace and records an event about it.
+func (m *expiryMonitor) report(w *logWorker, g *group.Definition, part group.Part, e group.Expiry) group.Expiry {
+	accepted := g.Start(part).AcceptedLoss
+	e.Lost = max(e.Lost, accepted) // a failover may have dropped the latest count
+	switch {
+	case e.Suspected == 0:
+	case m.suspectedAt.IsZero():
+		m.suspectedAt = time.Now()
+	case time.Since(m.suspectedAt) > purgeGrace:
+		e, m.suspectedAt = e.Confirm(w.coord.purgedThrough(w.ID)), time.Time{}
+	}
+	if e.Lost > max(accepted, m.reported) && (m.reported <= accepted || time.Since(m.reportedAt) > lossEventInterval) {
+		m.reported, m.reportedAt = e.Lost, time.Now()
+		w.warn(control.GroupExpired, g.Name, lossText(g.Name, part, e.Lost-accepted))
+	}
+	return e
+}
+
+func lossText(name string, part group.Part, lost uint64) string {
+	return fmt.Sprintf("retention removed at least %s of %s before group %s acknowledged them; add members or raise the retention, then clear this report: geomq group accept-loss %s",
+		geo.Entries(lost), part, name, name)
+}
+
+// unacceptedLoss returns the number of expired messages that no operator has accepted yet.
+func unacceptedLoss(g *group.Definition, s Share) uint64 {
+	start := g.Start(s.Part)
+	if s.Life != start.Life {
+		return 0
+	}
+	return s.Expiry.Lost - min(s.Expiry.Lost, start.AcceptedLoss)
+}
+
+// AcceptGroupLoss implements api.GroupRecoverer.
+func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
+	if err := o.CheckMayDefine(); err != nil {
+		return api.Outcome{}, err
+	}
+	known, err := o.lookupGroup(op.Name)
+	if err != nil {
+		return api.Outcome{}, err
+	}
+	g := *known
+	g.Starts = map[group.Part]group.Start{}
+	maps.Copy(g.Starts, known.Starts)
+	var total, possible uint64
+	for _, s := range o.shares(g.Name) {
+		if lost, skipped := unacceptedLoss(known, s), unacceptedSkips(known, s); lost > 0 || len(skipped) > 0 {
+			start := known.Start(s.Part)
+			start.AcceptedLoss += lost
+			if len(skipped) > 0 {
+				accepted := geo.Union(skipped, *cmp.Or(start.AcceptedSkips, &geo.Ranges{}))
+				start.AcceptedSkips = &accepted
+			}
+			g.Starts[s.Part] = start
+			total += lost
+			possible += skipped.Len()
+		}
+	}
+	if total+possible == 0 {
+		return api.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
+	}
+	verb := "is"
+	if op.DryRun {
+		verb = "would be"
+	}
+	loss := "loss of at least " + geo.Entries(total)
+	if total == 0 {
+		loss = "possible loss of " + geo.Entries(possible)
+	} else if possible > 0 {
+		loss += fmt.Sprintf(", and possibly %d more,", possible)
+	}
+	outcome := api.Outcome{Entries: total + possible, Text: fmt.Sprintf("the %s of group %s %s accepted", loss, g.Name, verb)}
+	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text)
+}

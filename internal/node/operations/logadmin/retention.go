@@ -1,0 +1,45 @@
+package logadmin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"geomq/configs"
+	"geomq/internal/node/service/ledger"
+	"geomq/internal/sys"
+)
+
+// Bounds of the interval between retention passes.
+
+const (
+	minRetentionInterval = 10 * time.Second
+	maxRetentionInterval = 10 * time.Minute
+)
+
+// RunLedgerRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
+func (svc *Service) RunLedgerRetention(ctx context.Context) {
+	for interval := minRetentionInterval; sys.Sleep(ctx, interval); {
+		interval = maxRetentionInterval
+		for _, log := range svc.Configured.All() {
+			if age := log.Retention.MaxAge; age > 0 {
+				interval = min(interval, max(age/10, minRetentionInterval))
+			}
+		}
+		forgotten, err := svc.Store.Records.Ledger.Forget(ctx, svc.expired)
+		if forgotten > 0 {
+			svc.Store.Records.Counts.Changed.Store(true)
+			svc.Log.Info("removed expired entries from the ledger", "entries", forgotten)
+		}
+		sys.Task{Name: "remove expired entries from the ledger"}.Report(ctx, err)
+		if err != nil {
+			interval = minRetentionInterval
+		}
+	}
+}
+
+func (svc *Service) expired(r *ledger.Record) bool {
+	return slices.ContainsFunc(svc.Configured.All(), func(log configs.Log) bool {
+		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
+	})
+}

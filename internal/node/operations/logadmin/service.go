@@ -1,0 +1,58 @@
+package logadmin
+
+import (
+	"context"
+
+	"geomq/geo"
+	"geomq/internal/node/service"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/node/service/peers"
+)
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	*service.Shared
+	Node    Node
+	Workers Workers
+	Queues  Queues
+	Regions Regions
+	Pending *PendingPurges
+}
+
+// Node is the part of a node that a Service uses.
+type Node interface {
+	// Retired returns a log that was removed from the region's configuration, or nil.
+	Retired(geo.CommitLog) *logs.Log
+	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
+	// deletions that this one has lost.
+	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
+	// Removed notifies the node that entries were removed from a log.
+	Removed(context.Context, *logs.Log)
+}
+
+// Regions provides the state of the other regions.
+type Regions interface {
+	peers.Reachability
+	// SyncDecisions blocks until the control logs of the reachable regions have been read.
+	SyncDecisions(context.Context)
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// Writable returns the queues of a log that the region's producers write.
+	Writable(geo.LogName) []*logs.Log
+	// Problem returns why a log is not open or is stalled, or "".
+	Problem(geo.CommitLog) string
+}
+
+// Queues finds the region's origin queue for a subject.
+type Queues interface {
+	QueueFor(log geo.LogName, subject string) geo.CommitLog
+}
+
+// Service executes operations on log entries, and on the ledger, which stores acknowledged entries that are no longer in any log.
+type Service struct{ Deps }
+
+// New returns a Service.
+func New(deps Deps) *Service { return &Service{deps} }

@@ -1,0 +1,39 @@
+package controllog
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"geomq/broker/log/storage"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/node/service/logs"
+)
+
+// Stored implements Log on the region's own control log in the broker.
+type Stored struct{ logs.Stored }
+
+// Entries implements Log.
+func (s Stored) Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	return logs.Entries(ctx, s.Stored, r)
+}
+
+// Write implements Log.
+func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
+	appender, err := s.Appender(ctx, storage.AppenderConfig{Last: entries[0].Offset - 1})
+	if err != nil {
+		return err
+	}
+	defer appender.Close()
+	if err := appender.Append(ctx, entries, false); err != nil {
+		return err
+	}
+	if err := appender.Settle(ctx); err != nil {
+		return err
+	}
+	if err := s.Flush(ctx); err != nil {
+		return fmt.Errorf("flush records from offset %d: %w", entries[0].Offset, err)
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/wan"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/sys"
+	"geomq/mirror"
+)
+
+const (
+	// LagPollInterval is how often other regions are queried for their last offsets.
+	LagPollInterval = time.Second
+	// lagQueryTimeout limits those queries.
+	lagQueryTimeout = 800 * time.Millisecond
+)
+
+// Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled. The limit
+// depends on the number of regions, and does not apply to a log that has only one.
+func (l *LagLimiter) Watch(ctx context.Context) {
+	defer l.release()
+	limits := func() ([]configs.MaxUnreplicated, <-chan struct{}) {
+		changed := l.Reconfigured()
+		if limit := l.Current().MaxUnreplicated; limit.Entries > 0 {
+			return []configs.MaxUnreplicated{limit}, changed
+		}
+		return nil, changed
+	}
+	sys.Supervise(ctx, limits, l.enforce)
+}
+
+func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated) {
+	defer l.release()
+	ends := map[geo.Region]geo.Offset{}
+	task := l.Task("enforce max_unreplicated")
+	defer task.Report(ctx, nil)
+	var th throttle
+	last := time.Now()
+	for ; sys.Sleep(ctx, LagPollInterval); l.refuse() {
+		if !l.Opened() || !l.Leads.Load() {
+			task.Report(ctx, nil)
+			th = throttle{}
+			l.setDelay(0)
+			continue
+		}
+		extent, err := l.Stored().Extent(ctx)
+		task.Report(ctx, err)
+		if err != nil {
+			continue
+		}
+		l.poll(ctx, ends, extent.Last)
+		copied := min(reached(ends, limit.Regions), extent.Last)
+		backlog := extent.Epochs.Between(copied, extent.Last)
+		if limit.Action == configs.ActionSlow {
+			l.setDelay(th.step(extent.Last, extent.Last-geo.Offset(backlog), limit.Entries, time.Since(last)))
+			last = time.Now()
+		}
+		allowed := uint64(limit.Entries)
+		lagging := backlog > allowed
+		if !lagging && l.Problem() != "" {
+			// Hysteresis: the problem ends only when the backlog is down to half of the limit.
+			lagging = backlog > allowed/2
+		}
+		text := ""
+		if lagging {
+			text = fmt.Sprintf("up to %d messages are in fewer than %d other regions, and max_unreplicated allows %d: see which links are lagging: geomq link ls", backlog, limit.Regions, allowed)
+		}
+		if l.set(text) {
+			l.Event(control.LogUnreplicated, cmp.Or(text, "other regions have caught up"))
+		}
+	}
+}
+
+// release lifts the limit on this broker. After a change of leader, only the new one sees the backlog shrink.
+func (l *LagLimiter) release() {
+	l.set("")
+	l.setDelay(0)
+	l.refuse()
+}
+
+// poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
+// is the local last offset at the first poll.
+func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
+	others := l.OtherRegions()
+	ctx, cancel := wan.WithTimeout(ctx, lagQueryTimeout, l.Querier, others...)
+	defer cancel()
+	var asking sync.WaitGroup
+	var mu sync.Mutex
+	maps.DeleteFunc(ends, func(region geo.Region, _ geo.Offset) bool { return !slices.Contains(others, region) })
+	for _, region := range others {
+		asking.Go(func() {
+			end, err := l.end(ctx, region)
+			mu.Lock()
+			defer mu.Unlock()
+			if _, known := ends[region]; !known {
+				ends[region] = own
+			}
+			if err == nil {
+				ends[region] = end
+			}
+		})
+	}
+	asking.Wait()
+}
+
+// end queries a region for its last offset.
+func (l *LagLimiter) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
+	state, _, err := mirror.QueryHolder(ctx, l.Querier, region, l.ID, l.ID.Origin)
+	if err == nil && state.Problem != "" {
+		err = errors.New(state.Problem)
+	}
+	return state.Extent.Last, err
+}
+
+// refuse blocks producers while the backlog is too large, if the log's action is refuse.
+func (l *LagLimiter) refuse() {
+	reason := ""
+	if l.Current().MaxUnreplicated.Action == configs.ActionRefuse {
+		reason = l.refusal()
+	}
+	l.Gate.Close(logs.GateReplicas, reason)
+}
+
+// reached returns the highest offset that the given number of regions have.
+func reached(ends map[geo.Region]geo.Offset, regions int) geo.Offset {
+	var all []geo.Offset
+	for _, end := range ends {
+		all = append(all, end)
+	}
+	if regions > len(all) {
+		return 0
+	}
+	slices.Sort(all)
+	return all[len(all)-regions]
+}

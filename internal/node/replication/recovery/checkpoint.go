@@ -1,0 +1,93 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/node/service/logs"
+)
+
+// ConfigureUncleanBroker tells a clustered broker what its data directory may be missing.
+func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *checkpoint.DataDir) {
+	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
+	if !cfg.SyncAlways {
+		cfg.Noted = func(id geo.CommitLog) (seen, ceiling geo.Offset) {
+			checkpoint, _ := dataDir.Checkpoints.Checkpoint(id.Stream())
+			return checkpoint.Seen, checkpoint.Ceiling
+		}
+	}
+}
+
+// checkClusterUnclean marks a replicated log as unclean if it may have lost entries that only other brokers had
+// acknowledged, and reports whether it did.
+func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
+	if origin.ID.Control() || origin.Pinned {
+		return false, nil
+	}
+	who, err := origin.Stored().Doubt(ctx)
+	if err != nil || who == "" {
+		return false, err
+	}
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), who+" and others started after a power failure or a restore")
+}
+
+// MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it
+// too. A log in recovery checks this by itself.
+func (origin *Origin) MustReopen(ctx context.Context) bool {
+	if !origin.IsOrigin() || !origin.Opened() {
+		return false
+	}
+	unclean, err := origin.checkClusterUnclean(ctx)
+	if err == nil && unclean {
+		origin.needsRecovery.Store(true)
+	}
+	return err == nil && unclean
+}
+
+// shareCheckpoint sends the checkpoint to the cluster, if that is due.
+func (origin *Origin) shareCheckpoint(ctx context.Context) {
+	origin.Task("send a queue's checkpoint to the cluster").Retry(ctx, retryDelay, func() error {
+		if !origin.Opened() || !origin.Leads.Load() {
+			return nil
+		}
+		return origin.share(ctx, origin.Stored())
+	})
+}
+
+// share sends the cluster the ceiling of a queue that only this broker stores. It doubles the checkpoint's headroom, so
+// that the queue can continue while the other brokers are briefly unreachable.
+func (origin *Origin) share(ctx context.Context, held logs.Stored) error {
+	checkpoint, known := origin.DataDir.Checkpoints.Checkpoint(origin.ID.Stream())
+	if !origin.Pinned || !known || uint64(checkpoint.Ceiling) <= origin.shared.Load() {
+		return nil
+	}
+	ceiling := checkpoint.Ceiling + (checkpoint.Ceiling - checkpoint.Seen)
+	if err := held.Promised(ctx, checkpoint.Seen, ceiling); err != nil {
+		return err
+	}
+	origin.shared.Store(uint64(ceiling))
+	return nil
+}
+
+// recall merges the cluster's knowledge of the log's end into a checkpoint. That replaces a checkpoint that was lost
+// with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
+// power.
+func (origin *Origin) recall(ctx context.Context, held logs.Stored, bounds *checkpoint.Bounds) error {
+	if !origin.manager.Role.SharesStreams() {
+		return nil
+	}
+	if origin.Pinned && bounds.Known && !bounds.Stale {
+		return nil // only this broker stores the log, and its checkpoint is current
+	}
+	seen, ceiling, err := held.Promise(ctx)
+	if err != nil || ceiling == 0 {
+		return err
+	}
+	stale := !origin.Pinned && (bounds.Stale || !bounds.Known)
+	*bounds = checkpoint.Bounds{Known: true, Stale: stale, Seen: max(seen, bounds.Seen), Ceiling: max(ceiling, bounds.Ceiling), Flushed: bounds.Flushed && !bounds.Stale}
+	return nil
+}

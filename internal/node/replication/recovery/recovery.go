@@ -1,0 +1,328 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/wan"
+	"geomq/internal/node/replication/recovery/machine"
+	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/sys"
+	"geomq/mirror"
+)
+
+const (
+	// queryInterval separates two queries to the same region.
+	queryInterval = 500 * time.Millisecond
+	// reportAfter is how long recovery may wait before that is logged.
+	reportAfter = 2 * time.Second
+	// retryDelay is the delay before a step that the broker rejected is retried, up to maxAttempts times.
+	retryDelay  = 500 * time.Millisecond
+	maxAttempts = 20
+)
+
+// errRegionsChanged ends a run that may be waiting for a region that is no longer needed, or does not query a new one.
+var errRegionsChanged = errors.New("the log's regions have changed")
+
+// recovery recovers one log of this region: it queries the other regions and executes the decisions of package
+// internal/node/replication/recovery/machine. One goroutine runs it.
+type recovery struct {
+	origin  *Origin
+	held    logs.Stored
+	machine *machine.Machine
+	start   time.Time
+	regions []geo.Region // the result of queriedRegions when this run started
+	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts: not the
+	// origin's own work, however slow, and not a pull that makes progress.
+	waited     time.Duration
+	answers    chan answer
+	queries    map[geo.Region]query // the last query to each region
+	lastLogged string
+	// settled is set once this run may have recorded the log as open. Later records then do not indicate an earlier run.
+	settled bool
+	// purged are the regions that know of deletions that were made without this origin.
+	purged []geo.Region
+	// rebuilding indicates that the log is being rebuilt. kept has the ledger records that belong back in it.
+	rebuilding bool
+	kept       map[geo.Offset]string
+	confirmers int // the result of Confirmations.Required at the start
+}
+
+// queriedRegions returns the regions of a log, except those whose removal this node knows but has yet to apply. After a
+// disk loss it can apply a removal only once its control log is open.
+func queriedRegions(l *Origin) []geo.Region {
+	removed := l.manager.Membership.Gone()
+	return slices.DeleteFunc(slices.Clone(l.Regions()), func(r geo.Region) bool { return slices.Contains(removed, r) })
+}
+
+func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) {
+	held := l.Stored()
+	own, err := held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	restoreEpochEvent(l, own.Epochs.Latest())
+	regions := queriedRegions(l)
+	confirmers := l.manager.Confirmations.Required(l.ID)
+	facts := checkpoint.Facts{
+		Log: l.ID, Own: own, Confirmers: confirmers,
+		Others:       slices.DeleteFunc(slices.Clone(regions), func(r geo.Region) bool { return r == l.ID.Origin }),
+		QueryTimeout: logs.StartupWait, RecoveryTimeout: l.openWait(), Hint: uint64(time.Now().Unix()),
+	}
+	// The machine recognizes the wait for a lost tail by its length, so the other one must stay shorter.
+	network := wan.RequestRoundTrips * wan.MaxLatency(l.Querier, facts.Others...).Truncate(100*time.Millisecond)
+	facts.QueryTimeout += min(network, (facts.RecoveryTimeout-facts.QueryTimeout)/2)
+	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
+		return nil, err
+	}
+	_, taking, err := held.Taken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts.Migrating = taking != ""
+	l.DataDir.FillFacts(&facts, l.Pinned)
+	if err := l.recall(ctx, held, &facts.Checkpoint); err != nil {
+		return nil, err
+	}
+	rebuilding := checkpoint.CauseOf(facts.UncleanReason) == checkpoint.Rebuilding
+	neverOpened := own.Last == 0 && !facts.Checkpoint.Known
+	facts.Fresh = fresh || neverOpened
+	l.manager.Role.FillFacts(&facts)
+	return &recovery{
+		origin: l, held: held, machine: machine.New(facts), start: time.Now(), regions: regions,
+		answers: make(chan answer, len(regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding, confirmers: confirmers,
+	}, nil
+}
+
+// run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
+// facts.
+func (rec *recovery) run(ctx context.Context) error {
+	if rec.machine.UncleanReason() != "" {
+		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
+		rec.showStep("waits for its broker to store the messages in flight")
+		if _, err := rec.held.Fence(ctx); err != nil {
+			return err
+		}
+		if rec.origin.manager.Role.SharesStreams() {
+			rec.showStep("waits for the other brokers to send the entries that this one is missing")
+			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
+			// whatever is left.
+			_ = rec.origin.manager.Blocks.RepairBlocks(ctx, rec.origin.ID, nil)
+			rec.showStep("waits for the other brokers to replace their copies")
+		}
+		if err := rec.held.RenewCopies(ctx); err != nil {
+			return err
+		}
+		rec.reserveQueryTime()
+	}
+	for decision := rec.machine.Decision(); ; {
+		var event machine.Event
+		var err error
+		if rec.machine.NeedsScan() {
+			rec.showStep("is being searched for missing entries")
+			if event, err = rec.firstSurvey(ctx); err != nil {
+				return err
+			}
+			decision = rec.machine.Step(event)
+			continue
+		}
+		rec.report(decision)
+		switch step := decision.(type) {
+		case machine.Wait:
+			if rec.isOutdated() {
+				return errRegionsChanged
+			}
+			event = rec.wait(ctx, step)
+		case machine.PullBack:
+			event, err = rec.pullBack(ctx, step)
+		case machine.NewEpoch:
+			event, err = rec.retry(ctx, func() (machine.Event, error) { return rec.newEpoch(ctx, step) })
+		case machine.Finish:
+			event, err = rec.retry(ctx, func() (machine.Event, error) { return rec.skip(ctx, step.Through) })
+		case machine.WriteOff:
+			event, err = rec.writeOff(ctx, step)
+		case machine.Rebuild:
+			event, err = rec.repair(ctx, step)
+		case machine.PutBack:
+			event, err = rec.putBack(ctx, step)
+		case machine.Open:
+			rec.reportWarnings()
+			rec.showStep("waits for the deletion records of other regions, and loads the message IDs of its deduplication window")
+			return rec.admit(ctx)
+		}
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+		decision = rec.machine.Step(event)
+	}
+}
+
+// isOutdated reports whether the regions that the log waits for have changed since the run began.
+func (rec *recovery) isOutdated() bool {
+	confirmers := rec.origin.manager.Confirmations.Required(rec.origin.ID)
+	return confirmers != rec.confirmers || !slices.Equal(queriedRegions(rec.origin), rec.regions)
+}
+
+// reserveQueryTime leaves the other regions, which are queried last, time to answer, however long the brokers took.
+func (rec *recovery) reserveQueryTime() {
+	rec.waited = min(time.Since(rec.start), max(rec.origin.openWait()-logs.SlowQueryTimeout, 0))
+}
+
+// retry repeats a step that the broker failed to execute. Deciding again instead would start another epoch after the
+// incomplete one.
+func (rec *recovery) retry(ctx context.Context, work func() (machine.Event, error)) (event machine.Event, err error) {
+	for range maxAttempts {
+		if event, err = work(); err == nil || ctx.Err() != nil {
+			break
+		}
+		rec.origin.fail(err)
+		sys.Sleep(ctx, retryDelay)
+	}
+	return event, err
+}
+
+// report updates the status, and logs the decision if it is new.
+func (rec *recovery) report(decision machine.Decision) {
+	text := decision.String()
+	rec.show(decision)
+	if text == rec.lastLogged {
+		return
+	}
+	if isWait(decision) && time.Since(rec.start) < reportAfter {
+		return // a short wait is normal
+	}
+	rec.lastLogged = text
+	rec.origin.Logger.Info("opening", "what", text)
+	if isWait(decision) {
+		rec.origin.Event(control.LogOpening, text)
+	}
+}
+
+// reportWarnings tells the operator about replicas that have entries which the recovered log lacks.
+func (rec *recovery) reportWarnings() {
+	warnings := rec.machine.Warnings()
+	if len(warnings) == 0 {
+		return
+	}
+	l := rec.origin
+	text := strings.Join(warnings, " ")
+	l.Logger.Warn("a replica differs from the recovered log", "what", text)
+	// With its own key, the record is not replaced by the progress of the next recovery.
+	l.Events.Record(control.Record{Kind: control.LogOpening, Key: l.Key(control.LogOpening) + "/warnings", Log: l.ID.Stream(), Text: text})
+}
+
+func isWait(decision machine.Decision) bool {
+	_, waits := decision.(machine.Wait)
+	return waits
+}
+
+// wait queries the regions that have not replied and returns the first event.
+func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event {
+	for _, region := range step.For {
+		if q := rec.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
+			rec.ask(ctx, region)
+		}
+	}
+	timer := time.NewTimer(queryInterval / 10)
+	defer timer.Stop()
+	// A timer that fires much too late means that this process was stalled, and its queries with it.
+	defer func(began time.Time) { rec.waited += min(time.Since(began), queryInterval) }(time.Now())
+	select {
+	case a := <-rec.answers:
+		q := rec.queries[a.region]
+		q.inFlight = false
+		if a.failed && time.Since(q.began) >= q.timeout() {
+			q.timeouts++
+		}
+		rec.queries[a.region] = q
+		if a.purged && !slices.Contains(rec.purged, a.region) {
+			rec.purged = append(rec.purged, a.region)
+		}
+		return a.event
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return machine.Tick{Elapsed: rec.waited}
+}
+
+// ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
+// for all of them.
+func (rec *recovery) ask(ctx context.Context, region geo.Region) {
+	q := rec.queries[region]
+	q.began = time.Now()
+	q.inFlight = true
+	q.sent++
+	rec.queries[region] = q
+	// The search for holes is only worthwhile if the tail may be lost.
+	whole := rec.machine.UncleanReason() != ""
+	answers, l := rec.answers, rec.origin
+	l.manager.Tasks.Go(func() {
+		a := queryRegion(ctx, l.Log, region, whole, q.timeout())
+		if whole && a.failed {
+			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
+			// its last offset.
+			brief := queryRegion(ctx, l.Log, region, false, q.timeout())
+			a.event, a.purged = brief.event, brief.purged
+		}
+		answers <- a
+	})
+}
+
+// queryRegion queries a region for its last offset and, if whole is set, for its missing offsets.
+func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
+	ctx, cancel := wan.WithTimeout(ctx, timeout, l.Querier, region)
+	defer cancel()
+	ask := mirror.QueryHolder
+	if whole {
+		ask = mirror.QueryMissing
+	}
+	state, _, err := ask(ctx, l.Querier, region, l.ID, l.Region)
+	if err != nil {
+		return answer{region: region, event: machine.NoResponse{Region: region, Reason: err.Error()}, failed: true}
+	}
+	return answer{region: region, event: replyEvent(region, state), failed: state.Problem != "", purged: !state.Purged.IsZero()}
+}
+
+func replyEvent(region geo.Region, s mirror.HolderState) machine.Response {
+	return machine.Response{
+		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, LastDeleted: s.LastDeleted, Problem: s.Problem,
+		Ready: s.Ready, Scanned: s.Looked, Missing: s.Lacking, Heartbeat: s.Heard,
+	}
+}
+
+// query is the state of the queries to one region.
+type query struct {
+	began    time.Time
+	inFlight bool
+	sent     int // number of queries sent
+	timeouts int // number of queries that timed out
+}
+
+// backoff returns the delay before the next query. Regions often start together, so the first delays are short.
+func (q query) backoff() time.Duration { return min(queryInterval/8<<min(q.sent, 3), queryInterval) }
+
+// timeout returns the timeout of the query. Every other one is longer, up to logs.SlowQueryTimeout. The short ones in
+// between detect a healed partition quickly.
+func (q query) timeout() time.Duration {
+	if q.timeouts%2 == 0 {
+		return logs.QueryTimeout
+	}
+	return min(logs.QueryTimeout<<min(q.timeouts/2+1, 4), logs.SlowQueryTimeout)
+}
+
+// answer is the result of a query.
+type answer struct {
+	region geo.Region
+	event  machine.Event
+	failed bool // the query was not fully answered
+	purged bool // the region knows of deletions that were made without this origin
+}

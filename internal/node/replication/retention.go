@@ -1,0 +1,100 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/node/service/logs"
+	"geomq/mirror"
+)
+
+const (
+	// minRetentionInterval and maxRetentionInterval bound the time between two passes of runLocalRetention.
+	minRetentionInterval = time.Second
+	maxRetentionInterval = time.Minute
+	// retentionSlack is how far an origin's retention may be behind max_age.
+	retentionSlack = time.Minute
+)
+
+// runLocalRetention applies max_age to a replica while no origin does, until ctx is cancelled. A replica normally follows its
+// origin's first offset. The limits on size need no enforcement meanwhile, because the log does not grow.
+func (c *Copy) runLocalRetention(ctx context.Context) {
+	if c.IsOwn() || c.ID.Compacted() {
+		return
+	}
+	task := c.Task("remove expired entries")
+	for ctx.Err() == nil {
+		reconfigured := c.Reconfigured()
+		table, decided := c.manager.Tuning.Decisions.Now()
+		var due <-chan time.Time
+		if origin := table.Of(c.ID.Origin); c.needsLocalRetention(origin) {
+			next, err := c.trimExpired(ctx, origin)
+			task.Report(ctx, err)
+			due = time.After(min(max(next, minRetentionInterval), maxRetentionInterval))
+		} else {
+			task.Report(ctx, nil)
+		}
+		select {
+		case <-due:
+		case <-decided:
+		case <-reconfigured:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// needsLocalRetention reports whether the replica must apply max_age itself, given the state of its origin.
+func (c *Copy) needsLocalRetention(origin states.Decision) bool {
+	if c.Current().Retention.MaxAge == 0 {
+		return false
+	}
+	if c.NoOrigin() {
+		return true
+	}
+	if _, delays := c.Config.Awaited(); delays {
+		return false // the failover region is delivering these messages, however late
+	}
+	return origin.State == states.Down || origin.State == states.Drained
+}
+
+// trimExpired removes the expired entries, and returns the time until the next one expires.
+func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next time.Duration, err error) {
+	if link := c.Link.Status(); link.State == mirror.StateStreaming && link.Origin {
+		return 0, nil // a drained origin that is still running
+	}
+	held, err := c.Lookup(ctx)
+	if errors.Is(err, mirror.ErrNoLog) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return 0, err
+	}
+	maxAge := c.Current().Retention.MaxAge
+	first := extent.First
+	next = maxRetentionInterval
+	for e, err := range logs.Entries(ctx, held, extent.Range()) {
+		if err != nil {
+			return 0, err
+		}
+		// Regions may have different limits. An origin that kept older entries than this region would has a longer one.
+		if !c.NoOrigin() && origin.Since.Sub(e.When()) > maxAge+retentionSlack {
+			break
+		}
+		if left := maxAge - time.Since(e.When()); left > 0 {
+			next = left
+			break
+		}
+		first = e.Offset + 1
+	}
+	if first == extent.First {
+		return next, nil
+	}
+	return next, held.TrimInSteps(ctx, first, func(geo.Offset) {})
+}

@@ -1,0 +1,215 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"geomq/broker"
+	"geomq/broker/log/storage"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/node/service/ledger"
+)
+
+const (
+	deletionsJournal = "DELETIONS"
+	ledgerJournal    = "LEDGER"
+	patchesJournal   = "PATCHES"
+	queuesJournal    = "QUEUES"
+	// countInterval is how long ledger counts are cached, since counting reads the whole ledger.
+	countInterval = 10 * time.Second
+)
+
+// Records are the journals that a cluster stores beside its logs.
+type Records struct {
+	region      geo.Region
+	Deletions   *DeletionJournal
+	Provisional *ProvisionalDeletions
+	Ledger      *ledger.Ledger
+	Counts      counts
+	patches     *storage.Journal
+	// Generations records the queue layouts of the logs.
+	Generations *storage.Journal
+	// Added is called after entries were added to the ledger.
+	Added func(log geo.CommitLog, r geo.Range, entries int, reason string)
+}
+
+// OpenRecords opens the journals, creating them if necessary.
+func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, replicas int) (*Records, error) {
+	open := func(name string) (*storage.Journal, error) {
+		return b.OpenJournal(ctx, storage.JournalConfig{Name: name, Replicas: replicas, Flush: true})
+	}
+	deleted, err := open(deletionsJournal)
+	if err != nil {
+		return nil, err
+	}
+	lost, err := open(ledgerJournal)
+	if err != nil {
+		return nil, err
+	}
+	patched, err := open(patchesJournal)
+	if err != nil {
+		return nil, err
+	}
+	spread, err := open(queuesJournal)
+	if err != nil {
+		return nil, err
+	}
+	r := &Records{
+		region: region, Deletions: NewDeletionJournal(deleted, replicas > 1), patches: patched, Generations: spread,
+		Ledger: ledger.New(ledgerStore{lost}),
+	}
+	r.Provisional = NewProvisionalDeletions(r.Deletions)
+	r.Counts.journal = lost
+	return r, nil
+}
+
+// ledgerStore stores a ledger in a journal.
+type ledgerStore struct{ journal *storage.Journal }
+
+func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
+	return s.journal.PutAll(ctx, all, func(present storage.Record, data []byte) error { return taken(stored(present), data) })
+}
+
+func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, bool, error) {
+	r, ok, err := s.journal.RecordOf(ctx, key)
+	return stored(r), ok, err
+}
+
+func (s ledgerStore) Each(ctx context.Context, from uint64, each func(ledger.Stored) error) error {
+	return s.journal.Each(ctx, from, func(r storage.Record) error { return each(stored(r)) })
+}
+
+func (s ledgerStore) Delete(ctx context.Context, seq uint64) error { return s.journal.Delete(ctx, seq) }
+
+func stored(r storage.Record) ledger.Stored {
+	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
+}
+
+// Forget removes the records of a replica that is about to be rebuilt. Its provisional deletions stay, because the source
+// may still have those entries.
+func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
+	kept := r.PatchesOf(id)
+	blocks, err := kept.Blocks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, block := range blocks {
+		if err := kept.Drop(ctx, block); err != nil {
+			return err
+		}
+	}
+	return r.Deletions.Drop(ctx, id)
+}
+
+// retire copies entries to the ledger and then removes them from the log's stream. Existing ledger records are not
+// changed. Records of an internal log are only removed, since they are not user messages and cannot be republished.
+func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reason string) error {
+	if log.ID().Log.Internal() {
+		present, err := log.Present(ctx, taken)
+		if err != nil {
+			return err
+		}
+		return log.DeleteEntries(ctx, geo.OffsetsOf(present))
+	}
+	kept, err := r.copyToLedger(ctx, log, taken, reason)
+	if err != nil {
+		return err
+	}
+	return log.DeleteEntries(ctx, kept)
+}
+
+// copyToLedger copies entries of a log to the ledger and returns their offsets. If there is no error it has copied all
+// of them, so they can be removed safely.
+func (r *Records) copyToLedger(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, err error) {
+	kept, unread, err := r.CopyReadable(ctx, log, taken, reason)
+	if err == nil && len(unread) > 0 {
+		err = fmt.Errorf("put offsets %s of %s into the ledger: offset %d was not read: %w", taken, log.ID(), unread[0].First, ErrStalled)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return kept, nil
+}
+
+// CopyReadable copies the readable entries to the ledger. unread lists the entries that exist but could not be read.
+func (r *Records) CopyReadable(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, unread geo.Ranges, err error) {
+	extent, err := log.Extent(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	now := time.Now()
+	var failed error
+	err = r.Ledger.PutAll(ctx, func(yield func(ledger.Record) bool) {
+		failed = EachReadable(ctx, log, taken, func(e *entry.Entry) bool {
+			kept = append(kept, e.Offset)
+			return yield(ledger.Record{Log: log.ID(), Epoch: extent.Epochs.At(e.Offset), Entry: *e, Found: r.region, Reason: reason, At: now})
+		})
+	})
+	if err = errors.Join(err, failed); err == nil {
+		unread, err = UnreadOffsets(ctx, log, taken, kept)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("put offsets %s of %s into the ledger: %w", taken, log.ID(), err)
+	}
+	if r.Added != nil && len(kept) > 0 {
+		r.Added(log.ID(), geo.Range{First: kept[0], Last: kept[len(kept)-1]}, len(kept), reason)
+	}
+	return kept, unread, nil
+}
+
+// EachReadable calls each with the readable entries in r. If reading stalls at an offset, it skips that offset, up to a
+// few times.
+func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry.Entry) bool) error {
+	next := r.First
+	for range maxReadAttempts {
+		var failed error
+		for e, err := range Entries(ctx, log, geo.Range{First: next, Last: r.Last}) {
+			if err != nil {
+				failed = err
+				break
+			}
+			next = e.Offset + 1
+			if !each(e) {
+				return nil
+			}
+		}
+		if failed == nil {
+			return nil
+		}
+		if !errors.Is(failed, ErrStalled) || ctx.Err() != nil {
+			return failed
+		}
+		present, err := log.Present(ctx, geo.Range{First: next, Last: r.Last})
+		if err != nil || len(present) == 0 {
+			return err
+		}
+		next = present[0].First + 1
+	}
+	return nil
+}
+
+// UnreadOffsets returns the offsets of taken that have an entry and are not in read. A broker of a cluster may lag behind
+// the leader.
+func UnreadOffsets(ctx context.Context, log Stored, taken geo.Range, read []geo.Offset) (unread geo.Ranges, err error) {
+	present, err := log.Present(ctx, taken)
+	if err != nil {
+		return nil, err
+	}
+	var left []geo.Offset
+	for _, r := range present {
+		at, _ := slices.BinarySearch(read, r.First)
+		for o := r.First; o <= r.Last; o++ {
+			if at < len(read) && read[at] == o {
+				at++
+				continue
+			}
+			left = append(left, o)
+		}
+	}
+	return geo.RangesOf(left), nil
+}

@@ -1,0 +1,110 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"geomq/broker"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
+	"geomq/internal/node/service/checkpoint"
+	"geomq/mirror"
+)
+
+// Store adapts the broker to the interfaces of package mirror.
+type Store struct {
+	Broker *broker.Broker
+	// Window is how many bytes a reader may have in flight.
+	Window     int
+	Configured Configured
+	Placement  Placement
+	Recovery   Recovery
+	Tails      Tails
+	Records    *Records
+	Overlays   overlays
+}
+
+// Placement chooses the broker that stores a log's only copy.
+type Placement interface {
+	BrokerFor(context.Context, geo.CommitLog) string
+}
+
+// Recovery returns an error if a replica must not be created.
+type Recovery interface {
+	Creatable(geo.CommitLog) error
+}
+
+// Tails provides the cached extent of a log of this region, or nil for other regions' logs.
+type Tails interface {
+	TailOf(geo.CommitLog) *checkpoint.Tail
+}
+
+// Held implements mirror.Holder. The returned log has its patches applied.
+func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
+	held, err := s.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return s.Overlays.serve(id, held), nil
+}
+
+// Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
+func (s *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
+	log, err := s.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return log, log.RemoveFillers(ctx)
+}
+
+func (s *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
+	log, err := s.Broker.Lookup(ctx, id)
+	return s.Of(log), Translate(err)
+}
+
+// ProvisionalOf implements mirror.ProvisionalReplicas.
+func (s *Store) ProvisionalOf(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
+	return s.Records.Provisional.All(ctx, id)
+}
+
+// Of combines a stream with its records.
+func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{log, s} }
+
+// Create implements mirror.Replicas.
+func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
+	if err := s.Recovery.Creatable(id); err != nil {
+		return nil, err
+	}
+	log, err := s.Broker.OpenReplica(ctx, streams.ReplicaConfig{
+		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
+	})
+	if err != nil {
+		return nil, Translate(err)
+	}
+	return s.Of(log), nil
+}
+
+// Translate maps the broker's errors to those that links act on.
+func Translate(err error) error {
+	var conflict *jsapi.ConflictError
+	switch {
+	case errors.Is(err, broker.ErrNoLog):
+		return fmt.Errorf("%w: %w", mirror.ErrNoLog, err)
+	case errors.Is(err, jsapi.ErrFenced):
+		return fmt.Errorf("%w: %w", mirror.ErrFenced, err)
+	case errors.Is(err, storage.ErrSealed):
+		return fmt.Errorf("%w: %w", mirror.ErrSealed, err)
+	case errors.As(err, &conflict):
+		return fmt.Errorf("%w: %w", mirror.ErrStream, err)
+	}
+	return err
+}
+
+// IsConflict reports whether err means that a stream exists with an incompatible configuration.
+func IsConflict(err error) bool {
+	var conflict *jsapi.ConflictError
+	return errors.As(err, &conflict)
+}

@@ -1,0 +1,52 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"geomq/broker/log/snapshot"
+	"geomq/geo"
+	"geomq/internal/tool/backup/store"
+)
+
+// Hole is damage that a log had when it was backed up.
+type Hole struct {
+	Log geo.CommitLog
+	// Offsets have no entry, and no recorded reason for that.
+	Offsets geo.Ranges
+}
+
+func (h Hole) String() string {
+	return fmt.Sprintf("offsets %s were missing when the backup was made", h.Offsets.Brief())
+}
+
+// Holes returns the holes of a backup's logs. It reads only the deletion records.
+func Holes(ctx context.Context, from store.Store, x *Index) ([]Hole, error) {
+	c := &checker{from: from, index: x}
+	if err := c.loadDeletions(ctx); err != nil {
+		return nil, err
+	}
+	return c.holes(ctx)
+}
+
+func (c *checker) holes(ctx context.Context) (holes []Hole, err error) {
+	for _, s := range c.index.Streams {
+		id, isLog := s.Log()
+		if !isLog || id.Compacted() {
+			continue
+		}
+		form, err := snapshot.FormOf(s.Stream)
+		if err != nil {
+			return nil, err
+		}
+		deletions, err := c.provisional.WithNumbered(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		reasons := geo.Reasons{Epochs: form.Extent.Epochs, Deleted: geo.Deleted(deletions), Accepted: form.Gaps}
+		if offsets := geo.Classify(geo.Union(s.LostFront, s.Gaps), 1, reasons); len(offsets) > 0 {
+			holes = append(holes, Hole{id, offsets})
+		}
+	}
+	return holes, nil
+}
