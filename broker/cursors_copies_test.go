@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
@@ -48,7 +48,7 @@ func (slowSibling) EntriesOf(context.Context, geo.CommitLog, geo.Range) iter.Seq
 	}
 }
 
-func (slowSibling) SkipCopy(ctx context.Context, _ string, _ uint64, _ copyrule.Location, _ []copyrule.Location) bool {
+func (slowSibling) SkipCopy(ctx context.Context, _ string, _ uint64, _ dedupe.Location, _ []dedupe.Location) bool {
 	sys.Sleep(ctx, siblingDelay)
 	return false
 }

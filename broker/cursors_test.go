@@ -25,7 +25,6 @@ import (
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/sys/pipeline"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -425,7 +424,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	r := openGroupRegion(t, false)
 	const changes = 1000
 	for turn := range uint64(changes) {
-		must.NoError(r.t, r.log.MarkConsumer(pipeline.Begin(t.Context()), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
+		must.NoError(r.t, r.log.MarkConsumer(cursors.BeginPipeline(t.Context()), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
 	must.NoError(r.t, r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
@@ -443,10 +442,10 @@ func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	r := openGroupRegion(t, false)
 	r.publish(1)
 	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name))
-	ctx := pipeline.Begin(deadline(t))
+	ctx := cursors.BeginPipeline(deadline(t))
 	must.NoError(r.t, r.log.ResetConsumer(ctx, billing.Name, 1))
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
-	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, pipeline.ErrBroken) {
+	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, cursors.ErrPipelineBroken) {
 		t.Errorf("resuming after the restart: %v", err)
 	}
 	r.await(func(c consumers.Consumer) bool { return c.Paused })

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 )
 
@@ -61,7 +61,7 @@ func (d *delivery) inProgress() {
 func (d *delivery) markRejected() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.msg.Reply = copyrule.UnprocessedAck(d.msg.Reply)
+	d.msg.Reply = dedupe.UnprocessedAck(d.msg.Reply)
 }
 
 // settle stops inProgress without sending an outcome.

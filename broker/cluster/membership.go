@@ -13,7 +13,6 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
-	"geomq/geo/roster"
 )
 
 // evacuationInterval is the time between checks of a broker's remaining copies. Each lists all streams.
@@ -29,37 +28,37 @@ type Membership struct{ api *jsapi.Client }
 func (v *Inventory) Membership() Membership { return Membership{v.api} }
 
 // Members returns the brokers that count for the cluster's quorum.
-func (m Membership) Members() []roster.Member { return m.api.Members() }
+func (m Membership) Members() []jsapi.Member { return m.api.Members() }
 
 // Find returns the member that has a name or a Raft ID.
-func (m Membership) Find(name string) (roster.Member, bool) {
+func (m Membership) Find(name string) (jsapi.Member, bool) {
 	for _, member := range m.Members() {
 		if member.ID == name || member.ID == private.RaftID(name) {
 			return member, true
 		}
 	}
-	return roster.Member{}, false
+	return jsapi.Member{}, false
 }
 
 // Connected reports whether a member is this broker, or has a route to it.
-func (m Membership) Connected(member roster.Member) bool {
+func (m Membership) Connected(member jsapi.Member) bool {
 	s := m.api.Server()
 	return member.Name == s.Name() || hasRoute(s, member.Name)
 }
 
 // Assignments returns the streams of all accounts that have a copy at a member, or are getting one. The error is a
-// *roster.LeaderlessError unless every stream has a leader.
-func (m Membership) Assignments(ctx context.Context, member roster.Member) ([]roster.Assignment, error) {
+// *jsapi.LeaderlessError unless every stream has a leader.
+func (m Membership) Assignments(ctx context.Context, member jsapi.Member) ([]jsapi.Assignment, error) {
 	return m.list(ctx, func(info *server.StreamInfo) bool { return includes(info.Cluster, member) })
 }
 
 type streamFilter func(*server.StreamInfo) bool
 
 // list is like Assignments for the streams that match.
-func (m Membership) list(ctx context.Context, match streamFilter) ([]roster.Assignment, error) {
+func (m Membership) list(ctx context.Context, match streamFilter) ([]jsapi.Assignment, error) {
 	for deadline := time.Now().Add(electionsTimeout); ; {
 		found, err := m.tryList(ctx, match)
-		_, leaderless := errors.AsType[*roster.LeaderlessError](err)
+		_, leaderless := errors.AsType[*jsapi.LeaderlessError](err)
 		temporary := leaderless || jsapi.Temporary(err)
 		if !temporary || time.Now().After(deadline) {
 			return found, err
@@ -70,7 +69,7 @@ func (m Membership) list(ctx context.Context, match streamFilter) ([]roster.Assi
 	}
 }
 
-func (m Membership) tryList(ctx context.Context, match streamFilter) (all []roster.Assignment, err error) {
+func (m Membership) tryList(ctx context.Context, match streamFilter) (all []jsapi.Assignment, err error) {
 	s := m.api.Server()
 	accounts, err := s.Accountz(nil)
 	if err != nil {
@@ -93,7 +92,7 @@ func (m Membership) tryList(ctx context.Context, match streamFilter) (all []rost
 	return all, nil
 }
 
-func (m Membership) listAccount(ctx context.Context, account string, match streamFilter) (found []roster.Assignment, err error) {
+func (m Membership) listAccount(ctx context.Context, account string, match streamFilter) (found []jsapi.Assignment, err error) {
 	api := m.api.In(account)
 	names, err := api.Names(ctx)
 	if err != nil {
@@ -107,7 +106,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 			return
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
-		found = append(found, roster.Assignment{
+		found = append(found, jsapi.Assignment{
 			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: streams.HomeOf(cfg.Placement), OfClient: !managed,
 			Moving: info.Cluster.Desired != nil,
 		})
@@ -117,26 +116,26 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 	}
 	for _, name := range names {
 		if !led[name] {
-			return nil, &roster.LeaderlessError{Account: account, Stream: name}
+			return nil, &jsapi.LeaderlessError{Account: account, Stream: name}
 		}
 	}
 	return found, nil
 }
 
-func includes(group *server.ClusterInfo, member roster.Member) bool {
+func includes(group *server.ClusterInfo, member jsapi.Member) bool {
 	follows := slices.ContainsFunc(group.Replicas, func(p *server.PeerInfo) bool { return p.Peer == member.ID })
 	return follows || group.Leader == member.Name
 }
 
 // Evacuate moves a running member's copies of streams and consumers to other brokers, and blocks until it has none. A stream
 // that is on all brokers loses a copy. It does not move pinned streams. progress receives the copies that remain.
-func (m Membership) Evacuate(ctx context.Context, member roster.Member, progress func([]roster.Assignment)) error {
+func (m Membership) Evacuate(ctx context.Context, member jsapi.Member, progress func([]jsapi.Assignment)) error {
 	const maxRequests = 15
 	ineffective := 0 // consecutive requests after which nothing moved
-	err := m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
+	err := m.awaitVacant(ctx, member, func(remaining []jsapi.Assignment) error {
 		progress(remaining)
 		ineffective++
-		if slices.ContainsFunc(remaining, func(a roster.Assignment) bool { return a.Moving }) {
+		if slices.ContainsFunc(remaining, func(a jsapi.Assignment) bool { return a.Moving }) {
 			ineffective = 0
 		}
 		if ineffective > maxRequests {
@@ -159,13 +158,13 @@ func (m Membership) Evacuate(ctx context.Context, member roster.Member, progress
 	return err
 }
 
-func noRoomError(a roster.Assignment) error {
+func noRoomError(a jsapi.Assignment) error {
 	return fmt.Errorf("no other broker accepts a copy of the stream %s of account %s: check broker.max_store and the stream's placement", a.Stream, a.Account)
 }
 
 // Remove removes a stopped member from the meta group, and blocks until it has left the groups of all streams. JetStream
 // would replace the only copy of a stream with an empty one, so the caller must first check that Assignments succeeds.
-func (m Membership) Remove(ctx context.Context, member roster.Member, progress func([]roster.Assignment)) error {
+func (m Membership) Remove(ctx context.Context, member jsapi.Member, progress func([]jsapi.Assignment)) error {
 	err := jsapi.Retry(ctx, func() error {
 		err := m.api.In(datadir.SystemAccount).Call(ctx, "SERVER.REMOVE", server.JSApiMetaServerRemoveRequest{Peer: member.ID}, nil)
 		switch {
@@ -179,7 +178,7 @@ func (m Membership) Remove(ctx context.Context, member roster.Member, progress f
 	if err != nil {
 		return err
 	}
-	err = m.awaitVacant(ctx, member, func(remaining []roster.Assignment) error {
+	err = m.awaitVacant(ctx, member, func(remaining []jsapi.Assignment) error {
 		progress(remaining)
 		return nil
 	})
@@ -191,8 +190,8 @@ func (m Membership) Remove(ctx context.Context, member roster.Member, progress f
 
 // shrinkBuckets lowers the replicas of the buckets' mirrors to what the remaining members can hold. Logs are adapted by their
 // leaders, which also change their configurations for other reasons.
-func (m Membership) shrinkBuckets(ctx context.Context, removed roster.Member) error {
-	remaining := len(slices.DeleteFunc(m.Members(), func(other roster.Member) bool { return other.ID == removed.ID }))
+func (m Membership) shrinkBuckets(ctx context.Context, removed jsapi.Member) error {
+	remaining := len(slices.DeleteFunc(m.Members(), func(other jsapi.Member) bool { return other.ID == removed.ID }))
 	var errs []error
 	err := m.api.Streams(ctx, func(info *server.StreamInfo) {
 		cfg := info.Config
@@ -215,7 +214,7 @@ func (m Membership) Replicas(ctx context.Context, stream string) (int, error) {
 }
 
 // awaitVacant calls step with a member's copies until there are none.
-func (m Membership) awaitVacant(ctx context.Context, member roster.Member, step func([]roster.Assignment) error) error {
+func (m Membership) awaitVacant(ctx context.Context, member jsapi.Member, step func([]jsapi.Assignment) error) error {
 	for {
 		remaining, err := m.Assignments(ctx, member)
 		if err != nil || len(remaining) == 0 {

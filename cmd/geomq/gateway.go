@@ -20,7 +20,6 @@ import (
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/gatewayhttp"
 	"geomq/internal/sys"
-	"geomq/internal/sys/logwriter"
 )
 
 type gatewayFlags struct {
@@ -75,7 +74,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 				return a.printLines([]string{fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))})
 			}
 			ignoreBrokenPipes()
-			output := logwriter.New(a.err)
+			output := sys.NewLogWriter(a.err)
 			defer output.Flush()
 			log, err := f.logs.logger(output)
 			if err != nil {

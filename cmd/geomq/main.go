@@ -4,13 +4,12 @@ import (
 	"context"
 	"os"
 
-	"geomq/internal/sys/gcpacer"
 	"geomq/internal/sys/membudget"
 )
 
 func main() {
-	gcpacer.Start()
-	gcpacer.Limit(membudget.Detect(0))
+	membudget.StartPacer()
+	membudget.LimitHeap(membudget.Detect(0))
 	stderr := duplicateStderr()
 	a := newApp()
 	a.err.Writer = stderr

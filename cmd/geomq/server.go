@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/configs"
-	"geomq/internal/sys/logwriter"
+	"geomq/internal/sys"
 )
 
 // serveFunc runs one node until ctx is cancelled, and applies each configuration from reloads. It calls ready with the
@@ -77,7 +77,7 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 				return usagef("geomq server needs -c FILE; examples are in configs/examples")
 			}
 			ignoreBrokenPipes()
-			output := logwriter.New(a.err)
+			output := sys.NewLogWriter(a.err)
 			defer output.Flush()
 			log, err := logs.logger(output)
 			if err != nil {

@@ -6,14 +6,13 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/node"
-	"geomq/internal/sys/gcpacer"
 	"geomq/internal/sys/membudget"
 	"geomq/internal/tool/dev"
 )
 
 // serveNode is the serveFunc that runs a real node.
 func serveNode(ctx context.Context, version string, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger, ready func(nats, admin string)) error {
-	gcpacer.Limit(membudget.Detect(int64(cfg.Memory.Limit)))
+	membudget.LimitHeap(membudget.Detect(int64(cfg.Memory.Limit)))
 	return node.Run(ctx, cfg, node.Options{Version: version, Log: log}, func(ctx context.Context, n *node.Node) {
 		for up := n.Ready(); ; {
 			select {

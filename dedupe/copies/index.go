@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
@@ -31,7 +31,7 @@ const (
 	// periodLength is the resolution at which the index follows the groups.
 	periodLength = 10 * time.Second
 	// A period is forgotten after periodTimeout without a query, or if there are more than maxPeriods. The one of an origin's
-	// latest query stays for the copyrule.Window, so that the next message of a quiet origin need not wait.
+	// latest query stays for the dedupe.CopyWindow, so that the next message of a quiet origin need not wait.
 	periodTimeout = 30 * time.Second
 	maxPeriods    = 256
 	// A query waits this long for the index: for a recent message, and for one of a backlog.
@@ -114,7 +114,7 @@ type Index struct {
 // NewIndex returns an empty Index. It calls start to run its background work, which ends when the index is no longer used.
 func NewIndex(log Log, start func(work func(context.Context))) *Index {
 	x := &Index{start: start, loading: sys.NewSignal(), periods: map[period]*coverage{}, latest: map[geo.Region]*coverage{}}
-	x.loader = loader{index: x, log: log, maxSlots: defaultSlots, reach: copyrule.Window, warnedAt: map[warning]time.Time{}}
+	x.loader = loader{index: x, log: log, maxSlots: defaultSlots, reach: dedupe.CopyWindow, warnedAt: map[warning]time.Time{}}
 	return x
 }
 
@@ -131,7 +131,7 @@ func (x *Index) Excludes(q Query, refresh bool, now time.Time) bool {
 }
 
 // Find reads the log as far as necessary, for a bounded time, and returns the messages that may be copies.
-func (x *Index) Find(ctx context.Context, q Query) []copyrule.Location {
+func (x *Index) Find(ctx context.Context, q Query) []dedupe.Location {
 	timeout := recentTimeout
 	if time.Since(time.Unix(0, q.period.start)) > 2*periodLength {
 		timeout = backlogTimeout
@@ -186,10 +186,10 @@ func (x *Index) coverageOf(q Query, now time.Time) *coverage {
 }
 
 // candidates requires mu to be held.
-func (x *Index) candidates(q Query) (found []copyrule.Location) {
+func (x *Index) candidates(q Query) (found []dedupe.Location) {
 	for s := range x.table.find(q.hash) {
 		if id := x.parts[s.part()]; id.Origin != q.period.origin {
-			found = append(found, copyrule.Location{Part: id, Offset: s.offset()})
+			found = append(found, dedupe.Location{Part: id, Offset: s.offset()})
 		}
 	}
 	return found
@@ -234,7 +234,7 @@ func (x *Index) activePeriods(timeout time.Duration) []period {
 	defer x.mu.Unlock()
 	for _, c := range x.periods {
 		unused := time.Since(c.queriedAt)
-		if unused > copyrule.Window || (unused > timeout && x.latest[c.origin] != c) {
+		if unused > dedupe.CopyWindow || (unused > timeout && x.latest[c.origin] != c) {
 			x.forget(c)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
@@ -85,7 +85,7 @@ func (l *memoryLog) Entries(ctx context.Context, id geo.CommitLog, r geo.Range) 
 func (l *memoryLog) Warn(reason string) { l.warnings = append(l.warnings, reason) }
 
 // find queries an index as a cursor does.
-func find(t *testing.T, x *Index, q Query) []copyrule.Location {
+func find(t *testing.T, x *Index, q Query) []dedupe.Location {
 	if x.Excludes(q, true, time.Now()) {
 		return nil
 	}
@@ -104,7 +104,7 @@ func TestIndexFindsEveryCopyWithinTheWindow(t *testing.T) {
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	synctest.Test(t, func(t *testing.T) {
 		type stored struct {
-			copyrule.Location
+			dedupe.Location
 			query Query
 			at    time.Time
 		}
@@ -117,14 +117,14 @@ func TestIndexFindsEveryCopyWithinTheWindow(t *testing.T) {
 			for range random.IntN(20) {
 				clocks[id] = clocks[id].Add(time.Duration(random.IntN(8000)) * time.Millisecond)
 				q := log.append(id, random.IntN(500), clocks[id])
-				all = append(all, stored{copyrule.Location{Part: id, Offset: geo.Offset(len(log.parts[id]))}, q, clocks[id]})
+				all = append(all, stored{dedupe.Location{Part: id, Offset: geo.Offset(len(log.parts[id]))}, q, clocks[id]})
 			}
 			for range min(len(all), 3) {
 				m := all[random.IntN(len(all))]
 				found := find(t, x, m.query)
 				for _, other := range all {
 					equal := other.query.hash == m.query.hash && other.Part.Origin != m.Part.Origin
-					near := other.at.Sub(m.at).Abs() <= copyrule.Window
+					near := other.at.Sub(m.at).Abs() <= dedupe.CopyWindow
 					got := slices.Contains(found, other.Location)
 					if (got && !equal) || (equal && near && !got) {
 						t.Fatalf("the candidates of %+v are %v, which is wrong for %+v", m, found, other)
@@ -158,7 +158,7 @@ func TestIndexReadsNewEntriesOnceAndIsFreedWhenUnused(t *testing.T) {
 				t.Errorf("the index has read %d entries of %d, and keeps %d", log.reads, messages, x.table.used)
 			}
 		})
-		time.Sleep(copyrule.Window + time.Second)
+		time.Sleep(dedupe.CopyWindow + time.Second)
 		inspect(x, func() {
 			if x.loader.following || x.table.used > 0 {
 				t.Errorf("the unused index keeps %d entries; following: %t", x.table.used, x.loader.following)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 )
 
@@ -21,8 +21,8 @@ const (
 	compactInterval = time.Minute
 )
 
-// Producers retry within seconds, and there may be no time to read the whole copyrule.Window. It is therefore read in these steps.
-var reaches = [...]time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, copyrule.Window}
+// Producers retry within seconds, and there may be no time to read the whole dedupe.CopyWindow. It is therefore read in these steps.
+var reaches = [...]time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, dedupe.CopyWindow}
 
 var (
 	errFull  = errors.New("the index is full")
@@ -35,7 +35,7 @@ type loader struct {
 	log      Log
 	maxSlots int
 	parts    []*part // by number
-	// reach is the copyrule.Window, or less after an overflow.
+	// reach is the dedupe.CopyWindow, or less after an overflow.
 	reach                     time.Duration
 	following                 bool // Index.follow is running
 	compactedAt, overflowedAt time.Time
@@ -71,7 +71,7 @@ func (l *loader) loadActive(ctx context.Context) (done bool) {
 	periods := l.index.activePeriods(periodTimeout)
 	if len(periods) == 0 {
 		l.retain(make([]geo.Ranges, len(l.parts)), 0)
-		l.reach = copyrule.Window
+		l.reach = dedupe.CopyWindow
 		l.following = false
 		return true
 	}
@@ -125,7 +125,7 @@ func (l *loader) load(ctx context.Context, at period) (err error) {
 			p.available = partErr == nil
 			err = cmp.Or(err, partErr)
 			reachesEnd := offsets.Len() == 0 || offsets.Last == p.stored.Last
-			if reach == copyrule.Window && p.available && reachesEnd {
+			if reach == dedupe.CopyWindow && p.available && reachesEnd {
 				grown = append(grown, p.grown)
 			}
 		}
@@ -204,7 +204,7 @@ func (l *loader) compact(ctx context.Context, current period) error {
 		case count <= limit:
 			l.retain(needed, count)
 			if count < limit/4 && time.Since(l.overflowedAt) > compactInterval {
-				l.reach = min(2*l.reach, copyrule.Window)
+				l.reach = min(2*l.reach, dedupe.CopyWindow)
 			}
 			return nil
 		case timeout > time.Second:
@@ -212,7 +212,7 @@ func (l *loader) compact(ctx context.Context, current period) error {
 		case l.reach/2 >= minReach:
 			l.reach /= 2
 			l.overflowedAt = time.Now()
-			l.warn(overflow, fmt.Sprintf("the other regions have stored more than %d messages with IDs within %s, so only the nearest in time are compared", limit, copyrule.Window))
+			l.warn(overflow, fmt.Sprintf("the other regions have stored more than %d messages with IDs within %s, so only the nearest in time are compared", limit, dedupe.CopyWindow))
 		default:
 			return errFull
 		}
@@ -257,9 +257,9 @@ const (
 	failed
 )
 
-// warn reports each kind of warning at most once in a copyrule.Window.
+// warn reports each kind of warning at most once in a dedupe.CopyWindow.
 func (l *loader) warn(kind warning, reason string) {
-	if time.Since(l.warnedAt[kind]) > copyrule.Window {
+	if time.Since(l.warnedAt[kind]) > dedupe.CopyWindow {
 		l.warnedAt[kind] = time.Now()
 		l.log.Warn(reason)
 	}

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"geomq/geo/clientreports"
 	"geomq/internal/sys"
 )
 
@@ -21,16 +20,10 @@ const (
 	MoveTimeout = 30 * time.Second
 )
 
-// Clients is a node's knowledge of the clients that gateways would move if it stopped, or if its region were drained.
-// The zero value knows none. It is safe for concurrent use.
-type Clients clientreports.Set
-
-func (c *Clients) reports() *clientreports.Set { return (*clientreports.Set)(c) }
-
 // Exchange records the report in the header of a readiness request. If the node is stopping, it marks the response and
 // returns true.
 func (c *Clients) Exchange(request, response http.Header) (stopping bool) {
-	stopping = c.reports().Add(request.Get(clientsHeader))
+	stopping = c.add(request.Get(clientsHeader))
 	if stopping {
 		response.Set(stoppingHeader, "true")
 	}
@@ -38,16 +31,16 @@ func (c *Clients) Exchange(request, response http.Header) (stopping bool) {
 }
 
 // InRegion returns the number of clients at the brokers of the node's region.
-func (c *Clients) InRegion() int { return c.reports().Total().InRegion }
+func (c *Clients) InRegion() int { return c.Total().InRegion }
 
 // Leave asks gateways to move their clients to other nodes, and waits until they have, for at most MoveTimeout. It returns
 // the number of clients that remain.
 func (c *Clients) Leave(ctx context.Context) (remaining int) {
-	c.reports().SetStopping()
+	c.setStopping()
 	ctx, cancel := context.WithTimeout(ctx, MoveTimeout)
 	defer cancel()
 	sys.Poll(ctx, leavingInterval/4, func() bool {
-		remaining = c.reports().Total().AtNode
+		remaining = c.Total().AtNode
 		return remaining == 0
 	})
 	return remaining

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/geo/cancelpull"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 )
@@ -70,7 +69,7 @@ func (t *tracker) cancellations() (text []byte) {
 		}
 		body := group.CancelPulls
 		if s.pulls.severalInboxes {
-			body = cancelpull.AllInboxes
+			body = group.CancelAllPulls
 		}
 		text = fmt.Appendf(text, "PUB %s %s %d\r\n%s\r\n", s.pulls.subject, s.pulls.inbox, len(body), body)
 		s.pulls.cancelling = true
@@ -196,7 +195,7 @@ func (t *tracker) noteStatus(s *subscription, header []byte, toPull bool) {
 	s.pulls.cancelling = false
 	s.pulls.cancelled = true
 	// Earlier releases omit the policy, and also confirm the cancellation for some consumers that are not groups.
-	if policy := entry.Value(header, cancelpull.PolicyHeader); policy != nil {
+	if policy := entry.Value(header, group.AckPolicyHeader); policy != nil {
 		s.consumer.kind = kindGroup
 		s.consumer.policy = string(policy)
 	}

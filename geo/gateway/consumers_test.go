@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/geo/cancelpull"
+	"geomq/geo/group"
 )
 
 const (
@@ -111,7 +111,7 @@ func TestClientIsMovedOnlyIfItsPullsWereCancelled(t *testing.T) {
 func TestCancellationCoversAllInboxesOfASubscription(t *testing.T) {
 	const pull = "PUB $JS.API.CONSUMER.MSG.NEXT.S.c in."
 	tracked := observed(movableConnect, 5, "SUB in.* 1", message(pull+"1", ""), message(pull+"2", ""))
-	if text := string(tracked.cancellations()); text != message(pull+"2", cancelpull.AllInboxes)+"\r\n" {
+	if text := string(tracked.cancellations()); text != message(pull+"2", group.CancelAllPulls)+"\r\n" {
 		t.Errorf("the cancellation is %q", text)
 	}
 }

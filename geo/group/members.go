@@ -56,3 +56,11 @@ const (
 	CancelPulls     = `{"batch":1,"expires":1}`
 	CancelledHeader = "Geomq-Cancelled"
 )
+
+const (
+	// CancelAllPulls is like CancelPulls, but also ends the requests whose inboxes differ from its own in the last token.
+	// Each of them receives its own status before the answer. A gateway sends it before it moves a client.
+	CancelAllPulls = `{"batch":1,"expires":2}`
+	// AckPolicyHeader accompanies CancelledHeader, and has the ack policy of the consumer, which is a group.
+	AckPolicyHeader = "Geomq-Ack-Policy"
+)

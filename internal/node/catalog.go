@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/broker/consume/virtual"
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
@@ -212,7 +212,7 @@ func (c *catalog) Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{}) {
 	return c.components.confirmations.Deliverable(id)
 }
 
-func (c *catalog) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
+func (c *catalog) SkipCopy(ctx context.Context, name string, life uint64, message dedupe.Location, candidates []dedupe.Location) bool {
 	return c.components.groups.SkipCopy(ctx, name, life, message, candidates)
 }
 

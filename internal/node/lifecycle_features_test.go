@@ -18,7 +18,7 @@ var infrastructure = strings.Fields(`
 	availability/failover availability/master availability/placement
 	messaging/broadcast messaging/delayed/machine messaging/groups/legacy messaging/queues messaging/rocketmq
 	messaging/rocketmq/remoting messaging/sequences
-	operations/alerts operations/export operations/migrate operations/profiles`)
+	operations/alerts operations/export operations/migrate`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
 	matrix, err := os.ReadFile("service/lifecycle/doc.go")

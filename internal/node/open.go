@@ -22,7 +22,6 @@ import (
 	"geomq/internal/node/messaging/rocketmq"
 	"geomq/internal/node/messaging/view"
 	"geomq/internal/node/operations/migrate"
-	"geomq/internal/node/operations/profiles"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/recovery"
@@ -242,8 +241,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
 		Collectors: append(gatewayhttp.Collectors(n.endpoints.gateway), n.latency), Clients: &n.clients,
-		Profiles: profiles.Handler,
-		Latency:  func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
+		Latency: func() time.Duration { return wan.MaxLatency(n.dialer, n.config().Sites()...) },
 	}
 	adminConfig.Collectors = append(adminConfig.Collectors, apiserver.MemoryCollectors(n.shared.Memory.Budget)...)
 	if n.endpoints.gateway != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"geomq/broker/server/private"
+	"geomq/dedupe"
 	"geomq/dedupe/copies"
-	"geomq/dedupe/copyrule"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
@@ -143,7 +143,7 @@ func (f *copyFilter) startCheck(c *consumer, next nextDelivery, query copies.Que
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, compareTimeout)
 		defer cancel()
-		message := copyrule.Location{Part: p.id, Offset: check.offset}
+		message := dedupe.Location{Part: p.id, Offset: check.offset}
 		check.skip = p.service.cfg.Groups.SkipCopy(ctx, c.name, check.life, message, candidates)
 	})
 }

@@ -16,7 +16,6 @@ import (
 	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/sys/pipeline"
 )
 
 var (
@@ -31,7 +30,7 @@ const requestTimeout = time.Second
 
 // Driver implements driver.Driver for the cursors of one part. It forwards operations to the part's leader.
 //
-// At the leader, a change that is part of a [pipeline.Pipeline] returns before it is stored, so that the changes to many cursors
+// At the leader, a change that is part of a [Pipeline] returns before it is stored, so that the changes to many cursors
 // share one write. On a replicated part, the cursor's deliveries and its next query wait for that write.
 type Driver struct {
 	service *Service
@@ -43,7 +42,7 @@ func (s *Service) Driver(id geo.CommitLog) Driver { return Driver{s, id.Stream()
 
 func (d Driver) call(ctx context.Context, req request) (result response, err error) {
 	p := d.service.lead(d.stream)
-	req.pipeline = pipeline.From(ctx)
+	req.pipeline = pipelineOf(ctx)
 	if err := req.pipeline.Check(p); err != nil {
 		return response{}, err
 	}

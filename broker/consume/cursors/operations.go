@@ -15,7 +15,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/sys"
-	"geomq/internal/sys/pipeline"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -51,7 +50,7 @@ type request struct {
 	Target  *driver.Target `json:"target,omitempty"`
 	Acks    []group.Ack    `json:"acks,omitempty"`
 
-	pipeline *pipeline.Pipeline // may be nil
+	pipeline *Pipeline // may be nil
 }
 
 type response struct {

@@ -71,7 +71,7 @@ func (c *consumer) apply(d jsapi.Delivery, body string, now time.Time) {
 	case body == "" || body == replyAck || body == replyOK || strings.HasPrefix(body, replyNext):
 		if d.Count > 0 {
 			c.cursor.Ack(offset)
-		} else { // see copyrule.UnprocessedAck
+		} else { // see dedupe.UnprocessedAck
 			c.cursor.Drop(offset)
 		}
 		c.ackedAt = now

@@ -15,8 +15,8 @@ import (
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
+	"geomq/dedupe"
 	"geomq/dedupe/copies"
-	"geomq/dedupe/copyrule"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
@@ -44,7 +44,7 @@ type Groups interface {
 	// Deliverable returns the last offset of a part that groups may receive. The channel is closed when that may have risen.
 	Deliverable(id geo.CommitLog) (geo.Offset, <-chan struct{})
 	// SkipCopy reports whether an incarnation of a group has processed a copy of a message among the candidates.
-	SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool
+	SkipCopy(ctx context.Context, name string, life uint64, message dedupe.Location, candidates []dedupe.Location) bool
 	// WarnOfCopies reports why copies may be missed.
 	WarnOfCopies(log geo.LogName, reason string)
 

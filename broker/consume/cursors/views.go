@@ -10,7 +10,7 @@ import (
 	"geomq/broker/consume/cursors/machine"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 )
 
@@ -51,7 +51,7 @@ func (c *consumer) acked(now time.Time) driver.Acked {
 	acked := driver.Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
 	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
 	if processed := c.cursor.Processed(); len(processed) > 0 {
-		acked.Processed = copyrule.Processed{Topics: c.reader.topics, Offsets: processed}
+		acked.Processed = dedupe.Processed{Topics: c.reader.topics, Offsets: processed}
 	}
 	var held int64
 	for offset, lease := range c.cursor.Leases() {

@@ -12,7 +12,7 @@ import (
 
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
@@ -83,7 +83,7 @@ func (s *session) deliver(src *source, m *message) bool {
 			continue
 		}
 		if r.fetch != nil && !r.fetch.accepts(m) {
-			_ = s.conn.Publish(copyrule.UnprocessedAck(string(m.reply)), "", nil, nil) // otherwise it is redelivered, and filtered again
+			_ = s.conn.Publish(dedupe.UnprocessedAck(string(m.reply)), "", nil, nil) // otherwise it is redelivered, and filtered again
 			return true
 		}
 		reply, stream, consumer := s.replySubject(src, m)

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/backpressure"
-	"geomq/geo/cancelpull"
 	"geomq/geo/group"
 )
 
@@ -126,13 +125,13 @@ func (r *request) exceeds(cfg *server.ConsumerConfig) string {
 
 // cancels reports whether the request asks to end the earlier ones.
 func (r *request) cancels() bool {
-	return string(r.body) == group.CancelPulls || string(r.body) == cancelpull.AllInboxes
+	return string(r.body) == group.CancelPulls || string(r.body) == group.CancelAllPulls
 }
 
 // cancelsInboxOf reports whether the request asks to end an earlier pull request that has another inbox.
 func (r *request) cancelsInboxOf(earlier *request) bool {
 	prefix := func(inbox string) string { return inbox[:strings.LastIndexByte(inbox, '.')+1] }
-	return string(r.body) == cancelpull.AllInboxes && earlier.push == nil && prefix(earlier.inbox) == prefix(r.inbox)
+	return string(r.body) == group.CancelAllPulls && earlier.push == nil && prefix(earlier.inbox) == prefix(r.inbox)
 }
 
 func (r *request) limitsBytes() bool { return r.options.MaxBytes > 0 }

@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/wire"
-	"geomq/geo/cancelpull"
 	"geomq/geo/group"
 )
 
@@ -102,7 +101,7 @@ func (s *session) cancel(r *request) {
 	}
 	if g != nil && s.forward == nil { // no other consumer continues at another broker
 		policy := configOf(&s.stream, g).AckPolicy
-		status += fmt.Sprintf("\r\n%s: true\r\n%s: %s", group.CancelledHeader, cancelpull.PolicyHeader, policy)
+		status += fmt.Sprintf("\r\n%s: true\r\n%s: %s", group.CancelledHeader, group.AckPolicyHeader, policy)
 	}
 	s.sender.Send(r.inbox, "", "", statusHeader(status), nil)
 	s.cancelled = true

@@ -14,7 +14,6 @@ import (
 
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/private"
-	"geomq/geo/roster"
 )
 
 // LocalStore returns the store of this broker's copy of a stream. In a cluster it may lag behind the leader's.
@@ -279,7 +278,7 @@ func nextWithin(ctx context.Context, answers *nats.Subscription, timeout time.Du
 }
 
 // Members returns the members of the meta group as this broker knows them, sorted by name. It is empty without a cluster.
-func (c *Client) Members() (members []roster.Member) {
+func (c *Client) Members() (members []Member) {
 	s := c.Server()
 	status := s.Raftz(&server.RaftzOptions{AccountFilter: datadir.SystemAccount, GroupFilter: datadir.MetaGroup})
 	if status == nil {
@@ -289,11 +288,11 @@ func (c *Client) Members() (members []roster.Member) {
 	if !ok {
 		return nil
 	}
-	members = append(members, roster.Member{ID: group.ID, Name: s.Name()})
+	members = append(members, Member{ID: group.ID, Name: s.Name()})
 	for id, peer := range group.Peers {
-		members = append(members, roster.Member{ID: id, Name: cmp.Or(peer.Name, id)})
+		members = append(members, Member{ID: id, Name: cmp.Or(peer.Name, id)})
 	}
-	slices.SortFunc(members, func(a, b roster.Member) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
 	return members
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 )
 
@@ -42,7 +42,7 @@ type Acked struct {
 	// Stored is the extent of the log at the time of this state. Only a cursor reports it.
 	Stored geo.Range
 	// Processed has the messages that members have acknowledged. Only a cursor reports it, once it has delivered a message with an ID.
-	Processed copyrule.Processed `json:",omitzero"`
+	Processed dedupe.Processed `json:",omitzero"`
 }
 
 // Undone returns the sorted union of Open and GivenUp.

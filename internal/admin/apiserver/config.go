@@ -3,7 +3,6 @@ package apiserver
 import (
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -61,8 +60,6 @@ type Config struct {
 	Isolation func() gateway.Isolation
 	// Collectors are additional metrics of the node.
 	Collectors []prometheus.Collector
-	// Profiles, if not nil, returns the handler of a runtime profile. Administrators reach it at /debug/pprof/NAME.
-	Profiles func(name string) http.Handler
 	// Log is the logger. The default is slog.Default.
 	Log *slog.Logger
 }

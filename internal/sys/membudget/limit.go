@@ -30,7 +30,7 @@ type Limit struct {
 // unlimited is below the values that stand for "no limit" in the runtime and in cgroup v1.
 const unlimited = math.MaxInt64 / 2
 
-// runtimeLimit is GOMEMLIMIT. It is read before gcpacer can replace it.
+// runtimeLimit is GOMEMLIMIT. It is read before LimitHeap can replace it.
 var runtimeLimit = debug.SetMemoryLimit(-1)
 
 // Detect returns the lowest of the option, which may be 0, GOMEMLIMIT and the limits of the process's cgroups.

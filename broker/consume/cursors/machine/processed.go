@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -62,6 +62,6 @@ func (c *Cursor) untrack(r geo.Range) {
 }
 
 func (c *Cursor) setTracked(tracked group.Position) {
-	c.tracked = tracked[max(len(tracked)-copyrule.MaxRanges, 0):]
+	c.tracked = tracked[max(len(tracked)-dedupe.MaxRanges, 0):]
 	c.note(trackedChanged)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/testkit"
@@ -34,7 +34,7 @@ type simulatedPart struct {
 	cursor   *Cursor
 	stored   []byte
 	done     group.Position
-	evidence copyrule.Evidence
+	evidence dedupe.Evidence
 }
 
 type simulatedUpdate struct {
@@ -98,12 +98,12 @@ func (s *copySimulation) step(region, origin int) {
 		}
 		p.cursor = loaded["g"]
 	case n < 85:
-		p.merge(c.done(), copyrule.EvidenceOf(copyrule.Processed{Topics: c.Settings().Topics, Offsets: c.Processed()}))
+		p.merge(c.done(), dedupe.EvidenceOf(dedupe.Processed{Topics: c.Settings().Topics, Offsets: c.Processed()}))
 		encoded, _ := json.Marshal(p.evidence)
 		s.updates = append(s.updates, simulatedUpdate{origin, p.done, encoded})
 	case len(s.updates) > 0:
 		update := s.updates[s.random.IntN(len(s.updates))]
-		var evidence copyrule.Evidence
+		var evidence dedupe.Evidence
 		if err := json.Unmarshal(update.evidence, &evidence); err != nil {
 			s.t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func (s *copySimulation) step(region, origin int) {
 	}
 }
 
-func (p *simulatedPart) merge(done group.Position, evidence copyrule.Evidence) {
+func (p *simulatedPart) merge(done group.Position, evidence dedupe.Evidence) {
 	p.done = p.done.Union(done)
 	p.evidence, _ = p.evidence.Combine(evidence, p.done.Floor())
 }
@@ -144,20 +144,20 @@ func (s *copySimulation) deliver(region, origin int) {
 }
 
 func TestOnlyTheOldestProcessedOffsetsAreForgotten(t *testing.T) {
-	const last = 4 * copyrule.MaxRanges
+	const last = 4 * dedupe.MaxRanges
 	c := New(Settings{AckWait: time.Second})
 	c.Track()
-	var evidence copyrule.Evidence
+	var evidence dedupe.Evidence
 	for offset := geo.Offset(2); offset <= last; offset += 2 {
 		c.Skip(offset - 1)
 		c.Deliver(offset, start)
 		c.Ack(offset)
 		if offset%256 == 0 {
-			evidence, _ = evidence.Combine(copyrule.EvidenceOf(copyrule.Processed{Offsets: c.Processed()}), offset)
+			evidence, _ = evidence.Combine(dedupe.EvidenceOf(dedupe.Processed{Offsets: c.Processed()}), offset)
 		}
 	}
 	for _, got := range []group.Position{c.Processed(), evidence.Processed[0].Offsets} {
-		if len(got) != copyrule.MaxRanges || got[0].First != last/2+2 || got.Last() != last {
+		if len(got) != dedupe.MaxRanges || got[0].First != last/2+2 || got.Last() != last {
 			t.Errorf("%d ranges from %d to %d are left", len(got), got[0].First, got.Last())
 		}
 	}

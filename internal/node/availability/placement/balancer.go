@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"geomq/geo/clientreports"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
@@ -125,9 +124,9 @@ func (b *Balancer) awaitClients(ctx context.Context) error {
 	noticed := b.drain.since().Add(noticeTime)
 	waiting, cancel := context.WithTimeout(ctx, gateway.MoveTimeout)
 	defer cancel()
-	var total clientreports.Total
+	var total gateway.ClientTotal
 	sys.Poll(waiting, drainInterval/10, func() bool {
-		total = (*clientreports.Set)(b.Clients).Total()
+		total = b.Clients.Total()
 		current := total.Oldest.IsZero() || total.Oldest.After(noticed)
 		moved := current && total.AtNode == 0
 		return moved || b.drain.since().IsZero()

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/geo/roster"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/lifecycle"
@@ -26,8 +26,8 @@ type Remover struct {
 
 // removal is a checked plan to remove a member.
 type removal struct {
-	member roster.Member
-	copies []roster.Assignment
+	member jsapi.Member
+	copies []jsapi.Assignment
 	// running has the names of the other members that are connected. remaining also counts those that are not.
 	running   []string
 	remaining int
@@ -67,7 +67,7 @@ func (r *Remover) plan(ctx context.Context, node string, running bool) (p remova
 	p.member = member
 	p.remaining = len(others)
 	p.copies, err = membership.Assignments(ctx, member)
-	if _, leaderless := errors.AsType[*roster.LeaderlessError](err); leaderless {
+	if _, leaderless := errors.AsType[*jsapi.LeaderlessError](err); leaderless {
 		return p, fmt.Errorf("%w: %v, so it may depend on %s: start all brokers of %s, with an empty data directory where the disk is lost, and run geomq broker evacuate %[3]s",
 			api.ErrRefused, err, node, region)
 	}
@@ -93,10 +93,10 @@ func (p removal) checkClientStreams() error {
 }
 
 // vacate runs change as a step whose progress names a copy that the member still has.
-func (p removal) vacate(ctx context.Context, steps lifecycle.Steps, name string, change func(context.Context, roster.Member, func([]roster.Assignment)) error) error {
+func (p removal) vacate(ctx context.Context, steps lifecycle.Steps, name string, change func(context.Context, jsapi.Member, func([]jsapi.Assignment)) error) error {
 	total := uint64(len(p.copies))
 	return steps.Do(ctx, name, total, "", func(ctx context.Context, _ func(uint64)) error {
-		return change(ctx, p.member, func(remaining []roster.Assignment) {
+		return change(ctx, p.member, func(remaining []jsapi.Assignment) {
 			done := total - min(total, uint64(len(remaining)))
 			steps.Report(api.Step{Name: name, State: api.StepRunning, Done: done, Total: total, Note: "waiting for " + remaining[0].Stream})
 		})

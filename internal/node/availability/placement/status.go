@@ -10,8 +10,8 @@ import (
 
 	"geomq/broker"
 	"geomq/broker/cluster"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/geo/roster"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/logs"
 )
@@ -54,7 +54,7 @@ func (r *Reconciler) StallReason(held cluster.Held) string {
 func (r *Reconciler) withNames(held cluster.Held) cluster.Held {
 	held.Copies = slices.Clone(held.Copies)
 	for i, c := range held.Copies {
-		if id, ok := roster.ParsePlaceholder(c.Broker); ok {
+		if id, ok := jsapi.ParsePlaceholder(c.Broker); ok {
 			held.Copies[i].Broker = r.nameOf(id)
 		}
 	}

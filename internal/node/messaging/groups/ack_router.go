@@ -210,5 +210,5 @@ func acksOf(queued []queuedAck) []group.Ack {
 	return acks
 }
 
-// unprocessedAck returns the equivalent of copyrule.UnprocessedAck.
+// unprocessedAck returns the equivalent of dedupe.UnprocessedAck.
 func unprocessedAck(offset geo.Offset) group.Ack { return group.Ack{Offset: offset, Deliveries: 0} }

@@ -9,7 +9,6 @@ import (
 	"geomq/broker"
 	"geomq/broker/consume/consumers"
 	"geomq/dedupe"
-	"geomq/dedupe/copyrule"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
@@ -18,8 +17,8 @@ import (
 )
 
 // SkipCopy reports whether a group has processed a copy of a message among the candidates, and if so counts the message as skipped.
-// life is the incarnation of the cursor that asks. It applies the rule of package copyrule, and returns false after any failure.
-func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, message copyrule.Location, candidates []copyrule.Location) bool {
+// life is the incarnation of the cursor that asks. It applies the rule of package dedupe, and returns false after any failure.
+func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, message dedupe.Location, candidates []dedupe.Location) bool {
 	g, err := c.lookupGroup(name)
 	log := c.Workers.Find(message.Part)
 	if err != nil || g.Scope != group.Once || log == nil {
@@ -52,7 +51,7 @@ func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, me
 }
 
 // hasProcessed reports whether a group has processed a message of the part that share describes.
-func (c *Coordinator) hasProcessed(ctx context.Context, share *Share, message copyrule.Location, subject string) bool {
+func (c *Coordinator) hasProcessed(ctx context.Context, share *Share, message dedupe.Location, subject string) bool {
 	if share.HasProcessed(message.Offset, subject) {
 		return true
 	}
@@ -69,15 +68,15 @@ func (c *Coordinator) hasProcessed(ctx context.Context, share *Share, message co
 }
 
 // evidenceOf returns what a consumer's state proves for an incarnation of its group.
-func evidenceOf(acked *consumers.Acked, life uint64) copyrule.Evidence {
+func evidenceOf(acked *consumers.Acked, life uint64) dedupe.Evidence {
 	if acked.Life != life {
-		return copyrule.Evidence{}
+		return dedupe.Evidence{}
 	}
-	return copyrule.EvidenceOf(acked.Processed)
+	return dedupe.EvidenceOf(acked.Processed)
 }
 
 func areCopies(a, b *entry.Entry) bool {
-	if a.When().Sub(b.When()).Abs() > copyrule.Window {
+	if a.When().Sub(b.When()).Abs() > dedupe.CopyWindow {
 		return false
 	}
 	var search dedupe.Copies
@@ -92,7 +91,7 @@ func (c *Coordinator) lookupPart(ctx context.Context, id geo.CommitLog) (logs.St
 	return c.of(log).recentLookup(ctx)
 }
 
-func (c *Coordinator) entryAt(ctx context.Context, at copyrule.Location) (entry.Entry, error) {
+func (c *Coordinator) entryAt(ctx context.Context, at dedupe.Location) (entry.Entry, error) {
 	held, err := c.lookupPart(ctx, at.Part)
 	if err != nil {
 		return entry.Entry{}, err

@@ -3,7 +3,7 @@ package groups
 import (
 	"testing"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/sys"
@@ -11,7 +11,7 @@ import (
 
 func TestMessagesWithOneIDAreCopiesOnlyWithinTheWindow(t *testing.T) {
 	first := entry.Entry{Offset: 1, Subject: []byte("orders.x"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n")}
-	for delay, want := range map[int64]bool{int64(copyrule.Window): true, int64(copyrule.Window) + 1: false} {
+	for delay, want := range map[int64]bool{int64(dedupe.CopyWindow): true, int64(dedupe.CopyWindow) + 1: false} {
 		second := first
 		second.Time += delay
 		if areCopies(&first, &second) != want || areCopies(&second, &first) != want {

@@ -59,7 +59,7 @@
 // # Duplicates across origins
 //
 // A cursor calls Coordinator.SkipCopy for a message for which the log's index has candidates. The answer rests on the
-// evidence that is replicated with the positions (package copyrule), and on a comparison of both entries. Before a consumer
+// evidence that is replicated with the positions (dedupe.Evidence), and on a comparison of both entries. Before a consumer
 // starts, its worker waits up to 10 s for the messages that the group has processed in other origins' logs. It waits 2 s if
 // their region is down and no other holder is sending them. Package legacy serves the groups that still have JetStream
 // consumers.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/sys"
@@ -27,7 +27,7 @@ func (k PositionKey) compare(l PositionKey) int {
 type Share struct {
 	PositionKey
 	group.Progress
-	copyrule.Evidence // of the incarnation in Progress; earlier releases drop it
+	dedupe.Evidence // of the incarnation in Progress; earlier releases drop it
 	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members,omitempty"`
 	Backlog
@@ -182,11 +182,11 @@ func (pos *Positions) Shares(name string) []Share {
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
 // region. It returns the part's versions before and after that.
 func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) (before, after uint64) {
-	return pos.reportWith(k, p, copyrule.Evidence{}, members, backlog)
+	return pos.reportWith(k, p, dedupe.Evidence{}, members, backlog)
 }
 
 // reportWith is like Report, and adds evidence for the incarnation of p.
-func (pos *Positions) reportWith(k PositionKey, p group.Progress, evidence copyrule.Evidence, members bool, backlog Backlog) (before, after uint64) {
+func (pos *Positions) reportWith(k PositionKey, p group.Progress, evidence dedupe.Evidence, members bool, backlog Backlog) (before, after uint64) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	backlog.Current = p.Turn.Region == pos.self
@@ -208,11 +208,11 @@ func (pos *Positions) reportWith(k PositionKey, p group.Progress, evidence copyr
 
 // AddProgress merges p into a part, and leaves its members and backlog unchanged.
 func (pos *Positions) AddProgress(k PositionKey, p group.Progress) {
-	pos.addWith(k, p, copyrule.Evidence{})
+	pos.addWith(k, p, dedupe.Evidence{})
 }
 
 // addWith is like AddProgress, and adds evidence for the incarnation of p.
-func (pos *Positions) addWith(k PositionKey, p group.Progress, evidence copyrule.Evidence) {
+func (pos *Positions) addWith(k PositionKey, p group.Progress, evidence dedupe.Evidence) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	s := Share{PositionKey: k, Progress: p, Evidence: evidence}
@@ -232,13 +232,13 @@ func (pos *Positions) addSkippedCopy(k PositionKey, life uint64, offset geo.Offs
 	}
 	s := known.Share
 	s.Repeats++
-	s.Evidence = copyrule.Evidence{SkippedCopies: group.Position{{First: offset, Last: offset}}}
+	s.Evidence = dedupe.Evidence{SkippedCopies: group.Position{{First: offset, Last: offset}}}
 	pos.merge(s, true)
 	return true
 }
 
 // evidenceWith returns the evidence of s after a merge with other, and whether that has changed it.
-func (s *Share) evidenceWith(other *Share) (copyrule.Evidence, bool) {
+func (s *Share) evidenceWith(other *Share) (dedupe.Evidence, bool) {
 	switch {
 	case other.Life > s.Life:
 		return other.Evidence, true

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/sys"
-	"geomq/internal/sys/pipeline"
 )
 
 const (
@@ -163,7 +163,7 @@ func (w *logWorker) withPipeline(ctx context.Context, p *group.Progress) context
 	if p.Carried.Active() && (!w.coord.Role.SharesStreams() || w.coord.Configured.Copies(w.ID.Log) == 1) {
 		return ctx
 	}
-	return pipeline.Begin(ctx)
+	return cursors.BeginPipeline(ctx)
 }
 
 // ensureConsumer creates the group's consumer, or updates its settings.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/dedupe/copyrule"
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/sys"
@@ -280,7 +280,7 @@ func (m *member) reject(leases []*lease) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, l := range leases {
-		l.reply = copyrule.UnprocessedAck(l.reply)
+		l.reply = dedupe.UnprocessedAck(l.reply)
 	}
 	m.end(replyAck, leases)
 }

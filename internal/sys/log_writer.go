@@ -1,6 +1,4 @@
-// Package logwriter keeps a blocked log output from blocking the process. The output may be a file on a stalled disk,
-// and the goroutines that report that stall also log.
-package logwriter
+package sys
 
 import (
 	"fmt"
@@ -10,19 +8,20 @@ import (
 )
 
 const (
-	// writeTimeout is how long a log line waits for the output before the caller continues without it.
-	writeTimeout = 250 * time.Millisecond
-	// flushTimeout limits the wait for buffered lines at exit.
-	flushTimeout = 2 * time.Second
-	// maxBuffer limits the bytes that are buffered while the output is blocked.
-	maxBuffer = 1 << 20
+	// logWriteTimeout is how long a log line waits for the output before the caller continues without it.
+	logWriteTimeout = 250 * time.Millisecond
+	// logFlushTimeout limits the wait for buffered lines at exit.
+	logFlushTimeout = 2 * time.Second
+	// maxLogBuffer limits the bytes that are buffered while the output is blocked.
+	maxLogBuffer = 1 << 20
 )
 
-// Writer writes log lines to an output that may block.
+// LogWriter writes log lines to an output that may block. The output may be a file on a stalled disk, and the goroutines
+// that report that stall also log.
 //
 // While the output works, Write returns after the line is written, so a crash loses nothing. Otherwise lines are
-// buffered, and those beyond maxBuffer are counted and dropped. It is safe for concurrent use.
-type Writer struct {
+// buffered, and those beyond maxLogBuffer are counted and dropped. It is safe for concurrent use.
+type LogWriter struct {
 	out io.Writer
 
 	mu      sync.Mutex // guards the fields below
@@ -31,14 +30,14 @@ type Writer struct {
 	drained chan struct{} // closed when the goroutine that empties the buffer ends; nil if there is none
 }
 
-// New returns a Writer for out.
-func New(out io.Writer) *Writer { return &Writer{out: out} }
+// NewLogWriter returns a Writer for out.
+func NewLogWriter(out io.Writer) *LogWriter { return &LogWriter{out: out} }
 
 // Write writes or buffers one line. It never fails.
-func (w *Writer) Write(line []byte) (int, error) {
+func (w *LogWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	blocked := w.drained != nil
-	if blocked && len(w.buffer)+len(line) > maxBuffer {
+	if blocked && len(w.buffer)+len(line) > maxLogBuffer {
 		w.dropped++
 	} else {
 		w.buffer = append(w.buffer, line...)
@@ -49,15 +48,15 @@ func (w *Writer) Write(line []byte) (int, error) {
 	}
 	w.mu.Unlock()
 	if !blocked {
-		w.wait(writeTimeout)
+		w.wait(logWriteTimeout)
 	}
 	return len(line), nil
 }
 
 // Flush waits briefly for the buffered lines to be written.
-func (w *Writer) Flush() { w.wait(flushTimeout) }
+func (w *LogWriter) Flush() { w.wait(logFlushTimeout) }
 
-func (w *Writer) wait(timeout time.Duration) {
+func (w *LogWriter) wait(timeout time.Duration) {
 	w.mu.Lock()
 	drained := w.drained
 	w.mu.Unlock()
@@ -71,7 +70,7 @@ func (w *Writer) wait(timeout time.Duration) {
 }
 
 // drain writes the buffer until it stays empty.
-func (w *Writer) drain() {
+func (w *LogWriter) drain() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.buffer) > 0 || w.dropped > 0 {

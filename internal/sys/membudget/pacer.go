@@ -1,9 +1,4 @@
-// Package gcpacer adapts the GC percentage of the process to its load.
-//
-// By default the heap doubles between collections. That wastes memory on an idle node, and costs a tenth of the CPU on
-// a node that replicates at full speed. The pacer therefore raises the GC percentage, within bounds, while collections
-// are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
-package gcpacer
+package membudget
 
 import (
 	"os"
@@ -12,8 +7,6 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
-
-	"geomq/internal/sys/membudget"
 )
 
 const (
@@ -49,17 +42,21 @@ func growth(before int, interval time.Duration, live uint64) int {
 	return min(before, max(limit, defaultGrowth))
 }
 
-// Start starts the pacer, unless GOGC is set. It runs until the process exits.
-func Start() {
+// StartPacer adapts the GC percentage of the process to its load until the process exits, unless GOGC is set.
+//
+// By default the heap doubles between collections. That wastes memory on an idle node, and costs a tenth of the CPU on
+// a node that replicates at full speed. The pacer therefore raises the GC percentage, within bounds, while collections
+// are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
+func StartPacer() {
 	if os.Getenv("GOGC") == "" {
 		newPacer(shrinkAfter, idleAfter)
 	}
 }
 
-// Limit makes the collector keep the process within a memory limit, if there is one. That also bounds the store's block
+// LimitHeap makes the collector keep the process within a memory limit, if there is one. That also bounds the store's block
 // caches, which each collection drops.
-func Limit(limit membudget.Limit) {
-	if limit.Bytes > 0 && limit.Source != membudget.FromRuntime { // GOMEMLIMIT keeps its usual meaning
+func LimitHeap(limit Limit) {
+	if limit.Bytes > 0 && limit.Source != FromRuntime { // GOMEMLIMIT keeps its usual meaning
 		debug.SetMemoryLimit(min(heapLimit(limit.Bytes), debug.SetMemoryLimit(-1)))
 	}
 }

@@ -1,4 +1,4 @@
-package copyrule
+package dedupe
 
 import "strings"
 

@@ -1,5 +1,4 @@
-// Package roster has the types with which a broker describes the members of its cluster, and the streams assigned to them.
-package roster
+package jsapi
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package logwriter
+package sys
 
 import (
 	"bytes"
@@ -23,15 +23,15 @@ func (o *gatedOutput) Write(p []byte) (int, error) {
 func TestBlockedLogOutputDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &gatedOutput{open: make(chan struct{})}
-		w := New(out)
+		w := NewLogWriter(out)
 		line := strings.Repeat("x", 1023) + "\n"
-		const buffered = maxBuffer / 1024
+		const buffered = maxLogBuffer / 1024
 
 		began := time.Now()
 		for range 1 + buffered + 7 { // the first is in flight
 			fmt.Fprint(w, line)
 		}
-		if took := time.Since(began); took > writeTimeout {
+		if took := time.Since(began); took > logWriteTimeout {
 			t.Errorf("logging waited for %s", took)
 		}
 
