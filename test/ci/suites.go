@@ -88,8 +88,8 @@ func isolated(s suite, tests []test) *suite {
 
 // mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
 func mostlyFakeTime(t test) bool {
-	return t.in("geo", "mirror", "internal/admin", "internal/sys", "broker/consume/sequence") ||
-		t.in("internal/node") && t.Dir != "internal/node"
+	belowNode := t.in("internal/node") && t.Dir != "internal/node"
+	return belowNode || t.in("geo", "mirror", "internal/admin", "internal/sys", "broker/consume/sequence")
 }
 
 // gateSuites returns the suites that .ci/run runs for every commit.

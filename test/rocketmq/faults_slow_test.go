@@ -42,11 +42,11 @@ func TestSlowStalledRegionLosesNothing(t *testing.T) {
 
 func TestSlowDrainedRegionLosesNothing(t *testing.T) {
 	do := func(n *lab.Node, op api.Operation) {
-		api, err := apiclient.NewClient(n.Admin)
+		adminClient, err := apiclient.NewClient(n.Admin)
 		must.NoError(t, err)
-		defer api.Close()
+		defer adminClient.Close()
 		testkit.Await(t, timeout, func(ctx context.Context) error {
-			_, err := api.Do(ctx, op, func(api.Step) {})
+			_, err := adminClient.Do(ctx, op, func(api.Step) {})
 			return err
 		})
 	}

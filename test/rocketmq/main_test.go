@@ -193,11 +193,11 @@ func (d *deployment) jetStream(t testing.TB) jetstream.JetStream {
 // awaitGroup waits until the first node reports the group with the given lag.
 func (d *deployment) awaitGroup(t testing.TB, name string, lag uint64) (group api.Group) {
 	t.Helper()
-	api, err := apiclient.NewClient(d.Nodes[0].Admin)
+	adminClient, err := apiclient.NewClient(d.Nodes[0].Admin)
 	must.NoError(t, err)
-	defer api.Close()
+	defer adminClient.Close()
 	testkit.Await(t, timeout, func(ctx context.Context) error {
-		groups, err := api.Groups(ctx)
+		groups, err := adminClient.Groups(ctx)
 		i := slices.IndexFunc(groups, func(g api.Group) bool { return g.Name == name && len(g.Parts) > 0 })
 		if i < 0 {
 			return fmt.Errorf("no group %s (error: %v)", name, err)
