@@ -27,8 +27,7 @@ messages of all regions, and acknowledges the messages that it has processed.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newGroupCreate(a), newGroupAdopt(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a),
-		newGroupDowngrade(a))
+	cmd.AddCommand(newGroupCreate(a), newGroupAdopt(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a))
 	return cmd
 }
 
@@ -128,27 +127,6 @@ block file. The group keeps its position, and a later loss is reported again.` +
 	}
 	f.flags(cmd)
 	a.completeGroup(cmd, &f.connectionFlags)
-	return cmd
-}
-
-func newGroupDowngrade(a *app) *cobra.Command {
-	var f operationFlags
-	cmd := &cobra.Command{
-		Use:   "downgrade REGION",
-		Short: "Prepare a region's groups for release 0.4.0",
-		Long: `downgrade converts the groups in REGION to the JetStream consumers that 0.4.0
-uses, with their delivery counts and retry times. Members keep running. Without
-this step, 0.4.0 delivers all unacknowledged messages as new ones. In a cluster
-it also moves the seals of logs, which 0.4.0 would otherwise compute again.
-
-To undo it, restart the node that it names with this release.` + operationHelp,
-		Example: "  geomq group downgrade us-east --dry-run",
-		Args:    arguments("REGION"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runOperation(cmd, &f, api.DowngradeGroupsRequest{Region: geo.Region(args[0])})
-		},
-	}
-	f.flags(cmd)
 	return cmd
 }
 

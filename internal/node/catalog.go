@@ -97,9 +97,7 @@ func (c *catalog) Group(name string) *group.Definition {
 	return nil
 }
 
-func (c *catalog) Downgrading() bool {
-	return c.components.ready.Load() && c.components.groups.Downgrading()
-}
+func (c *catalog) Downgrading() bool { return false }
 
 func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error) {
 	if !c.components.ready.Load() {

@@ -19,7 +19,6 @@ type groupOperations interface {
 	api.GroupService
 	api.GroupRecoverer
 	api.GroupAdopter
-	api.GroupDowngrader
 }
 
 // groupNode implements groups.Node.

@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -255,15 +257,11 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
 	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "billing"})
-	w.mustExecute("us-east", api.DowngradeGroupsRequest{Region: "us-east"}) // the group's state is then in one directory
 	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
-	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))
-	more, _ := filepath.Glob(filepath.Join(data, "*", "*", "streams", east, "obs", "billing"))
-	if consumers = append(consumers, more...); len(consumers) != 1 {
-		t.Fatalf("the consumer's directories are %q", consumers)
-	}
-	if err := errors.Join(os.RemoveAll(consumers[0]), os.Remove(filepath.Join(data, groups.File))); err != nil {
+	cursors := datadir.Stream(data, jsapi.CursorsStream)
+	must.Get(os.Stat(cursors))(t)
+	if err := errors.Join(os.RemoveAll(cursors), os.Remove(filepath.Join(data, groups.File))); err != nil {
 		t.Fatal(err)
 	}
 	w.start("us-east")

@@ -18,7 +18,6 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -26,13 +25,6 @@ import (
 func TestSlowCopyRuleInEveryKindOfRegion(t *testing.T) {
 	t.Parallel()
 	forEachRegionKind(t, nil, checkCopyRule)
-}
-
-func TestSlowJetStreamConsumersSkipDuplicatesAtAFailover(t *testing.T) {
-	t.Parallel()
-	w := newDeployment(t, nil, "us-east", "eu-west")
-	w.mustExecute("eu-west", api.DowngradeGroupsRequest{Region: "eu-west"})
-	checkDuplicatesAfterFailover(t, w)
 }
 
 // With multi-master, the other copy is usually stored at another broker.

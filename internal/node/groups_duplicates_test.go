@@ -107,10 +107,7 @@ func consumeUntilDone(ctx context.Context, c jetstream.Consumer, work func(jetst
 // not skip those still in flight, or a different message with the same ID.
 func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	parallel.Long(t)
-	checkDuplicatesAfterFailover(t, newDeployment(t, nil, "us-east", "eu-west"))
-}
-
-func checkDuplicatesAfterFailover(t *testing.T, w *deployment) {
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &processedBodies{done: map[string][]string{}}
 	if err := w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
 		t.Fatal(err)

@@ -237,7 +237,7 @@ var (
 		do/log/purge do/log/delete do/log/repair do/log/admit do/log/even do/log/queues do/log/retire do/log/remove do/log/take
 		do/link/accept-gap do/link/pause do/link/set do/bucket/create do/bucket/move do/bucket/delete
 		do/region/promote do/region/drain do/region/rebuild do/region/add do/region/remove
-		do/group/republish-dead do/group/accept-loss do/group/create do/group/adopt do/group/downgrade do/group/delete`)
+		do/group/republish-dead do/group/accept-loss do/group/create do/group/adopt do/group/delete`)
 	// teamReads have requests whose responses show shop's objects to shop.
 	teamReads = map[string][]string{
 		"self":                       {"self"},

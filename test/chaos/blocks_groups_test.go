@@ -12,6 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // A cursor finds an entry whose checksum is wrong, and waits for its repair.
@@ -20,8 +21,8 @@ func TestGroupWaitsForCorruptEntry(t *testing.T) {
 	groupReadsCorruptEntry(t, "us-east", 1, false, true)
 }
 
-// A JetStream consumer skips an entry whose checksum is wrong. After the repair, status reports the group that has passed the
-// entry, and the command that it prints delivers the entry. A group that has not reached the entry is not reported.
+// A client's consumer skips an entry whose checksum is wrong, and a group then adopts it. After the repair, status reports that
+// group, and the command that it prints delivers the entry. A group that has not reached the entry is not reported.
 func TestGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
 	t.Parallel()
 	groupReadsCorruptEntry(t, "us-east", 1, false, false)
@@ -48,13 +49,17 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 		r.Restart(t, node)
 		blockDamages["flipped bit"](t, fullBlocks(t, r, node, "us-east")[1], 3_000_001)
 	}
-	if !cursors {
-		run("group", "downgrade", region)
+	js, received := connect(t, site.Region), map[uint64]bool{}
+	const ackWait = 5 * time.Second // a fetch may end before its large messages arrive
+	var withheld uint64             // an offset that is not acknowledged
+	if cursors {
+		run("group", "create", "PASSED", "--topic", "orders.>", "--ack-wait", ackWait.String())
+	} else {
+		withheld = 1 // a group is not responsible for the offsets before its start
+		must.Get(js.CreateConsumer(t.Context(), stream("us-east"), jetstream.ConsumerConfig{Durable: "PASSED", AckWait: ackWait}))(t)
 	}
-	run("group", "create", "PASSED", "--topic", "orders.>", "--ack-wait", "5s") // a fetch may end before its large messages arrive
 	run("group", "create", "IDLE", "--topic", "orders.>")
 
-	js, received := connect(t, site.Region), map[uint64]bool{}
 	consumeUntil := func(done func() bool) {
 		t.Helper()
 		testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
@@ -67,7 +72,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 				return err
 			}
 			for m := range batch.Messages() {
-				if meta, err := m.Metadata(); err == nil && m.DoubleAck(ctx) == nil {
+				if meta, err := m.Metadata(); err == nil && meta.Sequence.Stream != withheld && m.DoubleAck(ctx) == nil {
 					received[meta.Sequence.Stream] = true
 				}
 			}
@@ -82,15 +87,17 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 		awaitCommandText(t, r, node, "may have skipped", false, "status")
 		return
 	}
-	consumeUntil(func() bool { return received[entries] || compressed && len(received) > 0 }) // it may wait at an unreadable file
-	out, _ := testkit.Run(t, "verify", "--admin", site.Admin)                                 // finds the damage
+	consumeUntil(func() bool { return received[entries] })
+	run("group", "adopt", "PASSED")
+	withheld = 0
+	consumeUntil(func() bool { return received[1] })
+	out, _ := testkit.Run(t, "verify", "--admin", site.Admin) // finds the damage
 	t.Logf("the group has received %d of %d entries; verify:\n%s", len(received), entries, out)
 	for _, node := range r.Nodes(region) { // the consumer may read any broker's copy
 		awaitLogged(t, r, node, "damaged block files were repaired")
 	}
-	if consumeUntil(func() bool { return received[entries] }); len(received) == entries {
-		t.Log("the group has skipped nothing")
-		return
+	if len(received) == entries {
+		t.Fatal("the client's consumer has skipped nothing")
 	}
 
 	awaitCommandText(t, r, node, "may have skipped", true, "group", "show", "PASSED")

@@ -73,23 +73,3 @@ func (r DropDeadRequest) In() (geo.Region, error) {
 type DeadLetterDropper interface {
 	DropDead(ctx context.Context, op DropDeadRequest, report Report) (Outcome, error)
 }
-
-// GroupDowngrader is implemented by a Backend that can prepare its groups for release 0.4.0.
-type GroupDowngrader interface {
-	DowngradeGroups(ctx context.Context, op DowngradeGroupsRequest, report Report) (Outcome, error)
-}
-
-// DowngradeGroupsRequest converts the cursors of a region to JetStream consumers, until the executing node restarts.
-type DowngradeGroupsRequest struct {
-	Region geo.Region `json:"region"`
-	DryRun bool       `json:"dry_run,omitempty"`
-}
-
-// Verb implements Operation.
-func (DowngradeGroupsRequest) Verb() string { return "group downgrade" }
-
-// Dry implements Operation.
-func (r DowngradeGroupsRequest) Dry() bool { return r.DryRun }
-
-// In implements Operation: the named region.
-func (r DowngradeGroupsRequest) In() (geo.Region, error) { return r.Region, checkRegion(r.Region) }

@@ -35,7 +35,7 @@ func unsupportedText(service any) string {
 		return "this node does not handle delayed messages"
 	case *api.Drainer:
 		return "this node's broker can't be drained"
-	case *api.GroupService, *api.GroupAdopter, *api.GroupRecoverer, *api.GroupDowngrader, *api.DeadLetterDropper:
+	case *api.GroupService, *api.GroupAdopter, *api.GroupRecoverer, *api.DeadLetterDropper:
 		return "this node does not manage consumer groups"
 	case *api.MemberLister:
 		return "this node does not list the members of groups"

@@ -101,7 +101,6 @@ func (s *Server) operationTable() map[string]anyOperation {
 		"bucket/move":   operation[api.MoveBucketRequest]{role: users.Operate, run: ifImplements(api.BucketService.MoveBucket)},
 
 		"group/delete":      operation[api.DeleteGroupRequest]{role: users.Admin, run: ifImplements(api.GroupService.DeleteGroup)},
-		"group/downgrade":   operation[api.DowngradeGroupsRequest]{role: users.Operate, run: ifImplements(api.GroupDowngrader.DowngradeGroups)},
 		"group/create":      operation[api.CreateGroupRequest]{role: users.Operate, run: ifImplements(api.GroupService.CreateGroup)},
 		"group/adopt":       operation[api.AdoptGroupRequest]{role: users.Operate, run: ifImplements(api.GroupAdopter.AdoptGroup)},
 		"group/accept-loss": operation[api.AcceptGroupLossRequest]{role: users.Operate, run: ifImplements(api.GroupRecoverer.AcceptGroupLoss)},

@@ -60,9 +60,8 @@ type Coordinator struct {
 	Tombstones   *Tombstones
 	Applications *Applications
 
-	sync        *positionSync
-	durables    durableCache
-	downgrading atomic.Bool
+	sync     *positionSync
+	durables durableCache
 	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu, and before
 	// the lock of Applications.
 	defining sync.Mutex
@@ -297,6 +296,3 @@ func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.D
 func noGroupError(name string) error {
 	return fmt.Errorf("%w: there is no group %s; see geomq group ls", api.ErrNotFound, name)
 }
-
-// Downgrading reports whether an operator has asked for JetStream consumers in place of cursors.
-func (c *Coordinator) Downgrading() bool { return c.downgrading.Load() }
