@@ -42,9 +42,9 @@ without creating duplicates.
 FILE contains JSON objects: one per line, indented, or in arrays. With --format
 csv it contains a header and rows; each row becomes an object with string
 values. An unnamed first column, such as the index that pandas writes, is named
-column_1. FILE may be UTF-8 or UTF-16, and compressed with gzip, zstd or bzip2.
-An object's line number is the line on which it starts, or the next unused
-number if an earlier object already has that one.
+column_1. FILE may be UTF-8, or UTF-16 with a byte-order mark, and compressed
+with gzip, zstd or bzip2. An object's line number is the line on which it
+starts, or the next unused number if an earlier object already has that one.
 
 CSV columns may be separated by commas, semicolons, tabs or "|", and lines may
 end with LF, CRLF or CR. Commas are preferred, so give --separator if a file

@@ -61,8 +61,7 @@ type Config struct {
 	// Find, if set, is called to look up a new URL while the current one is unreachable. It runs on a separate
 	// goroutine.
 	Find func(ctx context.Context) (url string, err error)
-	// Input is UTF-8 or UTF-16, optionally compressed with gzip, zstd or bzip2. With Dedupe it is read twice, so an
-	// input that cannot seek is copied to a temporary file.
+	// Input is the file. With Dedupe it is read twice, so an input that cannot seek is copied to a temporary file.
 	Input io.Reader
 	// Format defaults to JSON. Separator is the CSV column separator, which is detected if it is 0.
 	Format    Format

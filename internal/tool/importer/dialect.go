@@ -32,7 +32,7 @@ type dialect struct {
 // openCSV detects the dialect of content and reads its header. If separator is 0, it is detected too. The error wraps
 // ErrFormat or is an I/O error.
 func openCSV(content io.Reader, limit int, separator rune) (*rows, error) {
-	s := sample{in: bufio.NewReaderSize(&pushback{from: content}, sampleBytes), limit: limit}
+	s := sample{in: bufio.NewReaderSize(content, sampleBytes), limit: limit}
 	d, err := s.detect(separator)
 	if err == nil && separator == 0 {
 		err = s.checkTitle(d)
@@ -70,10 +70,12 @@ func (s sample) detect(explicit rune) (dialect, error) {
 		return standard, nil
 	case valid && !strings.ContainsAny(r.headerText, otherSeparators):
 		return standard, nil
-	case valid && !noRowMatches(r):
+	case valid:
 		// Message IDs do not depend on the separator. If commas yield any row, then a log may have that row already, and
 		// another separator would give its ID to a different message.
-		return standard, nil
+		if matching, malformed := r.count(sampleBytes, 1); matching > 0 || malformed == 0 {
+			return standard, nil
+		}
 	}
 	var matching []dialect
 	fallback := standard
@@ -139,37 +141,30 @@ func (s sample) checkFirstRows(d dialect) error {
 	return nil
 }
 
-// noRowMatches reports whether r has rows, and all are malformed. It reads no further than the first valid row.
-func noRowMatches(r *rows) bool {
-	malformed := false
-	for {
+// count reads up to n rows that are not blank, and returns how many of them match the header and how many do not. It
+// stops early when enough of them match.
+func (r *rows) count(n, enough int) (matching, malformed int) {
+	for n > 0 && matching < enough {
 		p, err := r.next()
 		switch {
 		case err != nil:
-			return malformed
+			return matching, malformed
 		case p.object:
-			return false
-		case p.fault != nil:
-			malformed = true
+			matching++
+		case p.fault == nil:
+			continue // it is blank
+		case p.fault.Cause == NoRow:
+			malformed++
 		}
+		n--
 	}
+	return matching, malformed
 }
 
 // mostRowsMatch reports whether at least half of the first rows have the header's columns.
 func mostRowsMatch(r *rows) bool {
-	valid, malformed := 0, 0
-	for range sampleRows {
-		p, err := r.next()
-		if err != nil {
-			break
-		}
-		if p.object {
-			valid++
-		} else if p.fault != nil && p.fault.Cause == NoRow {
-			malformed++
-		}
-	}
-	return valid >= malformed
+	matching, malformed := r.count(sampleRows, sampleRows)
+	return matching >= malformed
 }
 
 // peekReader reads from in without consuming it. It returns bufio.ErrBufferFull at the end of in's buffer.

@@ -26,7 +26,7 @@ func TestSeparatorAndLineEndingAreDetected(t *testing.T) {
 				text := strings.NewReplacer("¦", separator, "¶", ending).Replace(first + table)
 				for form, in := range map[string]io.Reader{
 					"byte by byte":   iotest.OneByteReader(strings.NewReader(text)),
-					"UTF-16 in gzip": bytes.NewReader(zipped(t, inUTF16(text, 1))),
+					"UTF-16 in gzip": bytes.NewReader(zipped(t, inUTF16("\ufeff"+strings.TrimPrefix(text, "\ufeff"), 1))),
 				} {
 					if got, err := pieces(t, in, Config{Format: CSV}); err != nil || !slices.Equal(got, want) {
 						t.Errorf("%q, %s: got %q, %v", text, form, got, err)
@@ -48,9 +48,11 @@ func TestChoiceBetweenSeparators(t *testing.T) {
 		{"comma in a quoted name", "\"a, b\";c\n1,5;2\n", 0, `{"a, b":"1,5","c":"2"}`},
 		{"rows decide", "a;b\tc\n1\t2\n", 0, `{"a;b":"1","c":"2"}`},
 		{"one row is enough for commas", "a;b,c\n1;2\n3;4\n5,6\n", 0, `{"a;b":"5","c":"6"}`},
-		{"one column", "tags\na;b\n", 0, `{"tags":"a;b"}`},
-		{"one column of pairs", "tags\na;b\nc;d\n", 0, `{"tags":"c;d"}`},
-		{"one column of numbers", "point\n1;2\n3;4\n", 0, `{"point":"3;4"}`},
+		{"one column", "tags\na;b\nc\n", 0, `{"tags":"c"}`},
+		{"one column of lists", "tags\na;b\nc\nd;e;f\ng;h\n", 0, `{"tags":"g;h"}`},
+		{"one column that ends with a list", "tags\na\nb;c\n", 0, `{"tags":"b;c"}`},
+		{"lists after a malformed row", "id,tags\noops\n1,a;b\n2,c;d\n", 0, `{"id":"2","tags":"c;d"}`},
+		{"explicit, with one column of pairs", "tags\na;b\nc;d\n", ',', `{"tags":"c;d"}`},
 		{"explicit, with one column", "tags\na;b\n1;2\n", ',', `{"tags":"1;2"}`},
 		{"CR is text in a file with LF", "a,b\n1\r2,3\n", 0, `{"a":"1\r2","b":"3"}`},
 		{"LF at the end of a file with CR", "a,b\r1,2\r3,4\n", 0, `{"a":"3","b":"4"}`},
@@ -73,6 +75,9 @@ func TestAmbiguousTableIsRefusedBeforeItsFirstRow(t *testing.T) {
 		"Edits, May\npage;user\nA;ann\nB, C;bob\n": "table below it",
 		"Edits\n\npage\tuser\nB, C\tbob\n":         "table below it",
 		"Orders\rid;total\r1;12;;\r":               "table below it",
+		"tags\na;b\nc;d\n":                         "--separator ','",
+		"point\n1;2\n3;4\n":                        "--separator ','",
+		"a, b;c\n1;2\n3,5;4\n":                     "--separator ';'",
 		"Orders;;\na;b;c\n1;2;3\n":                 "title",
 		"Orders; March\na,b\n1,2\n3,x;y\n":         "title",
 		"Account;7\nMonth;3\na;b;c\n1;2;3\n4;5;6":  "title",

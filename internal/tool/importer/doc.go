@@ -5,6 +5,9 @@
 //
 // # Formats
 //
+// The input is UTF-8, or UTF-16 with a byte-order mark, and may be compressed with gzip, zstd or bzip2. An unpaired
+// surrogate of UTF-16 becomes U+FFFD.
+//
 // JSON objects may be one per line, indented, or in arrays, also mixed in one file. An object that is nested in a
 // malformed value is reported and not published.
 //
@@ -19,7 +22,7 @@
 //
 // A header with one column is taken for a title if one of the next 100 rows has more, and nothing is published. A slow
 // stream therefore waits for 100 rows if it has one column, CR line endings, or a detected separator other than a comma.
-// Without Config.Separator, a line above a table with another separator is refused too.
+// Without Config.Separator, a line above rows that form a table with another separator is refused too.
 //
 // # Guarantees
 //
@@ -59,8 +62,8 @@
 //
 // Run waits up to Config.Patience for an unavailable broker. It then returns a *Stopped, which has the number of
 // acknowledged lines and the line to resume from. A malformed line is skipped and reported, or ends the run, depending
-// on Config.OnError. Text that is neither UTF-8 nor UTF-16 always ends the run, because the other lines have the same
-// encoding.
+// on Config.OnError. Another encoding, or a file that is not text, always ends the run, because the other lines would
+// fail too.
 //
 // # Concurrency
 //

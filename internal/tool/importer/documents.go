@@ -1,123 +1,59 @@
 package importer
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"io"
+	"strings"
 )
 
 // documents splits JSON that is not one object per line: arrays of objects, indented objects and concatenated objects.
-// Multi-line objects are compacted. Invalid JSON affects only one object, provided that its brackets balance.
+// Invalid JSON affects only one object, provided that its brackets balance.
 type documents struct {
-	in        *bufio.Reader
-	limit     int
-	line      int // the current line
-	lastLine  int // the line of the last piece
+	*jsonText
 	array     bool
 	wantComma bool // in an array: a comma or ']' must come next
-	text      []byte
 	// oneArray makes next return errArrayEnd after the closing bracket of the first array.
 	oneArray bool
 }
 
 var errArrayEnd = errors.New("end of the array")
 
-// indentedLimit is how many bytes an object may have before its indentation is removed.
-func indentedLimit(limit int) int64 { return 4 * int64(limit) }
-
-// hasDocuments reports whether content starts with an array of objects or a multi-line object. It reads ahead as far as
-// necessary.
-func hasDocuments(content *bufio.Reader) bool {
-	for {
-		seen, _ := content.Peek(max(content.Buffered(), 1))
-		if ok, certain := isDocument(bytes.TrimLeft(skipMark(seen), jsonSpace)); certain {
-			return ok
-		}
-		if _, err := content.Peek(len(seen) + 1); err != nil { // end of input, or the buffer is full
-			seen = bytes.TrimSpace(skipMark(seen))
-			if bytes.IndexByte(seen, '\n') >= 0 {
-				return true
-			}
-			return bytes.HasPrefix(seen, []byte{'{'}) && hasSecondObject(seen)
-		}
-	}
-}
-
-// isDocument classifies a text by its beginning. NDJSON with a truncated first line is not a document, because the
-// following lines make it invalid JSON.
-func isDocument(text []byte) (ok, certain bool) {
-	if len(text) == 0 || bytes.HasPrefix(byteOrderMark, text) {
-		return false, false
-	}
-	if text[0] == '[' {
-		inner := bytes.TrimLeft(text[1:], jsonSpace)
-		return len(inner) > 0 && (inner[0] == '{' || inner[0] == ']'), len(inner) > 0
-	}
-	line, _, several := bytes.Cut(text, []byte{'\n'})
-	switch {
-	case text[0] != '{', several && json.Valid(line):
-		return false, true
-	case !several:
-		return false, false
-	case len(bytes.TrimSpace(line)) == 1:
-		return true, true
-	}
-	var first json.RawMessage
-	err := json.NewDecoder(bytes.NewReader(text)).Decode(&first)
-	return err == nil, !errors.Is(err, io.ErrUnexpectedEOF)
-}
-
-func (d *documents) ready() bool {
-	waiting, _ := d.in.Peek(d.in.Buffered())
-	return bytes.IndexByte(waiting, '}') >= 0
-}
-
 func (d *documents) next() (piece, error) {
 	first, err := d.begin()
-	d.lastLine = max(d.lastLine+1, d.line)
-	p := piece{line: d.lastLine}
+	if err == errArrayEnd {
+		return piece{}, err
+	}
+	p := d.newPiece()
 	if err != nil {
 		return p, err
 	}
-	startLine := d.line
-	length, err := d.value(first)
-	if err == io.EOF {
-		err = broken("the file ends inside the value that starts at line %d", startLine)
+	if first == '{' {
+		if object, err := d.peekValue(0); err == nil {
+			d.consume(object)
+			d.setObject(&p, object)
+			return p, nil
+		}
 	}
-	if err != nil {
-		return p, err
-	}
-	p.text = d.text
-	if length == len(d.text) && bytes.ContainsAny(d.text, "\r\n") && json.Valid(d.text) {
-		var compact bytes.Buffer
-		_ = json.Compact(&compact, d.text) // it is valid
-		p.text = compact.Bytes()
-		length = len(p.text)
-	}
-	if length > d.limit {
-		p.fault = tooLong(p.line, length, d.limit)
-	}
-	return p, nil
+	err = d.skipValue(&p)
+	return p, err
 }
 
-// begin skips separators and returns the first byte of the next value.
+// begin consumes the punctuation before the next value, and returns the value's first byte.
 func (d *documents) begin() (byte, error) {
 	for {
-		c, err := d.read()
-		switch {
-		case err == io.EOF && d.array:
+		d.skipMark()
+		ahead, err := d.in.Peek(1)
+		if err == io.EOF && d.array {
 			return 0, broken("the file ends within its array")
-		case err != nil:
+		}
+		if err != nil {
 			return 0, err
-		case bytes.IndexByte([]byte(jsonSpace), c) >= 0:
+		}
+		switch c := ahead[0]; {
+		case strings.IndexByte(jsonSpace, c) >= 0:
 		case d.array && c == ']':
 			d.array, d.wantComma = false, false
-			if d.oneArray {
-				return 0, errArrayEnd
-			}
-		case c == byteOrderMark[0] && d.skip(byteOrderMark[1:]): // each of several concatenated files can have one
 		case d.wantComma && c == ',':
 			d.wantComma = false
 		case d.wantComma:
@@ -130,64 +66,69 @@ func (d *documents) begin() (byte, error) {
 			d.wantComma = d.array
 			return c, nil
 		}
-	}
-}
-
-// skip consumes text if that comes next, and reports whether it did.
-func (d *documents) skip(text []byte) bool {
-	ahead, _ := d.in.Peek(len(text))
-	if !bytes.Equal(ahead, text) {
-		return false
-	}
-	d.in.Discard(len(text))
-	return true
-}
-
-func (d *documents) read() (byte, error) {
-	c, err := d.in.ReadByte()
-	if c == '\n' {
-		d.line++
-	}
-	return c, err
-}
-
-// value reads the value that starts with c, and returns its length. It buffers several times the limit, because
-// indentation may be removed later.
-func (d *documents) value(c byte) (length int, err error) {
-	d.text = d.text[:0]
-	depth := 0
-	quoted, escaped := false, false
-	for {
-		length++
-		if int64(len(d.text)) <= indentedLimit(d.limit) {
-			d.text = append(d.text, c)
-		}
-		switch {
-		case escaped:
-			escaped = false
-		case quoted:
-			quoted, escaped = c != '"', c == '\\'
-		case c == '"':
-			quoted = true
-		case c == '{', c == '[':
-			depth++
-		case c == '}', c == ']':
-			depth--
-		}
-		if depth <= 0 && !quoted && d.ends(c) {
-			return length, nil
-		}
-		if c, err = d.read(); err != nil {
-			return length, err
+		d.consume(ahead)
+		if d.oneArray && !d.array {
+			return 0, errArrayEnd
 		}
 	}
 }
 
-// ends reports whether c ends a value at nesting depth zero.
-func (d *documents) ends(c byte) bool {
+// skipValue consumes a value that is malformed, too long or no object, and keeps its beginning in p. A json.Decoder
+// cannot continue after an error, so skipValue finds the end by counting brackets.
+func (d *documents) skipValue(p *piece) error {
+	startLine := d.line
+	var state nesting
+	for length := 1; ; length++ {
+		ahead, err := d.in.Peek(1)
+		if err == io.EOF {
+			return broken("the file ends inside the value that starts at line %d", startLine)
+		}
+		if err != nil {
+			return err
+		}
+		c := ahead[0]
+		d.consume(ahead)
+		if length <= d.limit {
+			p.text = append(p.text, c)
+		}
+		if state.step(c) || !d.endsValue(c) {
+			continue
+		}
+		if length > d.limit {
+			p.fault = tooLong(p.line, length, d.limit)
+		}
+		return nil
+	}
+}
+
+// endsValue reports whether c, which has just been consumed and is not nested, is the last byte of a value.
+func (d *documents) endsValue(c byte) bool {
 	if c == '}' || c == ']' || c == '"' {
 		return true
 	}
 	next, _ := d.in.Peek(1)
-	return len(next) == 0 || bytes.IndexByte([]byte(",]}"+jsonSpace), next[0]) >= 0
+	return len(next) == 0 || bytes.ContainsAny(next, ",]}"+jsonSpace)
+}
+
+// nesting follows the strings and brackets of JSON text, without validating it.
+type nesting struct {
+	depth           int
+	quoted, escaped bool
+}
+
+// step advances over c, and reports whether a string or a bracket is open after it.
+func (n *nesting) step(c byte) bool {
+	switch {
+	case n.escaped:
+		n.escaped = false
+	case n.quoted:
+		n.quoted, n.escaped = c != '"', c == '\\'
+	case c == '"':
+		n.quoted = true
+	case c == '{', c == '[':
+		n.depth++
+	case c == '}', c == ']':
+		n.depth--
+	}
+	return n.quoted || n.depth > 0
 }

@@ -15,9 +15,10 @@ var (
 	ErrLine = errors.New("a line is malformed")
 	// ErrInput means that the input could not be read.
 	ErrInput = errors.New("the input can't be read")
-	// ErrFormat means that the input has an unsupported format. The error names the format and how to convert it.
-	ErrFormat           = errors.New("unsupported input format")
-	errNotUTF8          = errors.New("it is neither UTF-8 nor UTF-16; convert it, e.g. iconv -f WINDOWS-1252 -t UTF-8")
+	// ErrFormat means that the input is not text, or is an ambiguous table. The error says how to correct it.
+	ErrFormat  = errors.New("unsupported input format")
+	errNotText = errors.New("it is not text in UTF-8, or in UTF-16 with a byte-order mark; convert another encoding " +
+		"(e.g. iconv -f WINDOWS-1252 -t UTF-8), save a spreadsheet as CSV, or unpack an archive (only gzip, zstd and bzip2 are read)")
 	errMixedLineEndings = errors.New("it mixes CR and LF line endings, so its rows are ambiguous; save it with one kind")
 	// ErrLog means that the target log is missing, unsuitable or forbidden. It is not a problem with the input.
 	ErrLog = errors.New("cannot import into the log")

@@ -3,7 +3,9 @@ package importer
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"encoding/csv"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,17 +21,25 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"pgregory.net/rapid"
+
+	"geomq/geo"
 )
 
 // pieces splits content into texts. A fault is returned as "!" and its message.
-func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error) {
+func pieces(t rapid.TB, content io.Reader, cfg Config) ([]string, error) {
+	t.Helper()
+	return piecesWithin(t, 200, content, cfg)
+}
+
+// piecesWithin is pieces with a limit for the length of an object.
+func piecesWithin(t rapid.TB, limit int, content io.Reader, cfg Config) (got []string, err error) {
 	t.Helper()
 	in := &input{raw: content}
 	plain, err := in.open()
 	if err != nil {
 		return nil, err
 	}
-	s, err := split(plain, 200, &cfg)
+	s, err := split(plain, limit, &cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +53,8 @@ func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error)
 		switch {
 		case err == io.EOF:
 			return got, nil
+		case errors.Is(err, ErrFormat):
+			return got, err
 		case err != nil:
 			f, _ := in.damaged(r.line, err)
 			return append(got, "!"+f.String()), nil
@@ -108,7 +120,7 @@ func TestJSONLayouts(t *testing.T) {
 func checkLines(t *testing.T, lines, want string) {
 	t.Helper()
 	for _, in := range []io.Reader{strings.NewReader("{}\n" + lines), iotest.OneByteReader(strings.NewReader("{}\n" + lines))} {
-		p := &parser{in: &input{}, split: newObjectLines(in, 200), topic: "t"}
+		p := &parser{in: &input{}, split: openJSON(in, 200), topic: "t"}
 		var got []string
 		r, err := p.next()
 		for ; err == nil; r, err = p.next() {
@@ -117,7 +129,7 @@ func checkLines(t *testing.T, lines, want string) {
 			}
 		}
 		if err != io.EOF || strings.Join(got, " ") != want {
-			t.Errorf("%.100q:\ngot  %s, %v\nwant %s", lines, got, err, want)
+			t.Errorf("%.100q:\ngot  %.100s, %v\nwant %.100s", lines, got, err, want)
 		}
 	}
 }
@@ -140,7 +152,7 @@ func TestIndentedLinesInAMalformedValueAreNested(t *testing.T) {
 
 func TestUnclosedArrayAmongLinesCostsOneLine(t *testing.T) {
 	for _, stray := range []string{`[`, `[{"a":1},`, `[{"a":1},{"a":2},`, `[{"a":1},{"a":[`, `[{`} {
-		for _, count := range []int{1, 2, 200} { // 200 lines exceed the lookahead
+		for _, count := range []int{1, 2, readBuffer / 4} { // the last exceeds the lookahead
 			var want []string
 			for i := range count {
 				want = append(want, fmt.Sprintf(`%d{"b":2}`, i+3))
@@ -149,12 +161,13 @@ func TestUnclosedArrayAmongLinesCostsOneLine(t *testing.T) {
 		}
 	}
 	checkLines(t, "[\n{\"a\":1},\n{\"b\":2}\n{\"c\":3}\n", `4{"b":2} 5{"c":3}`)
+	checkLines(t, "[{\"a\":[\n{\"b\":2}\n[\n{\"c\":3}\n]\n", `3{"b":2} 5{"c":3}`)
 }
 
 func TestArrayAmongLinesMayExceedTheLookahead(t *testing.T) {
-	got, err := pieces(t, strings.NewReader("{}\n[\n"+strings.Repeat(" {},\n", 500)+" {}\n]\n{}"), Config{})
-	if err != nil || !slices.Equal(got, slices.Repeat([]string{"{}"}, 503)) {
-		t.Errorf("got %q, %v", got, err)
+	got, err := pieces(t, strings.NewReader("{}\n[\n"+strings.Repeat(" {},\n", readBuffer/4)+" {}\n]\n{}"), Config{})
+	if err != nil || !slices.Equal(got, slices.Repeat([]string{"{}"}, readBuffer/4+3)) {
+		t.Errorf("got %d pieces, %v", len(got), err)
 	}
 }
 
@@ -227,7 +240,7 @@ func TestEncodingsAndCompressions(t *testing.T) {
 	packed := inZstd(t, []byte(text))
 	forms := map[string][]byte{
 		"UTF-16 of PowerShell": inUTF16("\ufeff"+text, 1), "UTF-16, high byte first": inUTF16("\ufeff"+text, 0),
-		"UTF-16 without a mark": inUTF16(text, 1), "zstd": packed, "zstd, twice": append(packed, inZstd(t, nil)...),
+		"zstd": packed, "zstd, twice": append(packed, inZstd(t, nil)...),
 		"UTF-16 in gzip": zipped(t, inUTF16("\ufeff"+text, 1)),
 	}
 	if bzip2, err := exec.LookPath("bzip2"); err == nil {
@@ -246,9 +259,9 @@ func TestEncodingsAndCompressions(t *testing.T) {
 		content []byte
 		want    string
 	}{
-		"half a character": {inUTF16(text, 1)[:41], "middle of a UTF-16 character"},
-		"half a pair":      {inUTF16("{\"a\":\"", 1), "not a JSON object"},
-		"lone surrogate":   {append(inUTF16("{\"a\":\"", 1), 0, 0xd8, '"', 0, '}', 0), "not UTF-8"},
+		"half a character": {inUTF16("\ufeff"+text, 1)[:43], "!line 2: not a JSON object"},
+		"half a pair":      {inUTF16("\ufeff{\"a\":\"🎈", 1)[:16], "!line 1: not a JSON object"},
+		"lone surrogate":   {append(inUTF16("\ufeff{\"a\":\"", 1), 0, 0xd8, '"', 0, '}', 0), "{\"a\":\"\ufffd\"}"},
 		"cut zstd":         {packed[:len(packed)-3], "broken off: the file ends within its compressed data"},
 	} {
 		if got, err := pieces(t, bytes.NewReader(c.content), Config{}); err != nil || !strings.Contains(strings.Join(got, "\n"), c.want) {
@@ -257,34 +270,26 @@ func TestEncodingsAndCompressions(t *testing.T) {
 	}
 }
 
-func TestUnsupportedFormatsAreNamed(t *testing.T) {
-	tar := make([]byte, 1024)
-	copy(tar, "orders.json")
-	copy(tar[257:], "ustar")
-	for name, content := range map[string][]byte{
-		"zip": []byte("PK\x03\x04..."), "xz": []byte("\xfd7zXZ\x00..."), "tar": tar, "tar archive": zipped(t, tar),
-		"Parquet": []byte("PAR1..."), "UTF-32": []byte("\xff\xfe\x00\x00{\x00\x00\x00"),
+// The input stalls in the middle of the second object, and the first one must be published meanwhile.
+func TestStreamedObjectsAreNotBuffered(t *testing.T) {
+	for _, c := range []struct {
+		format Format
+		start  []byte
+	}{
+		{JSON, []byte("{}\n")},
+		{JSON, []byte("{}\n{\"a\":\n")},
+		{JSON, []byte("[{},{\"a\":{}")},
+		{JSON, inUTF16("\ufeff{}\n{", 1)},
+		{CSV, []byte("a,b\n1,2\n\"3\n")},
 	} {
-		if _, err := pieces(t, bytes.NewReader(content), Config{}); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+		r, w := io.Pipe()
+		go func() { w.Write(c.start) }()
+		_, _, cfg := setup(t, time.Minute)
+		cfg.Format, cfg.Key, cfg.Input = c.format, "", r
+		cfg.OnAck = func(int, geo.Offset, bool) { w.Close() }
+		if result := mustImport(t, cfg); result.Published != 1 {
+			t.Errorf("%q: %+v", c.start, result)
 		}
-	}
-}
-
-func TestStreamedLinesAreNotBuffered(t *testing.T) {
-	r, w := io.Pipe()
-	defer w.Close()
-	go func() { w.Write([]byte("{}\n")) }()
-	plain, err := (&input{raw: r}).open()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := split(plain, 200, &Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if p, err := s.next(); err != nil || string(p.text) != "{}" {
-		t.Errorf("%q, %v", p.text, err)
 	}
 }
 
@@ -325,22 +330,25 @@ func TestDedupeIgnoresCompressionAndEncoding(t *testing.T) {
 }
 
 func TestDigestHandlesSplitCharacters(t *testing.T) {
-	var want identity
-	for _, size := range []int{1, 2, 3, 1000} {
-		in := bufio.NewReaderSize(iotest.OneByteReader(strings.NewReader("東\n🎈,é\n")), max(size, 16))
-		id, _, bound, err := digest(t.Context(), in, func() {})
-		if err != nil || bound != 4 || want != "" && id != want {
-			t.Fatalf("%s, %d, %v", id, bound, err)
-		}
-		want = id
+	const text = "東\n🎈,é\n"
+	sum := sha256.Sum256([]byte(text))
+	id, _, err := digest(t.Context(), bufio.NewReader(iotest.OneByteReader(strings.NewReader(text))), func() {})
+	if err != nil || string(id) != hex.EncodeToString(sum[:8]) {
+		t.Errorf("%s, %v", id, err)
 	}
 }
 
-// An id names a line number, so deduplication needs a bound on the numbers that a file uses.
-func TestLineBoundCoversObjectsSideBySide(t *testing.T) {
-	_, _, bound, err := digest(t.Context(), bufio.NewReader(strings.NewReader(strings.Repeat("{}", 9)+"\n")), func() {})
-	if err != nil || bound < 9 {
-		t.Errorf("the bound for 9 objects is %d, %v", bound, err)
+// Objects that share a line have numbers beyond the file's last line.
+func TestDedupeFindsObjectsSideBySide(t *testing.T) {
+	_, _, cfg := setup(t, time.Minute)
+	cfg.Key, cfg.Dedupe = "", true
+	content := strings.Repeat("{}", 99) + "\n"
+	cfg.Input = strings.NewReader(content)
+	mustImport(t, cfg)
+	cfg.Input = strings.NewReader(content)
+	cfg.OnAck = func(line int, _ geo.Offset, _ bool) { t.Errorf("line %d was sent again", line) }
+	if result := mustImport(t, cfg); result.AlreadyThere != 99 {
+		t.Errorf("%+v", result)
 	}
 }
 

@@ -13,7 +13,9 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
 )
 
 // identity is the prefix of a run's message IDs. An ID is 16 hexadecimal digits, '-' and the line number.
@@ -44,80 +46,42 @@ func (id identity) line(messageID string) (line int, ok bool) {
 	return line, err == nil && line > 0 && strconv.Itoa(line) == digits
 }
 
-// digest reads content to its end. It returns the content's identity; its alias, which is the identity of the same text
-// with the byte-order mark added or removed; and an upper bound on its line numbers, allowing for several objects per
-// line. It calls tick periodically.
+// digest reads text to its end. It returns the text's identity, and its alias, which is the identity of the same text
+// with the byte-order mark added or removed. It calls tick periodically.
 //
-// Truncated content is identified by the part that could be read, and the error is returned as well. An unsupported
-// encoding is ErrFormat.
-func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, alias identity, bound int, err error) {
-	sum, other := sha256.New(), sha256.New()
-	if mark, _ := content.Peek(len(byteOrderMark)); bytes.Equal(mark, byteOrderMark) {
-		sum.Write(mark)
-		content.Discard(len(mark))
-	} else {
-		other.Write(byteOrderMark)
+// Truncated text is identified by the part that could be read, and the error is returned as well. Invalid UTF-8 is
+// ErrFormat.
+func digest(ctx context.Context, text *bufio.Reader, tick func()) (id, alias identity, err error) {
+	marked := hasAt(text, 0, byteOrderMark)
+	if marked {
+		text.Discard(len(byteOrderMark))
 	}
-	lines := lineCounter{ctx: ctx, sum: io.MultiWriter(sum, other), tick: tick}
-	_, err = io.Copy(&lines, onlyReader{content})
-	if len(lines.text) > 0 && err == nil {
-		err = lines.encodingError()
+	plain, withMark := sha256.New(), sha256.New()
+	withMark.Write([]byte(byteOrderMark))
+	valid := transform.NewReader(io.TeeReader(text, io.MultiWriter(plain, withMark)), encoding.UTF8Validator)
+	buffer := make([]byte, readBuffer)
+	lineFeeds, returns := 0, 0 // the lines of some CSV files end with a carriage return
+	for err == nil && ctx.Err() == nil {
+		var n int
+		n, err = valid.Read(buffer)
+		lineFeeds += bytes.Count(buffer[:n], []byte{'\n'})
+		returns += bytes.Count(buffer[:n], []byte{'\r'})
+		tick()
 	}
-	return identityOf(sum), identityOf(other), lines.ends + lines.returns + lines.bound + 1, err
+	switch err {
+	case nil, io.EOF:
+		err = ctx.Err()
+	case encoding.ErrInvalidUTF8:
+		err = fmt.Errorf("%w: line %d: %w", ErrFormat, cmp.Or(lineFeeds, returns)+1, errNotText)
+	}
+	if marked {
+		return identityOf(withMark), identityOf(plain), err
+	}
+	return identityOf(plain), identityOf(withMark), err
 }
 
 func identityOf(sum hash.Hash) identity {
 	return identity(hex.EncodeToString(sum.Sum(nil)[:identityBytes]))
-}
-
-// onlyReader hides bufio's WriteTo, which would hand over its buffer in pieces
-// that are needlessly small.
-type onlyReader struct{ io.Reader }
-
-// lineCounter feeds a digest, counts lines and rejects invalid UTF-8.
-type lineCounter struct {
-	ctx     context.Context
-	sum     io.Writer
-	ends    int // line feeds
-	returns int // carriage returns, which end the lines of some CSV files
-	bound   int // commas and closing braces, which bound the extra line numbers of objects that share a line
-	text    []byte
-	tick    func()
-}
-
-func (c *lineCounter) Write(p []byte) (int, error) {
-	if err := c.ctx.Err(); err != nil {
-		return 0, err
-	}
-	c.text = append(c.text, p...)
-	valid := validUTF8(c.text)
-	c.ends += bytes.Count(c.text[:valid], []byte{'\n'})
-	c.returns += bytes.Count(c.text[:valid], []byte{'\r'})
-	c.bound += bytes.Count(c.text[:valid], []byte{','}) + bytes.Count(c.text[:valid], []byte{'}'})
-	if utf8.FullRune(c.text[valid:]) {
-		return 0, c.encodingError()
-	}
-	c.text = append(c.text[:0], c.text[valid:]...) // keep an incomplete trailing character
-	c.tick()
-	return c.sum.Write(p)
-}
-
-func (c *lineCounter) encodingError() error {
-	return fmt.Errorf("%w: line %d: %w", ErrFormat, cmp.Or(c.ends, c.returns)+1, errNotUTF8)
-}
-
-// validUTF8 returns the length of the longest valid prefix of text.
-func validUTF8(text []byte) int {
-	if utf8.Valid(text) {
-		return len(text)
-	}
-	for at := 0; ; {
-		r, size := utf8.DecodeRune(text[at:])
-		if r == utf8.RuneError && size <= 1 {
-			return at
-		}
-		at += size
-	}
 }
 
 // headerSize returns the maximum size of a message's header block.

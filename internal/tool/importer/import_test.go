@@ -47,7 +47,7 @@ func TestEveryEncodingOfAFileGivesTheSameMessages(t *testing.T) {
 		"plain":           bytes.NewReader(plain),
 		"no last newline": bytes.NewReader(plain[:len(plain)-1]),
 		"crlf":            strings.NewReader(strings.Join(lines, "\r\n") + "\r\n"),
-		"byte order mark": io.MultiReader(bytes.NewReader(byteOrderMark), bytes.NewReader(plain)),
+		"byte order mark": io.MultiReader(strings.NewReader(byteOrderMark), bytes.NewReader(plain)),
 		"gzip":            bytes.NewReader(zipped(t, plain)),
 		"gzip members":    bytes.NewReader(zipped(t, plain[:half-7], plain[half-7:])),
 		"pipe":            pipe(plain),
@@ -233,11 +233,52 @@ func TestSecondRunOfTheSameFileAddsNothing(t *testing.T) {
 	expectOnce(t, contents(t, js), lines)
 }
 
+// The expected messages are those that 0.5.0 stored. If an ID changed, Dedupe would skip or repeat rows of its imports.
+func TestMessageIDsAreStable(t *testing.T) {
+	_, js, cfg := setup(t, time.Minute)
+	cfg.Key, cfg.Dedupe = "", true
+	var want []string
+	for _, c := range []struct {
+		format   Format
+		content  string
+		identity string
+		messages []string
+	}{
+		{JSON, "{\"a\":1}\n\noops\n {\"b\": 2}\r\n", "42f3a7b0a6a70a72", []string{`1 {"a":1}`, `4  {"b": 2}`}},
+		{JSON, string(inUTF16("\ufeff{\"a\":1}\n", 1)), "e346432021b04179", []string{`1 {"a":1}`}},
+		{
+			JSON, "[{\"a\":1},2,{\"b\": 3},\n{\n \"c\": 4\n},{\"d\":tru},\n\n\n{\"e\":5}]", "813ac5e6abd22c6c",
+			[]string{`1 {"a":1}`, `3 {"b": 3}`, `4 {"c":4}`, `7 {"e":5}`},
+		},
+		{
+			JSON, "{}\n[\n{\"a\":1},{\"b\":tru},{\"c\":3}]\n{\"d\":4}\n{\n\"e\":5}\n", "86f710eb2d842dcc",
+			[]string{`1 {}`, `3 {"a":1}`, `5 {"c":3}`, `6 {"d":4}`, `7 {"e":5}`},
+		},
+		{
+			CSV, "sep=;\r\na;b\r\n\"1\r\n2\";3\r\n\r\n4;5\r\n", "df68e799df9da3e1",
+			[]string{`3 {"a":"1\r\n2","b":"3"}`, `6 {"a":"4","b":"5"}`},
+		},
+	} {
+		cfg.Format, cfg.Input = c.format, strings.NewReader(c.content)
+		mustImport(t, cfg)
+		for _, m := range c.messages {
+			want = append(want, c.identity+"-"+m)
+		}
+	}
+	var got []string
+	for _, m := range contents(t, js) {
+		got = append(got, m.id+" "+m.body)
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
 // Both forms keep their own IDs, for compatibility, and each recognizes the other's.
 func TestDedupeIgnoresAByteOrderMark(t *testing.T) {
 	t.Parallel()
 	plain := joined(edits(12, 100))
-	marked := append(bytes.Clone(byteOrderMark), plain...)
+	marked := append([]byte(byteOrderMark), plain...)
 	for _, forms := range [][][]byte{{plain, marked}, {marked, plain}} {
 		_, js, cfg := setup(t, 100*time.Millisecond)
 		cfg.Dedupe, cfg.Input = true, bytes.NewReader(forms[0])

@@ -25,8 +25,10 @@ type input struct {
 	// failure is the error of raw itself, as opposed to one of decompression.
 	failure error
 	spool   *os.File
-	// compressionCause is the Cause for corrupt compressed data, or empty if the input is not compressed.
+	// compressionCause is the Cause for corrupt compressed data, if it is not Broken.
 	compressionCause Cause
+	// beforeRead, if set, is called before each read of raw, which may block.
+	beforeRead func()
 }
 
 // openInput wraps r. If rereadable is set and r cannot seek, it first copies r to a temporary file, which close
@@ -85,6 +87,9 @@ func (in *input) close() {
 
 // Read counts the bytes read from raw.
 func (in *input) Read(p []byte) (int, error) {
+	if in.beforeRead != nil {
+		in.beforeRead()
+	}
 	n, err := in.raw.Read(p)
 	in.read.Add(int64(n))
 	if err != nil && err != io.EOF {
@@ -94,7 +99,7 @@ func (in *input) Read(p []byte) (int, error) {
 }
 
 // open returns the content from the beginning, decompressed and as UTF-8. Calling it again requires a seekable input.
-// The error wraps ErrInput or ErrFormat.
+// The error wraps ErrInput.
 func (in *input) open() (*bufio.Reader, error) {
 	in.read.Store(0)
 	if in.seeker != nil {
@@ -102,7 +107,8 @@ func (in *input) open() (*bufio.Reader, error) {
 			return nil, fmt.Errorf("%w: %w", ErrInput, err)
 		}
 	}
-	return in.decode(bufio.NewReaderSize(in, readBuffer))
+	raw := bufio.NewReaderSize(&stickyReader{from: in}, readBuffer)
+	return bufio.NewReader(in.decode(raw)), nil
 }
 
 // damaged converts err to a Fault if it was caused by the content rather than by I/O.

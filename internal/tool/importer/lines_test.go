@@ -4,70 +4,64 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+	"slices"
+	"strings"
 	"testing"
 	"testing/iotest"
 
 	"pgregory.net/rapid"
 )
 
-// The result must not depend on read sizes or the buffer size.
-func TestLineReaderMatchesReference(t *testing.T) {
+// The result must not depend on the sizes of reads, or on the lookahead.
+func TestLinesMatchReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		content := rapid.SliceOfN(rapid.SampledFrom([]byte("ab\r\n\n{\xef\xbb\xbf")), 0, 120).Draw(t, "content")
+		content := rapid.SliceOfN(rapid.SampledFrom([]byte("ab\r\n\n{")), 0, 120).Draw(t, "content")
 		limit := rapid.IntRange(1, 40).Draw(t, "limit")
 		var in io.Reader = bytes.NewReader(content)
 		if rapid.Bool().Draw(t, "one byte at a time") {
 			in = iotest.OneByteReader(in)
 		}
-		l := lineReader{in: bufio.NewReaderSize(in, 16), limit: limit}
-		for n, want := range referenceLines(content) {
-			text, length, err := l.next()
+		l := objectLines{jsonText: &jsonText{in: bufio.NewReaderSize(in, limit+3), limit: limit, line: 1}}
+		n := 0
+		for line := range bytes.Lines(content) {
+			n++
+			want := bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+			p, err := l.next()
 			switch {
-			case err != nil:
-				t.Fatalf("line %d: %v", n+1, err)
-			case len(want) > limit && (text != nil || length <= limit):
-				t.Fatalf("line %d of %d bytes passes a limit of %d as %q, %d", n+1, len(want), limit, text, length)
-			case len(want) <= limit && (text == nil || !bytes.Equal(text, want) || length != len(want)):
-				t.Fatalf("line %d is %q, want %q", n+1, text, want)
+			case err != nil || p.line != n:
+				t.Fatalf("line %d has number %d: %v", n, p.line, err)
+			case len(want) > limit && (p.fault == nil || p.fault.Cause != TooLong):
+				t.Fatalf("line %d of %d bytes passes a limit of %d as %q", n, len(want), limit, p.text)
+			case len(want) <= limit && (p.fault != nil || !bytes.Equal(p.text, want)):
+				t.Fatalf("line %d is %q, %v, want %q", n, p.text, p.fault, want)
 			}
 		}
-		if text, _, err := l.next(); err != io.EOF {
-			t.Fatalf("after the end: %q, %v", text, err)
+		if p, err := l.next(); err != io.EOF {
+			t.Fatalf("after the end: %q, %v", p.text, err)
 		}
 	})
 }
 
-func referenceLines(content []byte) [][]byte {
-	content = bytes.TrimPrefix(content, byteOrderMark)
-	lines := bytes.Split(content, []byte("\n"))
-	if len(lines[len(lines)-1]) == 0 {
-		lines = lines[:len(lines)-1]
-	}
-	for i, line := range lines {
-		lines[i] = bytes.TrimSuffix(line, []byte("\r"))
-	}
-	return lines
-}
-
-func TestOversizedLineIsNotBuffered(t *testing.T) {
-	const huge = 64 << 20
-	in := io.MultiReader(io.LimitReader(zeros{}, huge), bytes.NewReader([]byte("\n{}")))
-	l := lineReader{in: bufio.NewReader(in), limit: 1000}
-	if text, length, err := l.next(); text != nil || length != huge || err != nil {
-		t.Fatalf("%d bytes, length %d, %v", len(text), length, err)
-	}
-	if cap(l.long) > 8<<10 {
-		t.Fatalf("%d bytes are kept", cap(l.long))
-	}
-	if text, _, err := l.next(); string(text) != "{}" || err != nil {
-		t.Fatalf("%q, %v", text, err)
+func TestOversizedObjectIsNotBuffered(t *testing.T) {
+	const huge = 16 << 20
+	for before, after := range map[string]string{"": "\n{}", "[": ",{}]"} {
+		in := io.MultiReader(strings.NewReader(before+`{"a":"`), io.LimitReader(letters{}, huge), strings.NewReader(`"}`+after))
+		var got []string
+		var err error
+		allocated := allocatedBy(func() { got, err = pieces(t, in, Config{}) })
+		want := []string{"!line 1: too long: 16,777,224 bytes, the limit is 200", "{}"}
+		if err != nil || !slices.Equal(got, want) || allocated > huge/4 {
+			t.Errorf("got %q, %v, with %d bytes allocated", got, err, allocated)
+		}
 	}
 }
 
-type zeros struct{}
+type letters struct{}
 
-func (zeros) Read(p []byte) (int, error) {
-	clear(p)
+func (letters) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = 'x'
+	}
 	return len(p), nil
 }
 
@@ -90,16 +84,16 @@ func TestLineIDsRoundTrip(t *testing.T) {
 }
 
 func TestLineSet(t *testing.T) {
-	s := newLineSet(130)
-	for _, line := range []int{1, 63, 64, 65, 128, 130, 130, 0, -5, 131, 1 << 40} {
+	s := lineSet{}
+	for _, line := range []int{1, 63, 64, 65, 128, 130, 130, 1 << 40} {
 		s.add(line)
 	}
-	for line, want := range map[int]bool{1: true, 2: false, 63: true, 64: true, 66: false, 130: true, 131: false, 1 << 40: false} {
+	for line, want := range map[int]bool{1: true, 2: false, 63: true, 64: true, 66: false, 130: true, 131: false, 1 << 40: true} {
 		if s.has(line) != want {
 			t.Errorf("line %d: %v", line, s.has(line))
 		}
 	}
-	if s.count != 6 || (*lineSet)(nil).has(1) {
-		t.Errorf("%d lines", s.count)
+	if lineSet(nil).has(1) {
+		t.Error("a nil set has a line")
 	}
 }

@@ -5,21 +5,26 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
+// arrayOpening matches the first line of a multi-line array, without surrounding space.
+var arrayOpening = regexp.MustCompile(`^\[\s*(\{(.*[,{\[])?)?$`)
+
 // objectLines splits NDJSON, and any multi-line objects and arrays between its lines. A malformed line costs only
 // itself. The objects that are nested in a malformed multi-line value are reported, and never imported.
 type objectLines struct {
-	lines    lineReader
-	source   *pushback
-	line     int // the last line that was read to its end
-	lastLine int // the line of the last piece
+	*jsonText
 	// midLine is set after a multi-line value, whose last line has not been read to its end.
 	midLine bool
 	array   *documents // the multi-line array that is being read, or nil
+	// unclosed has the offsets, in ascending order, of the brackets that were open where the last lookahead failed.
+	unclosed []int64
+	// arrayFailure is the offset at which the last search for the end of an array failed.
+	arrayFailure int64
 
 	// open is set within a malformed value, and indent is the indentation of the line that opened it. inValue is set if
 	// the last line ended where a nested value may follow, whatever its indentation.
@@ -27,120 +32,122 @@ type objectLines struct {
 	indent        int
 }
 
-func newObjectLines(content io.Reader, limit int) *objectLines {
-	source := &pushback{from: content}
-	return &objectLines{source: source, lines: lineReader{in: bufio.NewReaderSize(source, readBuffer), limit: limit}}
-}
-
-func (l *objectLines) ready() bool {
-	if l.array != nil {
-		return l.array.ready()
-	}
-	waiting, _ := l.lines.in.Peek(l.lines.in.Buffered())
-	if l.midLine {
-		_, waiting, _ = bytes.Cut(waiting, []byte{'\n'})
-	}
-	return bytes.IndexByte(waiting, '\n') >= 0
-}
-
 func (l *objectLines) next() (piece, error) {
 	for {
 		if l.array != nil {
 			if p, err := l.array.next(); err != errArrayEnd {
-				l.lastLine = p.line
 				return p, err
 			}
-			l.line = l.array.line - 1
 			l.array = nil
 			l.midLine = true
 			l.open = false
 		}
-		l.line++
-		text, length, err := l.lines.next()
-		text = skipMark(text) // each of several concatenated files can have a byte-order mark
-		p := piece{line: max(l.line, l.lastLine+1), text: text}
-		trimmed, midLine := bytes.Trim(text, jsonSpace), l.midLine
-		l.midLine = false
-		inside := l.open && (midLine || indentOf(text) > l.indent)
-		switch {
-		case err != nil:
-		case length > l.lines.limit:
-			p.fault, l.inValue = tooLong(p.line, length, l.lines.limit), false
-		case len(trimmed) == 0 && midLine:
-			continue
-		case len(trimmed) == 0:
-		case inside || l.inValue:
-			l.examine(&p, inside)
-		case isObject(text):
-			p.object, l.open = true, false
-		case opensArray(trimmed):
-			if p.text = bytes.Clone(text); !l.arrayFollows(p.text) { // reading ahead overwrites text
-				l.examine(&p, false)
-				break
-			}
-			l.unread(slices.Concat(p.text, []byte{'\n'}))
-			l.array = &documents{in: l.lines.in, limit: l.lines.limit, line: l.line, lastLine: l.lastLine, oneArray: true}
-			continue
-		default:
-			l.examine(&p, false)
+		l.skipMark()
+		line, err := l.peekLine(0)
+		if err != nil && err != bufio.ErrBufferFull && (err != io.EOF || len(line) == 0) {
+			return l.newPiece(), err
 		}
-		l.lastLine = p.line
-		return p, err
+		text := trimLineEnding(line)
+		trimmed := bytes.Trim(text, jsonSpace)
+		indent := len(text) - len(skipSpace(text))
+		midLine := l.midLine
+		l.midLine = false
+		inside := l.open && (midLine || indent > l.indent)
+		suspect := inside || l.inValue
+		switch {
+		case len(text) > l.limit:
+			return l.skipLongLine(text)
+		case len(trimmed) == 0 && midLine:
+			l.consume(line)
+			continue
+		case len(trimmed) == 0, !suspect && isObject(text):
+			p := l.newPiece()
+			p.text, p.object = text, len(trimmed) > 0
+			l.open = l.open && !p.object
+			l.consume(line)
+			return p, nil
+		}
+		opensArray := !suspect && arrayOpening.Match(trimmed) && isJSONPrefix(trimmed)
+		line = bytes.Clone(line) // reading ahead overwrites it
+		if opensArray && l.arrayFollows(indent) {
+			l.consume(line[:indent])
+			l.array = &documents{jsonText: l.jsonText, oneArray: true}
+			continue
+		}
+		return l.examine(line, indent, inside), nil
 	}
 }
 
-func indentOf(line []byte) int { return len(line) - len(skipSpace(line)) }
-
-// opensArray reports whether a line, without surrounding space, is the first of a multi-line array.
-func opensArray(line []byte) bool {
-	inner, ok := bytes.CutPrefix(line, []byte{'['})
-	if !ok {
-		return false
-	}
-	inner = skipSpace(inner)
-	if len(inner) == 0 {
-		return true
-	}
-	unfinished := inner[0] == '{' && isJSONPrefix(line) && !json.Valid(line)
-	return unfinished && strings.IndexByte(",{[", line[len(line)-1]) >= 0
+func trimLineEnding(line []byte) []byte {
+	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte{'\n'}), []byte{'\r'})
 }
 
-// arrayFollows reports whether the next lines continue the array that the line first opens: it closes, or has elements
-// on later lines and is still intact where the lookahead ends. It consumes nothing.
-func (l *objectLines) arrayFollows(first []byte) bool {
-	var ahead bytes.Buffer
-	defer func() { l.unread(ahead.Bytes()) }()
-	rest := &io.LimitedReader{R: l.lines.in, N: indentedLimit(l.lines.limit)}
-	in := io.MultiReader(bytes.NewReader(first), strings.NewReader("\n"), io.TeeReader(rest, &ahead))
-	array := documents{in: bufio.NewReader(in), limit: l.lines.limit, oneArray: true}
+// skipLongLine consumes a line that exceeds the limit, and may exceed the lookahead. The piece keeps its beginning.
+func (l *objectLines) skipLongLine(text []byte) (piece, error) {
+	p := l.newPiece()
+	p.text = bytes.Clone(text[:l.limit])
+	l.inValue = false
+	for length := 0; ; {
+		part, err := l.peekLine(0)
+		l.consume(part)
+		switch err {
+		case bufio.ErrBufferFull:
+			length += len(part)
+		case nil, io.EOF:
+			p.fault = tooLong(p.line, length+len(trimLineEnding(part)), l.limit)
+			return p, nil
+		default:
+			return p, err
+		}
+	}
+}
+
+// arrayFollows reports whether the next lines continue the array that begins at an offset of the current line: it
+// closes, or has elements on later lines and is still intact where the lookahead ends.
+func (l *objectLines) arrayFollows(from int) bool {
+	if l.offset < l.arrayFailure {
+		// Searching the same text for a closing bracket again would take quadratic time, so only a valid array counts.
+		return bytes.IndexByte(l.lookAhead(from), '\n') >= 0
+	}
+	ahead := &peekReader{in: l.in, offset: from}
+	array := documents{jsonText: &jsonText{in: bufio.NewReader(ahead), limit: l.limit}, oneArray: true}
 	for continued := false; ; continued = array.line > 0 {
 		_, err := array.next()
-		if err == errArrayEnd {
+		switch {
+		case err == nil:
+		case err == errArrayEnd:
 			return true
-		}
-		if err != nil {
-			lookaheadEnded := rest.N == 0 && array.in.Buffered() == 0
-			return continued && lookaheadEnded
+		case err == bufio.ErrBufferFull && continued:
+			return true
+		default:
+			l.arrayFailure = l.offset + array.offset
+			return false
 		}
 	}
 }
 
-// examine completes a piece whose line is no object by itself, or follows a malformed line. inside is set if the
-// line is indented within a malformed value.
-func (l *objectLines) examine(p *piece, inside bool) {
-	p.text = bytes.Clone(p.text) // reading ahead overwrites it
-	trimmed := bytes.Trim(p.text, jsonSpace)
-	indent := indentOf(p.text)
+// examine consumes a line that is no object by itself, or follows a malformed line. If an object begins on the line and
+// ends on a later one, it consumes that object instead. inside is set if the line is indented within a malformed value.
+func (l *objectLines) examine(line []byte, indent int, inside bool) piece {
+	p := l.newPiece()
+	p.text = trimLineEnding(line)
 	p.object = isObject(p.text)
+	trimmed := bytes.Trim(p.text, jsonSpace)
+	var object []byte
 	if !p.object && trimmed[0] == '{' {
-		p.object = l.readObject(p) // the object may continue on the next lines
+		object = l.lookAhead(indent)
+	}
+	if len(object) > len(trimmed) {
+		l.consume(line[:indent])
+		l.consume(object)
+		l.setObject(&p, object)
+		l.midLine = true
+	} else {
+		l.consume(line)
 	}
 	if p.object && !inside && !(l.inValue && l.valueContinues()) {
-		if len(p.text) > l.lines.limit {
-			p.fault = tooLong(p.line, len(p.text), l.lines.limit)
-		}
 		l.open, l.inValue = false, false
-		return
+		return p
 	}
 	l.inValue = p.object || strings.IndexByte("[,:", trimmed[len(trimmed)-1]) >= 0
 	opens := l.inValue || bytes.LastIndexAny(trimmed, "{[") > bytes.LastIndexAny(trimmed, "}]")
@@ -151,69 +158,44 @@ func (l *objectLines) examine(p *piece, inside bool) {
 	case !utf8.Valid(p.text): // the parser reports that
 	case p.object:
 		p.fault = &Fault{p.line, NotAnObject, excerpt(skipSpace(p.text)) + " is nested in a malformed value"}
-	case hasSecondObject(trimmed):
+	case object != nil && bytes.HasPrefix(skipSpace(trimmed[len(object):]), []byte{'{'}):
 		p.fault = &Fault{p.line, NotAnObject, excerpt(p.text) + " has several values; put each object on its own line"}
 	}
+	return p
 }
 
-// readObject reads the rest of an object whose first line is p's text, and replaces that with the compacted object.
-// It consumes nothing and returns false if the following lines do not complete the object.
-func (l *objectLines) readObject(p *piece) bool {
-	if !isJSONPrefix(p.text) {
-		return false
+// lookAhead returns the value that begins at an offset, or nil if it is malformed or truncated.
+//
+// Lines that are cut off after a colon nest in each other, so the lookahead from the first one reads them all before it
+// fails. The lookahead from each of the others would fail at the same place, and the total work would be quadratic.
+// lookAhead therefore remembers which brackets were open at the failure, and does not try those again.
+func (l *objectLines) lookAhead(from int) []byte {
+	start := l.offset + int64(from)
+	if _, known := slices.BinarySearch(l.unclosed, start); known {
+		return nil
 	}
-	first := slices.Concat(p.text, []byte{'\n'})
-	var ahead bytes.Buffer
-	rest := io.LimitReader(l.lines.in, indentedLimit(l.lines.limit))
-	decoder := json.NewDecoder(io.MultiReader(bytes.NewReader(first), io.TeeReader(rest, &ahead)))
-	var object json.RawMessage
-	if decoder.Decode(&object) != nil {
-		l.unread(ahead.Bytes())
-		return false
+	if value, err := l.peekValue(from); err == nil {
+		return value
 	}
-	l.unread(ahead.Bytes()[int(decoder.InputOffset())-len(first):])
-	l.line, l.midLine = l.line+bytes.Count(object, []byte{'\n'})-1, true
-	var compact bytes.Buffer
-	_ = json.Compact(&compact, object) // it is valid
-	p.text = compact.Bytes()
-	return true
+	l.unclosed = l.unclosed[:0]
+	decoder := json.NewDecoder(&peekReader{in: l.in, offset: from})
+	decoder.UseNumber()
+	for {
+		token, err := decoder.Token()
+		switch token {
+		case json.Delim('{'), json.Delim('['):
+			l.unclosed = append(l.unclosed, start+decoder.InputOffset()-1)
+		case json.Delim('}'), json.Delim(']'):
+			l.unclosed = l.unclosed[:len(l.unclosed)-1]
+		}
+		if err != nil || len(l.unclosed) == 0 {
+			return nil
+		}
+	}
 }
 
 // valueContinues reports whether the next token is one that only follows a nested value.
 func (l *objectLines) valueContinues() bool {
-	for n := 1; ; n++ {
-		ahead, err := l.lines.in.Peek(n)
-		if err != nil {
-			return false
-		}
-		if c := ahead[n-1]; strings.IndexByte(jsonSpace, c) < 0 {
-			return c == ',' || c == ']' || c == '}'
-		}
-	}
-}
-
-// unread makes text the next bytes that are read.
-func (l *objectLines) unread(text []byte) {
-	buffered, _ := l.lines.in.Peek(l.lines.in.Buffered())
-	l.source.pending = slices.Concat(text, buffered, l.source.pending)
-	l.lines.in.Reset(l.source)
-}
-
-// pushback reads pending, and then from. It repeats from's error, so that reading ahead cannot hide it.
-type pushback struct {
-	pending []byte
-	from    io.Reader
-	err     error
-}
-
-func (pb *pushback) Read(p []byte) (n int, err error) {
-	if len(pb.pending) > 0 {
-		n = copy(p, pb.pending)
-		pb.pending = pb.pending[n:]
-		return n, nil
-	}
-	if pb.err == nil {
-		n, pb.err = pb.from.Read(p)
-	}
-	return n, pb.err
+	c, _ := l.peekToken(0)
+	return c == ',' || c == ']' || c == '}'
 }

@@ -25,7 +25,7 @@ type record struct {
 }
 
 const (
-	// A batch is sent to the publisher when it has this many lines or bytes, or when reading more would block.
+	// A batch is sent to the publisher when it has this many lines or bytes, or before the input is read again.
 	batchLines = 128
 	batchBytes = 64 << 10
 )
@@ -37,9 +37,13 @@ type parser struct {
 	topic            string
 	key              string
 	from             int
-	imported         *lineSet
+	imported         lineSet
 	importedSubjects map[int]string
 	out              chan []record
+	batch            []record // not sent yet
+	size             int      // the sum of the batch's bodies
+	// isText is set once the input has shown that it is text, or if its beginning is skipped.
+	isText bool
 	// err is the error that ended reading early. It is set before out is closed.
 	err error
 }
@@ -47,59 +51,56 @@ type parser struct {
 // run fills out until the input ends or ctx is cancelled, and then closes it.
 func (p *parser) run(ctx context.Context) {
 	defer close(p.out)
-	var batch []record
-	size := 0
-	for {
+	p.in.beforeRead = func() { p.flush(ctx) }
+	for p.err == nil {
 		r, err := p.next()
 		if err != nil {
-			p.finish(ctx, batch, r.line, err)
+			p.finish(ctx, r.line, err)
 			return
 		}
 		if r.line < p.from {
 			continue
 		}
-		batch = append(batch, r)
-		size += len(r.body)
-		if len(batch) < batchLines && size < batchBytes && p.split.ready() {
-			continue
+		p.batch = append(p.batch, r)
+		p.size += len(r.body)
+		if len(p.batch) >= batchLines || p.size >= batchBytes {
+			p.flush(ctx)
 		}
-		if !p.send(ctx, batch) {
-			return
-		}
-		batch, size = nil, 0
 	}
 }
 
-func (p *parser) send(ctx context.Context, batch []record) bool {
+// flush sends the batch, unless it is empty.
+func (p *parser) flush(ctx context.Context) {
+	if len(p.batch) == 0 {
+		return
+	}
 	select {
 	case <-ctx.Done():
 		p.err = ctx.Err()
-		return false
-	case p.out <- batch:
-		return true
+	case p.out <- p.batch:
+		p.batch, p.size = nil, 0
 	}
 }
 
 // finish sends the last batch, with a fault if the input is truncated or corrupt.
-func (p *parser) finish(ctx context.Context, batch []record, line int, err error) {
+func (p *parser) finish(ctx context.Context, line int, err error) {
 	if errors.Is(err, ErrFormat) {
 		p.err = err
 	} else if !errors.Is(err, io.EOF) {
 		if fault, ok := p.in.damaged(line, err); ok {
-			batch = append(batch, record{line: line, fault: fault})
+			p.batch = append(p.batch, record{line: line, fault: fault})
 		} else {
 			p.err = fmt.Errorf("%w at line %d: %w", ErrInput, line, err)
 		}
 	}
-	if len(batch) > 0 {
-		p.send(ctx, batch)
-	}
+	p.flush(ctx)
 }
 
 // next reads and validates one line.
 func (p *parser) next() (record, error) {
 	piece, err := p.split.next()
 	r, text := record{line: piece.line}, piece.text
+	p.isText = p.isText || piece.object || r.line < p.from
 	switch {
 	case err != nil:
 		return r, err
@@ -108,6 +109,8 @@ func (p *parser) next() (record, error) {
 	case p.imported.has(r.line):
 		r.imported, r.moved = true, p.moved(r.line, text)
 		return r, nil
+	case !p.isText && isBinary(text):
+		return r, fmt.Errorf("%w: line %d, %s: %w", ErrFormat, r.line, excerpt(text), errNotText)
 	case piece.fault != nil:
 		r.fault = piece.fault
 		return r, nil
@@ -149,6 +152,12 @@ func (p *parser) moved(line int, text []byte) *Moved {
 		return &Moved{Line: line, Is: is, Wanted: wanted}
 	}
 	return nil
+}
+
+// isBinary reports whether a line has a zero byte after its first character, as archives and UTF-16 do. Leading zeros
+// are what the rotation of an open log file leaves in text.
+func isBinary(line []byte) bool {
+	return bytes.IndexByte(bytes.TrimLeft(line, "\x00"), 0) >= 0
 }
 
 // excerpt returns the quoted beginning of a line.

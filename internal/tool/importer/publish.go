@@ -216,7 +216,7 @@ func (r *run) stopAt(f Fault) {
 	r.stopped = f.Line
 	r.halt = fmt.Errorf("%w: %s", ErrLine, f)
 	if f.Cause == NotUTF8 {
-		r.halt = fmt.Errorf("%w: %s: %w", ErrFormat, f, errNotUTF8)
+		r.halt = fmt.Errorf("%w: %s: %w", ErrFormat, f, errNotText)
 	}
 }
 

@@ -61,6 +61,8 @@ func newRows(content *bufio.Reader, limit int, d dialect) (*rows, error) {
 func (r *rows) setHeader(header *csvRow) error {
 	text := bytes.TrimSpace(header.text)
 	switch {
+	case isBinary(text), header.length <= r.in.limit && !utf8.Valid(text):
+		return errNotText
 	case bytes.HasPrefix(text, []byte("{")), bytes.HasPrefix(text, []byte("[{")),
 		bytes.HasPrefix(text, []byte("[")) && (json.Valid(text) || isJSONPrefix(text)):
 		return fmt.Errorf("%s is JSON, not CSV; to import JSON objects, leave out --format csv", excerpt(text))
@@ -68,8 +70,6 @@ func (r *rows) setHeader(header *csvRow) error {
 		return errMixedLineEndings
 	case header.length > r.in.limit:
 		return errors.New(tooLong(header.line, header.length, r.in.limit).Detail)
-	case !utf8.Valid(text):
-		return errNotUTF8
 	case len(header.fields) == 1 && strings.ContainsAny(header.fields[0], ","+otherSeparators):
 		return fmt.Errorf("%s is a single column; %s, or else give the file's separator, e.g. --separator ';'", excerpt(text), titleAdvice)
 	case header.err != nil:
@@ -92,14 +92,6 @@ func (r *rows) setHeader(header *csvRow) error {
 		r.keys = append(r.keys, asJSON(name)+":")
 	}
 	return nil
-}
-
-func (r *rows) ready() bool {
-	waiting, _ := r.in.in.Peek(r.in.in.Buffered())
-	if r.in.cr && len(waiting) > 0 {
-		return bytes.ContainsAny(waiting[:len(waiting)-1], "\r\n") // after a CR, the reader waits for a possible LF
-	}
-	return bytes.IndexByte(waiting, '\n') >= 0
 }
 
 func (r *rows) next() (piece, error) {

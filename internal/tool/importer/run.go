@@ -57,7 +57,7 @@ type run struct {
 	target           target
 	input            *input
 	id               identity
-	imported         *lineSet
+	imported         lineSet
 	importedSubjects map[int]string // a sample, by line
 	flight           *flight
 	recovery         recovery
@@ -136,7 +136,7 @@ func (r *run) identify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	id, alias, lines, err := digest(ctx, content, func() { r.report(Reading, r.input.read.Load(), r.input.size) })
+	id, alias, err := digest(ctx, content, func() { r.report(Reading, r.input.read.Load(), r.input.size) })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -144,7 +144,7 @@ func (r *run) identify(ctx context.Context) error {
 		return unreadable(err)
 	}
 	r.id = id
-	r.imported = newLineSet(lines)
+	r.imported = lineSet{}
 	r.importedSubjects = map[int]string{}
 	for queue := range r.target.queues {
 		l := lookup{

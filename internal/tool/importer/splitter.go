@@ -1,9 +1,8 @@
 package importer
 
 import (
-	"bufio"
-	"bytes"
 	"fmt"
+	"io"
 
 	"geomq/client"
 )
@@ -22,20 +21,15 @@ type piece struct {
 type splitter interface {
 	// next returns the next piece. The piece's line is valid even with an error, which is io.EOF at the end.
 	next() (piece, error)
-	// ready reports whether next can return without blocking.
-	ready() bool
 }
 
 // split returns the splitter for content, detecting the JSON layout if necessary. The error wraps ErrFormat or is an
 // I/O error.
-func split(content *bufio.Reader, limit int, cfg *Config) (splitter, error) {
-	switch {
-	case cfg.Format == CSV:
+func split(content io.Reader, limit int, cfg *Config) (splitter, error) {
+	if cfg.Format == CSV {
 		return openCSV(content, limit, cfg.Separator)
-	case hasDocuments(content):
-		return &documents{in: content, limit: limit, line: 1}, nil
 	}
-	return newObjectLines(content, limit), nil
+	return openJSON(content, limit), nil
 }
 
 func tooLong(line, length, limit int) *Fault {
@@ -48,6 +42,3 @@ type brokenError struct{ detail string }
 func (e *brokenError) Error() string { return e.detail }
 
 func broken(format string, args ...any) error { return &brokenError{fmt.Sprintf(format, args...)} }
-
-// skipMark removes a leading byte-order mark.
-func skipMark(text []byte) []byte { return bytes.TrimPrefix(text, byteOrderMark) }
