@@ -45,12 +45,17 @@ need() {
   DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y -qq --no-install-recommends "${missing[@]}" </dev/null >/dev/null
 }
 
-# prepare_slow provides what the upgrade tests and the suites with fault tests need.
+# need_history fetches the commits of the releases that tests build.
+need_history() {
+  if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+}
+
+# prepare_slow provides what the suites with fault tests need.
 prepare_slow() {
   need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs sysctl:procps strace:strace script:bsdutils
   [ -d test/chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix test/chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
   timeout 600 go tool -modfile=test/chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
-  if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+  need_history
 }
 
 # prepare_java downloads RocketMQ, and compiles and lints the Java scenarios. Its arguments are those of the install script.
@@ -63,7 +68,7 @@ prepare_java() {
 prepare_containers() {
   need podman:podman buildah:buildah runc:runc /usr/lib/podman/netavark:netavark /usr/lib/podman/aardvark-dns:aardvark-dns \
     iptables:iptables nft:nftables conntrack:conntrack ip:iproute2 unshare:util-linux openssl:openssl python3:python3
-  if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+  need_history
   local tools=${XDG_CACHE_HOME:-$HOME/.cache}/geomq/container-tools
   PATH=$tools/bin:$PATH
   if ! hash etcd kube-apiserver kube-controller-manager kubectl helm docker-compose ruff mypy shellcheck 2>/dev/null; then

@@ -14,7 +14,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 var (
@@ -29,7 +28,6 @@ func testConfig(t testing.TB, region string) Config {
 
 func openBroker(t testing.TB, cfg Config) *Broker {
 	t.Helper()
-	parallel.RealNodes(t)
 	b, err := Open(deadline(t), cfg)
 	if err != nil {
 		t.Fatal(err)

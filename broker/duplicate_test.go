@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"geomq/broker/server/embedded"
+
+	"geomq/internal/testkit/must"
 )
 
 // A route that accepts connections but sends nothing must not delay startup.
@@ -18,7 +20,7 @@ func TestUnresponsivePeerDoesNotBlockStart(t *testing.T) {
 	defer silent.Close()
 	cfg := embedded.Config{Name: "us-east-1", Cluster: "us-east", Brokers: 3, Routes: []string{silent.Addr().String(), silent.Addr().String()}}
 	began := time.Now()
-	if err := cfg.AwaitUniqueName(t.Context()); err != nil || time.Since(began) > 3*time.Second {
+	if err := cfg.AwaitUniqueName(t.Context()); err != nil || time.Since(began) > must.Bound(3*time.Second) {
 		t.Errorf("after %s: %v", time.Since(began), err)
 	}
 }

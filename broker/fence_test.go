@@ -20,6 +20,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
@@ -217,7 +219,7 @@ func TestEntriesAreAppliedWithoutSettle(t *testing.T) {
 		for got := geo.Offset(0); got < o+1; {
 			select {
 			case got = <-applied:
-			case <-time.After(5 * time.Second):
+			case <-time.After(must.Bound(5 * time.Second)):
 				t.Fatalf("applied to %d, want %d", got, o+1)
 			}
 		}

@@ -20,6 +20,8 @@ import (
 	"geomq/geo"
 	"geomq/internal/sys"
 	"geomq/internal/testkit"
+
+	"geomq/internal/testkit/must"
 )
 
 // openClusterWithOrders starts a cluster whose brokers have all opened the log orders.
@@ -214,7 +216,7 @@ func TestHandOverKeepsAckTimers(t *testing.T) {
 	await(t, func() bool {
 		consumer, err := js.CreateOrUpdateConsumer(t.Context(), orders.Stream(), jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour})
 		if err == nil {
-			_, err = consumer.Next(jetstream.FetchMaxWait(5 * time.Second))
+			_, err = consumer.Next(jetstream.FetchMaxWait(must.Bound(5 * time.Second)))
 		}
 		return err == nil
 	})

@@ -99,7 +99,7 @@ func checkTeamIsolation(t *testing.T, b, elsewhere *Broker, readable, other *Com
 	}
 	for _, subject := range []string{"payments.x", "orders.x"} {
 		began := time.Now()
-		if _, err := js.Publish(ctx, subject, nil, jetstream.WithRetryAttempts(0)); !errors.Is(err, jetstream.ErrNoStreamResponse) || time.Since(began) > 2*time.Second {
+		if _, err := js.Publish(ctx, subject, nil, jetstream.WithRetryAttempts(0)); !errors.Is(err, jetstream.ErrNoStreamResponse) || time.Since(began) > must.Bound(2*time.Second) {
 			t.Errorf("publish to %s: %v after %v", subject, err, time.Since(began))
 		}
 	}

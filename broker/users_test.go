@@ -17,6 +17,8 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+
+	"geomq/internal/testkit/must"
 )
 
 // hashed returns a bcrypt hash of minimum cost.
@@ -83,8 +85,8 @@ func (p person) expectDisconnected(t *testing.T, who string) {
 	t.Helper()
 	select {
 	case <-p.out:
-	case <-time.After(time.Second):
-		t.Errorf("%s is still connected after a second", who)
+	case <-time.After(must.Bound(time.Second)):
+		t.Errorf("%s is still connected", who)
 	}
 }
 

@@ -252,7 +252,7 @@ func TestFollowCanBeCancelledWhileTheBrokerIsDown(t *testing.T) {
 		}
 		return nil
 	})
-	if !errors.Is(err, context.Canceled) || time.Since(begin) > 5*time.Second {
+	if !errors.Is(err, context.Canceled) || time.Since(begin) > must.Bound(5*time.Second) {
 		t.Fatalf("%v after %s", err, time.Since(begin))
 	}
 	b.start()

@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+
+	"geomq/internal/testkit/must"
 )
 
 // twoRegions are us-east and eu-west, each with its own log.
@@ -145,7 +147,7 @@ func TestProducerPermanentErrors(t *testing.T) {
 		"a wildcard": {Message{Subject: "orders.*"}, ErrSubject},
 		"too large":  {Message{Subject: "orders.x", Body: make([]byte, 2<<20)}, nats.ErrMaxPayload},
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), must.Bound(time.Second))
 		defer cancel()
 		if _, err := p.Produce(ctx, c.message); !errors.Is(err, c.want) || errors.Is(err, ErrNoAck) {
 			t.Errorf("%s: %v", name, err)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // Any file within the 1 MiB limit must be parsed in seconds and without quadratic memory use.
@@ -37,7 +39,7 @@ func TestHostileFilesAreRefusedQuickly(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		allocated := Bytes(after.TotalAlloc - before.TotalAlloc)
 		t.Logf("%s: %v, %dMiB allocated", name, took.Round(time.Millisecond), allocated/mib)
-		if took > 10*time.Second || allocated > gib/2 {
+		if took > must.Bound(10*time.Second) || allocated > gib/2 {
 			t.Errorf("%s: took %v and allocated %dMiB", name, took, allocated/mib)
 		}
 		if name != "topics with wildcards" && err == nil {

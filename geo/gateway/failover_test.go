@@ -43,7 +43,7 @@ func TestPublishingResumesAfterBackendIsKilled(t *testing.T) {
 	p.firstAckAfter(t, time.Now(), 10*time.Second)
 	took := time.Since(killed)
 	t.Logf("first ack %s after the kill", took)
-	if took > 1500*time.Millisecond {
+	if took > must.Bound(1500*time.Millisecond) {
 		t.Errorf("publishing resumed only after %s", took)
 	}
 	must.Eventually(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
@@ -60,7 +60,7 @@ func TestUnresponsiveBackendFailsOverInTime(t *testing.T) {
 	p.firstAckAfter(t, stopped.Add(200*time.Millisecond), 10*time.Second)
 	took := time.Since(stopped)
 	t.Logf("first ack %s after the stop", took)
-	if took > 3*time.Second {
+	if took > must.Bound(3*time.Second) {
 		t.Errorf("publishing resumed only after %s", took)
 	}
 	g.awaitOneClosed(t, "a", gateway.CauseDead)

@@ -342,7 +342,7 @@ func (p *publisher) end() {
 // firstAckAfter returns the delay from at to the next ack.
 func (p *publisher) firstAckAfter(t testing.TB, at time.Time, timeout time.Duration) time.Duration {
 	t.Helper()
-	deadline := time.After(timeout)
+	deadline := time.After(must.Bound(timeout))
 	for {
 		select {
 		case ack := <-p.acks:

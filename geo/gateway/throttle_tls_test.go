@@ -61,7 +61,7 @@ func TestTLSPassthroughThrottlesProducersButNotConsumers(t *testing.T) {
 		check(m, err)
 		check(m, m.Ack())
 	}
-	if took := time.Since(began); took > messages*hold/5 {
+	if took := time.Since(began); took > must.Bound(messages*hold/5) {
 		t.Errorf("the consumer took %s", took)
 	}
 }

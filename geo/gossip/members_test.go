@@ -169,7 +169,7 @@ func TestLeaveWithoutPeersDoesNotWait(t *testing.T) {
 	if err := a.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > testTimeout/2 {
+	if took := time.Since(began); took > must.Bound(testTimeout/2) {
 		t.Errorf("took %s", took)
 	}
 }

@@ -110,6 +110,6 @@ func TestConfirmLatency(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("after the acknowledgement: p50 %s, p99 %s", took[len(took)/2], took[len(took)*99/100])
 	if median := took[len(took)/2]; median > 500*time.Millisecond {
-		parallel.MissedBound(t, "the median is %s", median)
+		t.Errorf("the median is %s", median)
 	}
 }

@@ -58,8 +58,8 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
 	master, slave := w.master()
-	if master != "us-east-1" {
-		parallel.FailedStart(t, "the preferred node us-east-1 missed the startup grace period, and %s became master", master)
+	if master != "us-east-1" && must.Timed() {
+		t.Errorf("the preferred node us-east-1 missed the startup grace period, and %s became master", master)
 	}
 	at := w.nodes[slave].Backend() // redirects operations to the master
 	_, drain := at.DrainRegion(t.Context(), api.DrainRegionRequest{Region: "us-east", DryRun: true}, ignoreSteps)

@@ -75,7 +75,7 @@ func deploy(t testing.TB, names []geo.Region, cfgs []*configs.Config, changes ..
 	}
 	for _, name := range names {
 		if err := w.ready(name); err != nil {
-			parallel.FailedStart(t, "%v", err)
+			t.Fatal(err)
 		}
 	}
 	return w

@@ -14,7 +14,6 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit/must"
-	"geomq/internal/testkit/parallel"
 )
 
 // Link settings survive a restart. When a temporary rate limit expires, the previous one applies again.
@@ -106,7 +105,7 @@ func TestPauseLinks(t *testing.T) {
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps))
 	w.holds("eu-west", log, w.publish(js, 10)) // resumes automatically
 	if time.Since(began) > 20*time.Second {
-		parallel.MissedBound(t, "the link resumed after %s", time.Since(began))
+		t.Errorf("the link resumed after %s", time.Since(began))
 	}
 }
 

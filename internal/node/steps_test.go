@@ -9,7 +9,6 @@ import (
 
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/lifecycle"
-	"geomq/internal/testkit/parallel"
 )
 
 // An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not
@@ -38,7 +37,7 @@ func TestOperationWaitsForElection(t *testing.T) {
 					t.Errorf("%v after %s, with %d reports", err, time.Since(began), reports)
 				}
 				if time.Since(began) > time.Minute {
-					parallel.MissedBound(t, "it took %s", time.Since(began))
+					t.Errorf("it took %s", time.Since(began))
 				}
 			})
 		})

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
+
+	"geomq/internal/testkit/must"
 )
 
 // RequestTimeout is the timeout for a request that must succeed. The defaults of nats.go are too short for a busy machine.
@@ -17,8 +18,8 @@ const RequestTimeout = 30 * time.Second
 // gracePeriod is how long Await continues after its time bound, to distinguish a late result from a missing one.
 const gracePeriod = time.Minute
 
-// Await waits until condition returns nil. If that takes longer than bound, the test fails with parallel.MissedBound and
-// continues. If the condition still does not hold a minute later, the test stops with the last error, and CI does not retry it.
+// Await waits until condition returns nil. If that takes longer than must.Bound(bound), the test fails and continues. If the
+// condition does not hold a minute after bound, the test stops with the last error.
 func Await(t testing.TB, bound time.Duration, condition func(ctx context.Context) error) {
 	t.Helper()
 	if err := Eventually(t, bound, condition); err != nil {
@@ -38,6 +39,8 @@ func Eventually(t testing.TB, bound time.Duration, condition func(ctx context.Co
 	if err := lab.Until(t.Context(), gracePeriod, condition); err != nil {
 		return fmt.Errorf("not within %s: %w", bound+gracePeriod, errors.Unwrap(err))
 	}
-	parallel.MissedBound(t, "the condition held after %s, but %v", time.Since(began).Round(time.Millisecond), late)
+	if took := time.Since(began); took > must.Bound(bound) {
+		t.Errorf("missed a time bound: the condition held after %s, but %v", took.Round(time.Millisecond), late)
+	}
 	return nil
 }

@@ -27,7 +27,7 @@ var layers = []struct{ name, dirs, imports string }{
 	{"clienttest", "client/clienttest", "admin api configs node tool"},
 	{"cmd", "cmd", "admin api client configs feature mirror node tool"},
 	{"testbase", "internal/testkit/must internal/testkit/natstest", ""},
-	{"test", "test internal/testkit", "api admin client configs tool"},
+	{"test", "test internal/testkit", "api admin client configs testbase tool"},
 	{"deploy", "deploy", ""},
 }
 

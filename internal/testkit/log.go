@@ -5,8 +5,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"geomq/internal/testkit/parallel"
 )
 
 // shownLines is the number of first and of last log lines that a failed test prints.
@@ -24,7 +22,7 @@ func Log(t testing.TB) *slog.Logger {
 				t.Error(line)
 			}
 		}
-		if all := output.all; parallel.Failed(t) {
+		if all := output.all; t.Failed() {
 			if len(all) > 2*shownLines {
 				all = append(append(all[:shownLines:shownLines], "…\n"), all[len(all)-shownLines:]...)
 			}

@@ -56,7 +56,6 @@ func Start(t testing.TB, args ...string) *Process {
 // StartCommand runs any program until the test ends.
 func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	parallel.RealNodes(t)
 	p, err := lab.Run(cmd)
 	if err != nil {
 		t.Fatalf("start %v: %v", cmd.Args, err)

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestDevResumesAfterRestart(t *testing.T) {
@@ -33,8 +34,8 @@ func TestDevResumesAfterRestart(t *testing.T) {
 
 	began := time.Now()
 	d.Process.Interrupt()
-	if took := time.Since(began); took > 5*time.Second {
-		parallel.MissedBound(t, "Ctrl-C took %s", took)
+	if took := time.Since(began); took > must.Bound(5*time.Second) {
+		t.Errorf("Ctrl-C took %s", took)
 	}
 	if code := d.Process.ExitCode(); code != 0 {
 		t.Errorf("after Ctrl-C the exit code is %d:\n%s", code, d.Process.Output())

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // maxDetectionTime is how long a client with the guide's settings stays connected to an unresponsive broker. It then
@@ -33,7 +32,7 @@ func TestSlowDirectClientsLeaveFrozenRegion(t *testing.T) {
 		took := elsewhere(time.Now())
 		r.Continue(t, "us-east")
 		if t.Logf("it published elsewhere after %s", took); took > maxDetectionTime+time.Second {
-			parallel.MissedBound(t, "that is more than %s and a second", maxDetectionTime)
+			t.Errorf("that is more than %s and a second", maxDetectionTime)
 		}
 	}
 	t.Run("nats.go", func(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 const (
@@ -138,7 +137,7 @@ func (l timeline) print(event string, at time.Time) {
 // printRecovery is like print, for an event that must occur while the region is down.
 func (l timeline) printRecovery(event string, at time.Time) {
 	if at.IsZero() || at.After(l.restarted) {
-		parallel.MissedBound(l.t, "not while east was down: %s", event)
+		l.t.Errorf("not while east was down: %s", event)
 		return
 	}
 	l.print(event, at)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // second returns a time of the example histories.
@@ -52,7 +54,7 @@ func newExampleHistory() *exampleHistory {
 		writes: []*bucketWrite{h.put, h.winner, h.loser}, watches: []*bucketWatch{h.watch},
 		final: map[string]map[string]bucketRead{"east": {"k": two}, "west": {"k": two}},
 	}
-	h.probes = []probe{{start: second(0), end: second(0).Add(resumeTimeout)}}
+	h.probes = []probe{{start: second(0), end: second(0).Add(must.Bound(resumeTimeout))}}
 	h.first.stored = true
 	h.reader = newSequenceReader("the job")
 	h.reader.receive("first", "east", 5)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // resumeTimeout is the time within which work resumes while a majority of regions is healthy (I15).
@@ -151,7 +153,7 @@ func (h *featureHistory) check() error {
 	h.checkJobs(found)
 	h.checkSequenceReaders(found)
 	for _, p := range h.probes {
-		if took := p.end.Sub(p.start); p.err != nil || took > resumeTimeout {
+		if took := p.end.Sub(p.start); p.err != nil || took > must.Bound(resumeTimeout) {
 			found.add("I15", "I15: %s did not complete within %s of %s, during %s (waited %s): %v",
 				p.work, resumeTimeout, timeOfDay(p.start), p.faults, took.Round(time.Millisecond), p.err)
 		}

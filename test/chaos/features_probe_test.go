@@ -10,6 +10,8 @@ import (
 
 	"geomq/client"
 	"geomq/internal/tool/lab"
+
+	"geomq/internal/testkit/must"
 )
 
 // pendingWork is unfinished work of one region that at least one other region has a copy of. It must complete whatever
@@ -23,7 +25,7 @@ type pendingWork struct {
 
 // createPendingWork creates pending work in a region. The delayed message is due after the given time.
 func (w *featureWorkload) createPendingWork(region string, delay time.Duration) (*pendingWork, error) {
-	ctx, cancel := context.WithTimeout(w.ctx, resumeTimeout)
+	ctx, cancel := context.WithTimeout(w.ctx, must.Bound(resumeTimeout))
 	defer cancel()
 	i := slices.IndexFunc(w.clients, func(c *featureClient) bool { return c.Name == region })
 	p := &pendingWork{
@@ -116,7 +118,7 @@ func (w *featureWorkload) probeRegionAccepts(c *featureClient) {
 
 // probe repeats an attempt until it succeeds or resumeTimeout has passed since start.
 func (w *featureWorkload) probe(work, faults string, start time.Time, attempt func(context.Context) error) {
-	err := lab.Until(w.ctx, time.Until(start.Add(resumeTimeout)), attempt)
+	err := lab.Until(w.ctx, time.Until(start.Add(must.Bound(resumeTimeout))), attempt)
 	w.locked(func() {
 		w.history.probes = append(w.history.probes, probe{work: work, faults: faults, start: start, end: time.Now(), err: errors.Unwrap(err)})
 	})

@@ -13,7 +13,6 @@ import (
 
 	"geomq/client"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // maxTakeoverTime is how long a failed region's backlog may stay unprocessed.
@@ -126,7 +125,7 @@ func groupWithRegionDown(t *testing.T, how regionLoss) {
 	window := outage{from: killed.Add(-ackSyncDelay), to: time.Now()}
 	taken := l.awaitTakeover(t, region.Name, killed)
 	if taken > maxTakeoverTime {
-		parallel.MissedBound(t, "the takeover took %s", taken)
+		t.Errorf("the takeover took %s", taken)
 	}
 	testkit.Await(t, 10*time.Second, func(ctx context.Context) error { return l.idle(ctx, lost) })
 	elsewhere := l.of(lost, l.regions[1].Name, killed) + l.of(lost, l.regions[2].Name, killed)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // A link moves data within a second after a partition of ten seconds heals, with or without a reset. The test allows
@@ -38,7 +37,7 @@ func TestSlowLabLinksResumeAfterHeal(t *testing.T) {
 			took := time.Since(began)
 			t.Logf("after a %s of %s both links moved data %s after the heal", how, cutFor, took.Round(time.Millisecond))
 			if took > limit {
-				parallel.MissedBound(t, "the links moved data only %s after the heal; they should within 1s", took)
+				t.Errorf("the links moved data only %s after the heal; they should within 1s", took)
 			}
 			load.Finish(t, convergeTimeout)
 			var ends map[string]uint64

@@ -25,7 +25,6 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
 )
 
@@ -249,7 +248,7 @@ func TestSlowHungDiskOfOneBroker(t *testing.T) {
 				c.awaitSteady(t, "us-east")
 			}
 			if took := time.Since(frozen); took > maxStallOutage {
-				parallel.MissedBound(t, "the clients publish again after %s", took)
+				t.Errorf("the clients publish again after %s", took)
 			}
 			l.awaitReported(t, hung, "eu-west")
 			for _, c := range clients {

@@ -11,7 +11,6 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // TestSlowRegionFailureAtFullRate checks all failover guarantees together, with default timeouts. Each of three regions
@@ -53,7 +52,7 @@ func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.T
 	elsewhere := clients[0].next(t)
 	taken := l.awaitTakeover(t, "us-east", gone)
 	if elsewhere > 5*time.Second || taken > maxTakeoverTime {
-		parallel.MissedBound(t, "client failover took %s, want at most 5 s; group takeover took %s, want at most %s",
+		t.Errorf("client failover took %s, want at most 5 s; group takeover took %s, want at most %s",
 			elsewhere, taken, maxTakeoverTime)
 	}
 	testkit.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, stream("us-east")) })
@@ -118,7 +117,7 @@ func TestSlowClientFailoverLatency(t *testing.T) {
 		t.Logf("where a region was %s its clients published elsewhere after %v at the median, %v to %v",
 			how, each[len(each)/2], each[0], each[len(each)-1])
 		if each[len(each)/2] > 5*time.Second {
-			parallel.MissedBound(t, "the median is not within 5 s: %v", each)
+			t.Errorf("the median is not within 5 s: %v", each)
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
+
+	"geomq/internal/testkit/must"
 )
 
 // maxFailoverTime bounds the time from a master's failure to the next acknowledgement. It assumes two idle cores; see
@@ -179,7 +181,7 @@ func (p *pair) publish(ctx context.Context, timeout time.Duration) (first time.D
 				first = time.Since(began)
 			}
 			after(p.t, publishDelay)
-		case first == 0 && time.Since(began) > timeout:
+		case first == 0 && time.Since(began) > must.Bound(timeout):
 			p.t.Fatalf("nothing is acknowledged for %s: %v\n%s", timeout, err, p.recentOutput())
 		default:
 			after(p.t, 10*time.Millisecond)

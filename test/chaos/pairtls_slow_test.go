@@ -29,7 +29,7 @@ func TestSlowGroupFailsOverAfterASlaveHasTakenOverWithTLS(t *testing.T) {
 	}
 	defer d.Close()
 	if err := d.Start(t.Context()); err != nil {
-		parallel.FailedStart(t, "%v", err)
+		t.Fatal(err)
 	}
 	master, slave, west, south := d.Nodes[0], d.Nodes[1], d.Nodes[2], d.Nodes[3]
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {

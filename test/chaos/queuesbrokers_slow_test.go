@@ -17,7 +17,6 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // The number of queues changes repeatedly under load, and one of three brokers is killed during each change. Every
@@ -154,7 +153,7 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	all := <-written
 	t.Logf("%d entries are acknowledged in %d streams, none for %s at most", all.count(), len(all.streams), all.pause)
 	if all.pause > 10*time.Second {
-		parallel.MissedBound(t, "publishing stalled for %s", all.pause)
+		t.Errorf("publishing stalled for %s", all.pause)
 	}
 	checkLocalCopies(t, r.site(t, lost).Region, all)
 	for _, region := range r.All() {

@@ -146,7 +146,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	}
 	for _, s := range r.sites {
 		if err := testkit.Eventually(t, readyTimeout, s.readiness(t)); err != nil {
-			parallel.FailedStart(t, "%v", err)
+			t.Fatal(err)
 		}
 	}
 	return r
@@ -331,7 +331,7 @@ const logsVariable = "GEOMQ_LAB_LOGS"
 
 // dumpLogs prints the node logs of a failed test.
 func (r *Regions) dumpLogs(t testing.TB) {
-	if !parallel.Failed(t) {
+	if !t.Failed() {
 		return
 	}
 	for _, s := range r.sites {

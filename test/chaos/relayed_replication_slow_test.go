@@ -10,7 +10,6 @@ import (
 
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 // relayTimeout is how soon replication resumes through another region after a cut, plus half a second for a busy
@@ -38,7 +37,7 @@ func TestSlowReplicationIsRelayedAroundCut(t *testing.T) {
 				took := time.Since(began)
 				t.Logf("%s received %s's log through eu-west %s after the cut", sink, origin, took.Round(time.Millisecond))
 				if took > relayTimeout {
-					parallel.MissedBound(t, "%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
+					t.Errorf("%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
 				}
 				r.AwaitLink(t, 5*time.Second, sink, origin, "from eu-west", func(l api.Link) bool { return l.From == "eu-west" })
 			}

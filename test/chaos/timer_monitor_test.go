@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/internal/testkit/parallel"
+	"geomq/internal/testkit/must"
 )
 
 // timerMonitor measures scheduling delay by how late timers fire. Tests add it to latency bounds that assume an idle
@@ -62,8 +62,8 @@ func (o timerMonitor) checkWithin(t testing.TB, bound time.Duration, took ...tim
 	t.Helper()
 	late := o.maxDelay(bound)
 	for _, one := range took {
-		if one > bound+late {
-			parallel.MissedBound(t, "took %s, want at most %s plus a scheduling delay of %s", one, bound, late)
+		if one > must.Bound(bound+late) {
+			t.Errorf("took %s, want at most %s plus a scheduling delay of %s", one, bound, late)
 		}
 	}
 	t.Logf("took %v; the bound is %s plus a scheduling delay of %s", took, bound, late)

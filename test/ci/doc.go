@@ -13,10 +13,5 @@
 // never by name. A test that no suite selects is an error, and so is a selected test that
 // produced no result or was skipped for a reason that its suite does not allow.
 //
-// # Retries
-//
-// A failed test is retried once, with the same flags and environment (and therefore the same
-// seed), only if it started real nodes or processes and reported every failure with
-// parallel.FailedStart or parallel.MissedBound. It is never retried if its output shows a data
-// race, a crash, a failed property or a violated invariant. The report lists every retried test.
+// No test is retried.
 package main

@@ -7,8 +7,6 @@ import (
 	"io"
 	"regexp"
 	"strings"
-
-	"geomq/internal/testkit/parallel"
 )
 
 // modulePath is the import path of the repository root. Nested modules are named below it.
@@ -16,14 +14,12 @@ const modulePath = "geomq"
 
 // An outcome is what go test reported about one top-level test, including its subtests.
 type outcome struct {
-	action    string // "pass", "fail" or "skip"; empty if the test did not finish
-	seconds   float64
-	output    strings.Builder
-	skips     []skip
-	realNodes bool              // the test started real nodes or processes
-	marked    bool              // it reported a failed start or a missed time bound, which action does not reflect
-	last      map[string]string // the last message of the test and of each subtest
-	messages  []string          // the first line of each message
+	action   string // "pass", "fail" or "skip"; empty if the test did not finish
+	seconds  float64
+	output   strings.Builder
+	skips    []skip
+	last     map[string]string // the last message of the test and of each subtest
+	messages []string          // the first line of each message
 }
 
 // A skip is a test or subtest that was skipped.
@@ -48,8 +44,8 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
 		var e struct {
-			Action, Package, Test, Output, Key string
-			Elapsed                            float64
+			Action, Package, Test, Output string
+			Elapsed                       float64
 		}
 		if json.Unmarshal(lines.Bytes(), &e) != nil {
 			fmt.Fprintln(&tr.other, lines.Text())
@@ -69,9 +65,6 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 			o = entry(tr.tests, [2]string{dir, name})
 		}
 		switch e.Action {
-		case "attr":
-			o.realNodes = o.realNodes || e.Key == parallel.RealNodesAttr
-			o.marked = o.marked || e.Key == parallel.MarkedAttr
 		case "output":
 			if m := message.FindStringSubmatch(e.Output); m != nil {
 				o.last[e.Test], o.messages = m[1], append(o.messages, strings.TrimSpace(m[0]))
@@ -99,14 +92,4 @@ func entry[K comparable](m map[K]*outcome, key K) *outcome {
 		m[key] = &outcome{last: map[string]string{}}
 	}
 	return m[key]
-}
-
-// counterexample matches output that proves a bug, however busy the machine was: a data race, a
-// crash, a failed property, or a violation of an invariant of docs/ARCHITECTURE.md ("I4: ...").
-var counterexample = regexp.MustCompile(`(?m)DATA RACE|race detected during execution|^\s*(panic|fatal error): |\[rapid\] (failed|flaky|panic)|\bI\d+(/I\d+)?: `)
-
-// retryable reports whether the test failed only in ways that it marked as possible effects of a busy machine.
-func (o *outcome) retryable() bool {
-	onlyMarked := o.marked && (o.action == "pass" || o.action == "skip")
-	return onlyMarked && o.realNodes && !counterexample.MatchString(o.output.String())
 }

@@ -31,10 +31,7 @@ type result struct {
 	Problem string `json:",omitempty"`
 	// Messages are the first lines of a failed test's last messages.
 	Messages []string `json:",omitempty"`
-	Retried  bool     `json:",omitempty"`
 	Skips    []skip   `json:",omitempty"`
-
-	retryable bool
 }
 
 // appendResults adds results to a file, one JSON object per line.
@@ -65,9 +62,9 @@ func readResults(file string) (results []result, err error) {
 	return results, nil
 }
 
-// report compares the results with the number of tests that exist, and lists skips, retries and failures.
+// report compares the results with the number of tests that exist, and lists skips and failures.
 func report(w io.Writer, existing int, results []result) {
-	var order, retries, failures []string
+	var order, failures []string
 	bySuite, total := map[string]map[status]int{}, map[status]int{}
 	ran, skips := map[string]bool{}, map[string]int{}
 	for _, res := range results {
@@ -81,9 +78,6 @@ func report(w io.Writer, existing int, results []result) {
 		}
 		for _, s := range res.Skips {
 			skips[res.Suite+": "+s.Reason]++
-		}
-		if res.Retried {
-			retries = append(retries, fmt.Sprintf("%s: %s: %s on the second attempt", res.Suite, res.test, res.Status))
 		}
 		if res.Status == failed {
 			failures = append(failures, fmt.Sprintf("%s: %s: %s", res.Suite, res.test, res.Problem))
@@ -105,7 +99,6 @@ func report(w io.Writer, existing int, results []result) {
 	}
 	section(w, "Skipped", reasons)
 	section(w, "Failed", failures)
-	section(w, "Retried", retries)
 	fmt.Fprintf(w, "\n%d passed, %d failed, %d skipped\n", total[passed], total[failed], total[skipped])
 }
 

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"geomq/internal/testkit/parallel"
 )
 
 const (
@@ -47,39 +45,7 @@ func (r *runner) run(ctx context.Context) []result {
 	} else {
 		r.runIsolated(ctx)
 	}
-	r.retry(ctx)
 	return r.results
-}
-
-// retry runs the failed tests again, unless one of the failures is not retryable. It repeats the whole
-// process that a test failed in, because the failure may depend on the other tests in it.
-func (r *runner) retry(ctx context.Context) {
-	failures := slices.DeleteFunc(slices.Clone(r.results), func(res result) bool { return res.Status != failed })
-	if slices.ContainsFunc(failures, func(res result) bool { return !res.retryable }) {
-		return
-	}
-	repeated := map[test]bool{}
-	for _, failure := range failures {
-		if repeated[failure.test] {
-			continue
-		}
-		r.printf("retrying %s with the same flags and seed\n", failure.test)
-		var second []result
-		if r.workers > 0 {
-			second = r.runOne(ctx, failure.test)
-		} else {
-			tests := slices.DeleteFunc(slices.Clone(r.tests), func(t test) bool { return t.Dir != failure.Dir })
-			second = r.execute(r.goTest(ctx, modulePath+"/"+failure.Dir), tests, r.out)
-		}
-		for i, res := range second {
-			repeated[res.test] = true
-			second[i].Retried = slices.ContainsFunc(failures, func(first result) bool { return first.test == res.test })
-		}
-		r.results = slices.DeleteFunc(r.results, func(first result) bool {
-			return slices.ContainsFunc(second, func(res result) bool { return res.Name != "" && res.test == first.test })
-		})
-		r.results = append(r.results, second...)
-	}
 }
 
 // runIsolated builds the test binary of each package, then runs each test in its own process.
@@ -173,9 +139,6 @@ func (r *runner) command(ctx context.Context, dir string, args ...string) *exec.
 func (r *runner) execute(cmd *exec.Cmd, expected []test, progress io.Writer) (results []result) {
 	events, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
-	if !r.fuzz { // the fuzzing engine discards the attributes of generated inputs
-		cmd.Env = append(cmd.Environ(), parallel.RunnerEnv+"=1")
-	}
 	exited := make(chan error, 1)
 	go func() {
 		exited <- cmd.Run()
@@ -192,18 +155,9 @@ func (r *runner) execute(cmd *exec.Cmd, expected []test, progress io.Writer) (re
 			o.action = pkg.action
 			r.printf("%s", o.output.String()+pkg.output.String())
 		}
-		if o != nil && counterexample.MatchString(pkg.output.String()) {
-			o.realNodes = false // a retry of this test would hide that output
-		}
 		results = append(results, r.evaluate(t, o))
 		if o != nil && o.action == "fail" {
 			explained[t.Dir] = true
-		}
-	}
-	for key, o := range tr.tests {
-		isExpected := slices.ContainsFunc(expected, func(t test) bool { return key == [2]string{t.Dir, t.Name} })
-		if o.marked && !isExpected { // go test has passed it, so nothing else would report it
-			results = append(results, r.failure(test{Dir: key[0], Name: key[1]}, "failed", o.output.String()))
 		}
 	}
 	unexplained := err != nil
@@ -228,10 +182,9 @@ func (r *runner) evaluate(t test, o *outcome) result {
 		return r.failure(t, "did not run", "")
 	case o.action == "":
 		return r.failure(t, "did not finish", o.output.String())
-	case o.action == "fail" || o.marked:
+	case o.action == "fail":
 		res := r.failure(t, "failed", o.output.String())
 		res.Seconds = o.seconds
-		res.retryable = o.retryable()
 		res.Messages = o.messages[max(0, len(o.messages)-maxMessages):]
 		return res
 	}

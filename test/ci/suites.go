@@ -19,7 +19,7 @@ var sampledPackages = []string{"broker", "internal/node", "internal/tool/backup"
 // A suite is a set of tests and the way to run them.
 type suite struct {
 	name string
-	// gate reports whether .ci/run runs the suite for every commit. .ci/full runs the others.
+	// gate reports whether .ci/run runs the suite for every commit. .ci/full runs all suites.
 	gate  bool
 	tests []test
 
@@ -92,30 +92,38 @@ func mostlyFakeTime(t test) bool {
 	return belowNode || t.in("geo", "mirror", "internal/admin", "internal/sys", "broker/consume/sequence")
 }
 
-// gateSuites returns the suites that .ci/run runs for every commit.
+// concurrentCore selects the packages that the gate runs with the race detector: those whose goroutines share the state of
+// links, clients and groups. The full tier has the others.
+func concurrentCore(t test) bool {
+	return t.in("mirror", "geo/gateway", "geo/gossip", "broker/consume", "broker/server/wire", "internal/sys", "internal/node/service/logs",
+		"internal/node/availability", "internal/node/replication", "internal/node/messaging/groups") || t.Dir == "client"
+}
+
+// race completes a suite that runs the race detector with -short, which selects a sample of deployments. Instrumented brokers
+// are so slow that they miss deadlines at the usual parallelism.
+func (all testSet) race(name string, match func(test) bool, args ...string) *suite {
+	return all.packages(suite{
+		name: name, dir: ".", build: []string{"-race"}, skips: []string{"-short: "},
+		args: append([]string{"-test.short", "-test.parallel=5"}, args...),
+	}, match)
+}
+
+// oneThread is necessary for the race detector with testing/synctest. Go 1.26 shares one race context among the timers of a
+// bubble, and crashes if two threads run expired timers at once (go.dev/issue/78156). The detector tracks synchronization, so it
+// also works with one thread.
+const oneThread = "-test.cpu=1"
+
+// gateSuites returns the suites that .ci/run runs for every commit, in that order.
 func gateSuites(all testSet) []*suite {
 	list := []*suite{
 		all.module(suite{name: "unit", dir: ".", skips: []string{parallel.NotInSample}}),
-		all.packages(suite{name: "deployment", dir: ".", build: []string{"-tags=deployment"}},
-			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
 		isolated(suite{name: "upgrade", workers: 2, build: []string{"-tags=slow,upgrade"}}, all.tagged("slow,upgrade")),
-		// The tests under test exercise child processes, which have no race detector.
-		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
-		all.packages(suite{name: "race", dir: ".", build: []string{"-race", "-tags=deployment"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
-			func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) }),
-		// Go 1.26 shares one race context among the timers of a synctest bubble, and crashes if two threads run expired
-		// timers at once (go.dev/issue/78156). The detector tracks synchronization, so it also works with one thread.
-		all.packages(suite{name: "race-serial", dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5", "-test.cpu=1"}, skips: []string{"-short: "}},
-			mostlyFakeTime),
+		isolated(suite{name: "mix", workers: 1, build: []string{"-tags=slow,mix"}}, all.tagged("mix,slow")),
 		all.packages(suite{name: "simulate-links", dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
 		all.packages(suite{name: "simulate-votes", dir: ".", args: []string{"-rapid.checks=200"}},
 			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
-		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
-		all.module(suite{name: "examples", dir: "examples/tracing"}),
-		all.module(suite{name: "rocketmq", dir: "test/rocketmq"}),
-		isolated(suite{name: "java", dir: "test/rocketmq", workers: 1, build: []string{"-tags=java"}},
-			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
+		all.race("race-cores", concurrentCore, oneThread),
 	}
 	for _, s := range list {
 		s.gate = true
@@ -140,7 +148,19 @@ func slowSuites(all testSet) []*suite {
 
 // fullSuites returns the other suites of .ci/full.
 func fullSuites(all testSet) []*suite {
+	// The tests under test exercise child processes, which have no race detector.
+	race := all.race("race", func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) })
+	race.build = append(race.build, "-tags=deployment")
 	return []*suite{
+		all.packages(suite{name: "deployment", dir: ".", build: []string{"-tags=deployment"}},
+			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
+		race,
+		all.race("race-serial", func(t test) bool { return mostlyFakeTime(t) && !concurrentCore(t) }, oneThread),
+		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
+		all.module(suite{name: "examples", dir: "examples/tracing"}),
+		all.module(suite{name: "rocketmq", dir: "test/rocketmq"}),
+		isolated(suite{name: "java", dir: "test/rocketmq", workers: 1, build: []string{"-tags=java"}},
+			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
 		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
 			func(t test) bool { return t.Dir == "broker/server/private" }),
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}, timeout: 30 * time.Minute}, all.tagged("load,slow")),

@@ -59,7 +59,7 @@ func TestSuitesSelectByTagAndModule(t *testing.T) {
 		}
 	}
 	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade
-		race:TestPlain race:FuzzDecode race:ExampleRun slow-1:TestAnyName
+		slow-1:TestAnyName race:TestPlain race:FuzzDecode race:ExampleRun
 		portable:TestPlain portable:FuzzDecode portable:ExampleRun
 		release-server:TestPlain release-server:FuzzDecode release-server:ExampleRun
 		fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)

@@ -71,7 +71,6 @@ type deployment struct {
 // launch starts the nodes, which run until the test ends.
 func launch(t testing.TB, o lab.Options) *deployment {
 	t.Helper()
-	parallel.RealNodes(t)
 	d, configure := new(deployment), o.Configure
 	o.Program = testkit.Binary(t)
 	o.Configure = func(c *configs.Config) {
@@ -87,14 +86,14 @@ func launch(t testing.TB, o lab.Options) *deployment {
 	must.NoError(t, err)
 	t.Cleanup(func() {
 		for _, n := range d.Nodes {
-			if parallel.Failed(t) && n.Process != nil {
+			if t.Failed() && n.Process != nil {
 				t.Logf("output of %s:\n%s", n.Name, n.ShortOutput())
 			}
 		}
 		must.NoError(t, d.Close())
 	})
 	if err := d.Start(t.Context()); err != nil {
-		parallel.FailedStart(t, "%v", err)
+		t.Fatal(err)
 	}
 	return d
 }

@@ -11,7 +11,6 @@ import (
 
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
-	"geomq/internal/testkit/parallel"
 )
 
 func TestSlowLinkRoutesAroundACutOfALongPath(t *testing.T) {
@@ -29,7 +28,7 @@ func TestSlowLinkRoutesAroundACutOfALongPath(t *testing.T) {
 	})
 	t.Logf("the lag peaked at %.1f s", seconds)
 	if seconds > 6 {
-		parallel.MissedBound(t, "the detour took more than 6 s")
+		t.Error("the detour took more than 6 s")
 	}
 	d.awaitOutput(west, "geomq link explain east:west", "west-1 cannot reach east, although another region can")
 	d.awaitMetric(`geomq_path_info{condition="cut"`)
@@ -46,7 +45,7 @@ func TestSlowLinkLeavesALossyPathAndReturns(t *testing.T) {
 	peak, _ := live.finish()
 	t.Logf("the lag peaked at %s\n%s", peak, d.mustRun(west, "geomq link show LIVE@east --region west"))
 	if peak > 10*time.Second {
-		parallel.MissedBound(t, "the lag exceeded 10 s")
+		t.Error("the lag exceeded 10 s")
 	}
 	if link := d.link("LIVE"); link.From != "south" || link.Switches != before+1 {
 		t.Errorf("the link pulls from %s after %d switches", link.From, link.Switches-before)
@@ -105,6 +104,6 @@ func TestSlowLinkReconnectsThroughAFullQueue(t *testing.T) {
 	peak, _ := d.produce("LIVE", time.Hour, random(200)).finish()
 	t.Logf("the link resumed after %s", peak)
 	if failed := d.link("LIVE").Refused; peak > 12*time.Second {
-		parallel.MissedBound(t, "five round trips took more than 12 s; the failed attempts are %v", failed)
+		t.Errorf("five round trips took more than 12 s; the failed attempts are %v", failed)
 	}
 }

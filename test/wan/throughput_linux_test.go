@@ -10,7 +10,6 @@ import (
 
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/netlab"
-	"geomq/internal/testkit/parallel"
 )
 
 // Each run resumes a paused link, and is measured from its 5th to its 15th second.
@@ -35,7 +34,7 @@ func TestSlowCatchUpFillsThePath(t *testing.T) {
 			link := d.link("BULK")
 			t.Logf("utilization %.0f %%; %s", 100*utilization, link.Path)
 			if utilization < c.utilization {
-				parallel.MissedBound(t, "the link uses less than %.0f %% of the path", 100*c.utilization)
+				t.Errorf("the link uses less than %.0f %% of the path", 100*c.utilization)
 			}
 			if reconnects := link.Reconnects - before; reconnects > 3 {
 				t.Errorf("the link reconnected %d times for three resumes: %v", reconnects, link.Refused)

@@ -18,6 +18,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit/natstest"
+
+	"geomq/internal/testkit/must"
 )
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -115,7 +117,7 @@ func awaitEnd(t *testing.T, l *AppendTarget, want geo.Offset) {
 		if err == nil && end == want {
 			return
 		}
-		if time.Since(began) > 10*time.Second {
+		if time.Since(began) > must.Bound(10*time.Second) {
 			t.Fatalf("the log ends at %d, %v, want %d", end, err, want)
 		}
 	}

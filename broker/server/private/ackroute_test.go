@@ -9,9 +9,10 @@ import (
 
 	"geomq/internal/testkit"
 
-	"geomq/internal/testkit/must"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
@@ -40,10 +41,10 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	if m.Subject != replies[2] || m.Reply == "" || m.Header.Get("K") != "v" || string(m.Data) != "+ACK" {
 		t.Errorf("a subscriber received %+v", m)
 	}
-	if m, err := selective.NextMsg(5 * time.Second); err != nil || m.Subject != replies[3] {
+	if m, err := selective.NextMsg(time.Minute); err != nil || m.Subject != replies[3] {
 		t.Errorf("a subscriber to the fourth message's acknowledgements received %+v, %v", m, err)
 	}
-	_, err = conn.Request("$JS.ACK."+stream+".deleted.1.1.1.1.0", nil, 5*time.Second)
+	_, err = conn.Request("$JS.ACK."+stream+".deleted.1.1.1.1.0", nil, time.Minute)
 	if !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("acknowledging to a missing consumer returned %v", err)
 	}
@@ -51,7 +52,7 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	witness, err := conn.SubscribeSync(mapped)
 	must.NoError(t, err)
 	must.NoError(t, conn.Publish(replies[1], nil))
-	if _, err := witness.NextMsg(5 * time.Second); err != nil {
+	if _, err := witness.NextMsg(time.Minute); err != nil {
 		t.Errorf("the acknowledgement did not take the shortcut: %v", err)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"geomq/broker/server/wire"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestServerShutdownEndsConnection(t *testing.T) {
@@ -36,7 +38,7 @@ func TestTCPBlackHoleEndsConnection(t *testing.T) {
 	p.swallow.Store(true)
 	start := time.Now()
 	await(t, "the end", c.Done())
-	if took := time.Since(start); took > 5*time.Second || !errors.Is(c.Err(), wire.ErrSilent) {
+	if took := time.Since(start); took > must.Bound(5*time.Second) || !errors.Is(c.Err(), wire.ErrSilent) {
 		t.Errorf("after %v: %v", took, c.Err())
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apitest"
+
+	"geomq/internal/testkit/must"
 )
 
 func TestLivenessAndReadiness(t *testing.T) {
@@ -134,7 +136,7 @@ func TestStatusIsNotBlockedByUnreachableNodes(t *testing.T) {
 	s := serve(t, us, func(c *Config) { c.PeerTimeout = 300 * time.Millisecond })
 	began := time.Now()
 	got, err := dial(t, s.URL()).Status(t.Context(), api.ScopeAll)
-	if took := time.Since(began); err != nil || took > 5*time.Second {
+	if took := time.Since(began); err != nil || took > must.Bound(5*time.Second) {
 		t.Fatalf("%v after %s", err, took)
 	}
 	states := map[geo.Region]api.RegionState{}

@@ -3,12 +3,12 @@
 //	file := must.Get(os.Open(name))(t)
 //	must.NoError(t, file.Close())
 //
-// Its functions must be called from the test's goroutine. CI never retries their failures, so a test that waits for real nodes
-// uses testkit.Await, which tells a late result from a missing one.
+// Its functions must be called from the test's goroutine.
 package must
 
 import (
 	"errors"
+	"os"
 	"time"
 )
 
@@ -36,10 +36,23 @@ func Get[T any](value T, err error) func(TB) T {
 	}
 }
 
-// Eventually polls until condition returns nil. After timeout it stops the test with the last error.
+// Timed reports whether tests check time bounds. GEOMQ_TIME_BOUNDS enables that, as in the full tier.
+func Timed() bool { return os.Getenv("GEOMQ_TIME_BOUNDS") != "" }
+
+// Bound returns the time that a test allows for a step which takes at most d on an idle machine. Unless Timed, that is a minute
+// more, so that a slow machine fails no test, but a step that never ends still does.
+func Bound(d time.Duration) time.Duration {
+	if Timed() {
+		return d
+	}
+	return d + time.Minute
+}
+
+// Eventually polls until condition returns nil. After Bound(timeout) it stops the test with the last error.
 func Eventually(t TB, timeout time.Duration, condition func() error) {
 	t.Helper()
 	const minPause, maxPause = 2 * time.Millisecond, 20 * time.Millisecond
+	timeout = Bound(timeout)
 	deadline := time.Now().Add(timeout)
 	for {
 		began := time.Now()

@@ -29,14 +29,18 @@ func TestOnlyErrorsAndTimeoutsStopTheTest(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
-			step func(TB)
-			want string
+			step   func(TB)
+			bounds string
+			want   string
 		}{
-			"value":   {func(t TB) { Get(1, nil)(t) }, ""},
-			"error":   {func(t TB) { Get(1, io.EOF)(t) }, "EOF"},
-			"in time": {replyAfter(990 * time.Millisecond), ""},
-			"late":    {replyAfter(1010 * time.Millisecond), "not within 1s: still waiting for a reply"},
+			"value":                {func(t TB) { Get(1, nil)(t) }, "1", ""},
+			"error":                {func(t TB) { Get(1, io.EOF)(t) }, "1", "EOF"},
+			"in time":              {replyAfter(990 * time.Millisecond), "1", ""},
+			"late":                 {replyAfter(1010 * time.Millisecond), "1", "not within 1s: still waiting for a reply"},
+			"late without bounds":  {replyAfter(time.Minute), "", ""},
+			"never without bounds": {replyAfter(time.Hour), "", "not within 1m1s: still waiting for a reply"},
 		} {
+			t.Setenv("GEOMQ_TIME_BOUNDS", c.bounds)
 			var r recorder
 			var running sync.WaitGroup
 			running.Go(func() { c.step(&r) })

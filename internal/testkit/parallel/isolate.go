@@ -48,12 +48,7 @@ func Examples(t *testing.T) {
 // subtests, t is skipped too.
 func runChild(t *testing.T, name string) {
 	t.Helper()
-	RealNodes(t)
 	out := runSelf(t, "-test.v", "-test.run=^"+regexp.QuoteMeta(name)+"$")
-	if hasMark(out) {
-		mark(t, "the child process has a marked failure:\n"+out)
-		return
-	}
 	if strings.Contains(out, "--- SKIP: ") {
 		reason := ""
 		for _, found := range logged.FindAllStringSubmatch(out, -1) {
@@ -77,9 +72,6 @@ func runSelf(t *testing.T, flags ...string) string {
 		cmd.Args = append(cmd.Args, "-"+name+"="+flag.Lookup(name).Value.String())
 	}
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1")
-	if hasRunner {
-		cmd.Env = append(cmd.Env, RunnerEnv+"=1") // runChild passes the child's marks on
-	}
 	output, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)

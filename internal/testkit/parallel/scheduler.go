@@ -52,7 +52,6 @@ func Long(t *testing.T) {
 func Deploy(t testing.TB, brokers int) {
 	t.Helper()
 	SkipUnlessSampled(t)
-	RealNodes(t)
 	scheduler.Lock()
 	defer scheduler.Unlock()
 	rank := brokers

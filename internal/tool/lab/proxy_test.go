@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // echo sends everything back.
@@ -248,7 +250,7 @@ func TestLatencyDoesNotLimitBandwidth(t *testing.T) {
 	if err != nil || !bytes.Equal(got, sent) {
 		t.Fatalf("the echo differs: got %d of %d bytes: %v", len(got), size, err)
 	}
-	if took := time.Since(began); took < roundTrip || took > bound {
+	if took := time.Since(began); took < roundTrip || took > must.Bound(bound) {
 		t.Errorf("%d bytes took %s", size, took)
 	}
 	if n := path.Bytes(); n != 2*size {

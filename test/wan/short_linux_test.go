@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"geomq/internal/testkit/parallel"
 )
 
 // The relay is a cluster, so a position may arrive at another broker than the one that runs the log's link.
@@ -17,7 +15,7 @@ func TestSlowLossyAndCutPathsDoNotStopReplication(t *testing.T) {
 	d.fill("BULK", 8*typical.Rate)
 	utilization := d.throughput("BULK", 6*time.Second) / typical.Rate
 	if utilization < 0.4 { // cubic reaches less than 0.1
-		parallel.MissedBound(t, "the link uses %.0f %% of the path", 100*utilization)
+		t.Errorf("the link uses %.0f %% of the path", 100*utilization)
 	}
 	d.await(10*time.Second, func() error {
 		if path := d.link("BULK").Path; path.Congestion != "bbr" || path.Retransmitted == 0 || path.MinRTTSeconds < 0.08 {

@@ -6,22 +6,22 @@ import "testing"
 
 // TestSlowInitLab runs the init mix in CI, always with the same faults. TestSlowCampaign draws others.
 func TestSlowInitLab(t *testing.T) {
-	gate := mix{name: initMix.name, custom: func(t *testing.T, r *result) {
+	short := mix{name: initMix.name, custom: func(t *testing.T, r *result) {
 		runInitLab(t, r, generatedOptions{}, func(l *initLab) {
 			l.round(l.drill("east"))
 			l.round(l.hangDisks("region", l.nodes("west")))
 			l.round(l.kill("region", l.nodes("east")))
 		})
 	}}
-	gate.run(t, 1, 0)
+	short.run(t, 1, 0)
 }
 
 func TestSlowInitLabWithConfirmedLogs(t *testing.T) {
-	gate := mix{name: initConfirmMix.name, custom: func(t *testing.T, r *result) {
+	short := mix{name: initConfirmMix.name, custom: func(t *testing.T, r *result) {
 		runInitLab(t, r, confirmOptions(r.Seed), func(l *initLab) {
 			l.round(l.refuseEverywhereButSouth())
 			l.round(l.refuse("RMQ", "east"))
 		})
 	}}
-	gate.run(t, 2, 0)
+	short.run(t, 2, 0)
 }

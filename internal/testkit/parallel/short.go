@@ -6,13 +6,6 @@ import (
 	"testing"
 )
 
-// RealNodesAttr is the key of the test attribute that RealNodes sets.
-const RealNodesAttr = "real-nodes"
-
-// RealNodes records that t runs nodes or processes in real time. CI retries no other test, because a busy
-// machine cannot delay a simulation. See MissedBound. Deploy and testkit.Start call it.
-func RealNodes(t testing.TB) { t.Attr(RealNodesAttr, "true") }
-
 // inShort is the set of top-level test names that called RunInShort.
 var inShort sync.Map
 
