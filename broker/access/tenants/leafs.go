@@ -3,6 +3,7 @@ package tenants
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,12 +110,16 @@ func gather(ctx context.Context, conn *nats.Conn, subject string, requests ...[]
 			return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+	collecting, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
-		m, err := sub.NextMsgWithContext(ctx)
-		if err != nil {
+		m, err := sub.NextMsgWithContext(collecting)
+		collected := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+		switch {
+		case collected || errors.Is(err, nats.ErrNoResponders):
 			return replies, nil
+		case err != nil:
+			return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 		}
 		replies = append(replies, m.Data)
 	}
