@@ -136,7 +136,7 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	}
 	if len(report.Damage) == 0 {
 		_, err := d.node.Do(ctx, api.BackupDoneRequest{Region: index.Region.Region, ID: index.ID}, func(api.Step) {})
-		if err != nil && !errors.Is(err, api.ErrNotFound) { // older nodes do not record backups
+		if err != nil {
 			a.notice("the backup is complete, but monitoring does not show it: %s", term.Clean(err.Error()))
 		}
 	}

@@ -143,7 +143,7 @@ func (r *fakeRegion) Local() api.Status {
 	}}
 	if role == api.RoleReplica {
 		st.Links = []api.Link{{
-			Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: r.name, Node: st.Node,
+			Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: r.name, Node: st.Node,
 			State: api.LinkStreaming, Applied: r.last, Head: r.last, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
 		}}
 	}

@@ -64,7 +64,7 @@ func linkTable(st *api.Status) *term.Table {
 	}
 	t := term.NewTable(columns...)
 	for _, l := range sortedLinks(st.Links) {
-		cells := []term.Cell{term.Text(st.StreamOf(l)), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
+		cells := []term.Cell{term.Text(l.Stream), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
 			lag(term.CountOr(l.LagEntries)), lag(lagAge(&l)), lag(term.BytesOr(l.LagBytes)),
 			term.Text(term.Count(l.Applied)), term.Text(term.Count(l.Head)),
 			term.Text(rtt(l)), term.Text(term.Count(l.Entries)),
@@ -86,7 +86,7 @@ func linkSummary(st *api.Status) *term.Table {
 		term.Column{Title: "APPLIED", Right: true, DropPriority: 3},
 	)
 	for _, l := range sortedLinks(st.Links) {
-		t.Row(term.Text(st.StreamOf(l)), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
+		t.Row(term.Text(l.Stream), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
 			lag(term.CountOr(l.LagEntries)), lag(lagAge(&l)), term.Text(term.Count(l.Applied)))
 	}
 	return t
@@ -173,11 +173,11 @@ func linkNotes(out term.Output, st *api.Status) []string {
 func linkNote(st *api.Status, l api.Link) string {
 	switch {
 	case l.State == api.LinkStreaming && l.From != l.Origin && l.NotOrigin != "":
-		return fmt.Sprintf("%s into %s is replicated from %s instead of its origin: %s", st.StreamOf(l), l.To, l.From, l.NotOrigin)
+		return fmt.Sprintf("%s into %s is replicated from %s instead of its origin: %s", l.Stream, l.To, l.From, l.NotOrigin)
 	case l.State == api.LinkStreaming || l.Reason == "":
 		return ""
 	}
-	return fmt.Sprintf("%s from %s into %s is %s: %s", st.StreamOf(l), l.From, l.To, stateFor(st, &l), l.Reason)
+	return fmt.Sprintf("%s from %s into %s is %s: %s", l.Stream, l.From, l.To, stateFor(st, &l), l.Reason)
 }
 
 func linkNoteStyle(l api.Link) term.Style {

@@ -80,7 +80,7 @@ func firstOf(text, otherwise string) string {
 func linksNamed(st *api.Status, name, region string) []api.Link {
 	return slices.DeleteFunc(sortedLinks(st.Links), func(l api.Link) bool {
 		allQueues := fmt.Sprintf("%s@%s", l.Log, l.Origin)
-		otherLog := name != string(l.Log) && name != allQueues && name != st.StreamOf(l)
+		otherLog := name != string(l.Log) && name != allQueues && name != l.Stream
 		otherRegion := region != "" && string(l.To) != region
 		return otherLog || otherRegion
 	})
@@ -90,7 +90,7 @@ func linkDetails(out term.Output, st *api.Status, links []api.Link) []string {
 	s := newDetailView(out)
 	for i := range links {
 		l := &links[i]
-		s.title(linkState(*l).Style, "%s into %s: %s", st.StreamOf(*l), l.To, stateFor(st, l))
+		s.title(linkState(*l).Style, "%s into %s: %s", l.Stream, l.To, stateFor(st, l))
 		linkSource(s, l)
 		s.pair("lag", "%s", lagText(l))
 		s.pair("applied", "up to %s; the latest known offset is %s", term.Count(l.Applied), term.Count(max(l.Head, l.Applied)))

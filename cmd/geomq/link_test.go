@@ -11,7 +11,7 @@ import (
 func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
 	var st api.Status
 	for i := range 82 {
-		l := api.Link{Log: geo.LogName(fmt.Sprint("L", i)), Origin: "c", From: "c", To: "a", State: api.LinkWaiting, Reason: "c does not answer"}
+		l := api.Link{Log: geo.LogName(fmt.Sprint("L", i)), Stream: fmt.Sprint("L", i, "@c"), Origin: "c", From: "c", To: "a", State: api.LinkWaiting, Reason: "c does not answer"}
 		if i >= 80 {
 			l.State, l.Reason = api.LinkHalted, "entries are missing"
 		}

@@ -249,7 +249,7 @@ func logIntegrity(s *detailView, st *api.Status, l *api.Log) {
 	}
 }
 
-// retentionText returns "" without limits, because older nodes report none.
+// retentionText returns "" without limits.
 func retentionText(r api.Retention) string {
 	var limits []string
 	if r.MaxAgeSeconds > 0 {

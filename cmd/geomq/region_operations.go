@@ -128,7 +128,7 @@ func nextRegion(st *api.Status, from geo.Region) (geo.Region, error) {
 		return "", &usageError{api.NoRegion(from, names)}
 	}
 	order := regions[at].FailoverOrder
-	if len(order) == 0 { // a witness or an older node has responded, and does not know which regions hold which logs
+	if len(order) == 0 { // a witness has responded, and does not know which regions hold which logs
 		order = states.Placement{}.FailoverOrder(from, names)
 	}
 	for _, candidate := range order {

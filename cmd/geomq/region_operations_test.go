@@ -19,7 +19,7 @@ func TestManualFailoverPrefersTheRegionWithTheLogs(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %s", when, got, err, want)
 		}
 	}
-	expect("a witness or an older node reports no order", "eu-west")
+	expect("a witness reports no order", "eu-west")
 	st.Regions[0].FailoverOrder = []states.Candidate{{Region: "ap-south"}, {Region: "eu-west", MissingLogs: 1}}
 	expect("eu-west does not hold a log", "ap-south")
 	st.Regions[2].State = api.RegionUnreachable

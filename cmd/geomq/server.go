@@ -107,8 +107,7 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 	return cmd
 }
 
-// watchEnv enables polling of the configuration. It is a variable instead of a flag so that the Helm chart can also
-// start the images of earlier releases.
+// watchEnv enables polling of the configuration. The Helm chart sets it.
 const watchEnv = "GEOMQ_WATCH_CONFIG"
 
 const watchInterval = time.Second

@@ -10,7 +10,7 @@ import (
 )
 
 // Every node reports its problems for every log, so one cause, such as a lost quorum, yields dozens of messages. They
-// come from nodes of several versions and carry no cause, so they are grouped by their text.
+// carry no cause, so they are grouped by their text.
 
 var (
 	// namePattern matches the words that may name a stream, a node or REGION/NODE.

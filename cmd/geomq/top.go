@@ -30,7 +30,7 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 		f.watch = f.watch && (a.out.Terminal || f.json)
 		return view{
 			prepare: func(ctx context.Context, d *deployment) {
-				if reported, err := d.node.Lags(ctx, api.ScopeAll); err == nil { // older nodes keep no history
+				if reported, err := d.node.Lags(ctx, api.ScopeAll); err == nil { // the table is useful without it
 					history = reported
 				}
 			},

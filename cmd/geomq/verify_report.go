@@ -79,8 +79,6 @@ func scrubbedText(s copies.ScrubbedRange) string {
 		when = "scrubber off"
 	case s.State == copies.ScrubNever:
 		when = "never scrubbed since the node started"
-	case s.State == copies.ScrubUnknown:
-		when = "the node runs an older release, which does not report scrub times"
 	case since == until:
 		when = "last scrubbed at " + until
 	}

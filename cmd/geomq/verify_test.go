@@ -138,7 +138,7 @@ func TestVerifyQuickShowsScrubTimes(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	scrubs := map[geo.Region]*api.Scrub{
 		"us-east": {Scrubbed: []api.ScrubbedBlocks{{First: 1, Last: 1, Since: at, Until: at}}},
-		"eu-west": {}, // an older release
+		"eu-west": {},
 	}
 	for _, r := range d.regions {
 		r.change = func(st *api.Status) {
@@ -149,7 +149,7 @@ func TestVerifyQuickShowsScrubTimes(t *testing.T) {
 	}
 	contains(t, runAgainst(t, d, "verify", "--quick").out, "equal up to offset 3,500 in 3 regions by their stored seals",
 		"us-east, block 0: never scrubbed", "us-east, block 1: last scrubbed at 2026-01-02T03:04:05Z", "us-east, block 2: never scrubbed",
-		"eu-west, blocks 0 to 2: the node runs an older release", "ap-south, blocks 0 to 2: scrubber off")
+		"eu-west, blocks 0 to 2: never scrubbed", "ap-south, blocks 0 to 2: scrubber off")
 	var document verification
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "verify", "--quick", "--json").out), &document); err != nil {
 		t.Fatal(err)

@@ -73,17 +73,17 @@ func unhealthyStatus() *api.Status {
 				Problem: "a stream of that name has max_age 1h where 7d is configured; rename or delete it\x1b[2J"},
 		},
 		Links: []api.Link{
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", Node: "eu-west-1", State: api.LinkStreaming,
+			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: "eu-west", Node: "eu-west-1", State: api.LinkStreaming,
 				Since: at(time.Hour), Applied: 38_832, Head: 39_244, LagEntries: ptr(uint64(412)), LagBytes: ptr(uint64(179_632)), LagSeconds: ptr(0.8),
 				Entries: 38_832, WireBytes: 2_951_232, RawBytes: 16_931_840, Reconnects: 2, RTTSeconds: ptr(0.081), Refused: map[string]uint64{"lost": 2, "damaged": 1}},
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "eu-west", To: "guest", Node: "guest-1", State: api.LinkStreaming,
-				Since: at(time.Minute), Applied: 38_832, Head: 38_832, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
+			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "eu-west", To: "guest", Node: "guest-1", State: api.LinkStreaming,
+				Since: at(time.Minute), Applied: 38_832, Head: 38_832, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.8),
 				NotOrigin: "us-east does not answer since 11:58:00", Switches: 1, Holders: []api.LinkHolder{
 					{Region: "us-east", Asked: at(time.Second), Problem: "no answer", Avoided: noon.Add(7 * time.Second)},
 					{Region: "eu-west", Last: 38_832, Asked: at(time.Second), RTTSeconds: ptr(0.03)}, {Region: "ap-south", Last: 12}}},
-			{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "ap-south", Node: "ap-south-1", State: api.LinkWaiting,
+			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: "ap-south", Node: "ap-south-1", State: api.LinkWaiting,
 				Since: at(12 * time.Second), Applied: 12, Reason: "no node of region us-east answers; trying again in 4 s"},
-			{Log: "BILLS", Queue: "1", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkHalted, Since: at(3 * time.Minute),
+			{Log: "BILLS", Queue: "1", Stream: "BILLS-1@us-east", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkHalted, Since: at(3 * time.Minute),
 				Cause: "trimmed", Reason: "retention removed offsets 1 to 6 at us-east", Missing: geo.Ranges{{First: 1, Last: 6}}},
 		},
 		Disks:    []api.Disk{{Region: "guest", Node: "guest-1", State: api.DiskLow, Free: 8, Total: 100, StopReplicas: 10, FenceOrigins: 5}},
@@ -146,6 +146,7 @@ func TestStatusExitCodes(t *testing.T) {
 
 	for _, name := range []geo.Region{"eu-west", "ap-south"} {
 		d.regions[name].last = 3
+		d.regions[name].change = func(st *api.Status) { st.Links[0].LagSeconds = new(60.0) }
 	}
 	r = runAgainst(t, d, "status")
 	if r.code != exitNotSafe {

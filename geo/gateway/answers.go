@@ -10,7 +10,7 @@ import (
 	"geomq/geo/serving"
 )
 
-// anyLog is the key of the answer that follows from a backend's readiness and Isolation alone. It stands for every log
+// anyLog is the key of the answer that follows from a backend's readiness alone. It stands for every log
 // of a node that sends no report.
 const anyLog = geo.LogName("")
 
@@ -48,8 +48,7 @@ func (s *answerSet) update(e Readiness) {
 	}
 	var summary serving.Answer
 	if e.Ready {
-		summary = serving.Answer{Accepts: !e.Isolation.Refuses, Delivers: true, Why: e.Isolation.Why}
-		summary.Degraded = summary.Accepts && summary.Why != ""
+		summary = serving.Full()
 	}
 	s.set(anyLog, summary, initial)
 	var logs map[geo.LogName]serving.Log
@@ -131,9 +130,6 @@ func (s *answerSet) recentlyTroubled() bool {
 
 // trouble describes the log that is affected most, or returns "" if all work.
 func (s *answerSet) trouble() string {
-	if !s.detailed {
-		return s.of(anyLog).best().Why
-	}
 	var refusing, degraded []geo.LogName
 	for name, a := range s.byLog {
 		switch best := a.best(); {

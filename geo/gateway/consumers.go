@@ -194,11 +194,8 @@ func (t *tracker) noteStatus(s *subscription, header []byte, toPull bool) {
 	}
 	s.pulls.cancelling = false
 	s.pulls.cancelled = true
-	// Earlier releases omit the policy, and also confirm the cancellation for some consumers that are not groups.
-	if policy := entry.Value(header, group.AckPolicyHeader); policy != nil {
-		s.consumer.kind = kindGroup
-		s.consumer.policy = string(policy)
-	}
+	s.consumer.kind = kindGroup
+	s.consumer.policy = string(entry.Value(header, group.AckPolicyHeader))
 }
 
 // consumerOf returns the consumer that has sent something to a subscription.

@@ -74,20 +74,17 @@ func TestConsumersInUsePreventAMoveUnlessTheyAreGroups(t *testing.T) {
 
 func TestClientIsMovedOnlyIfItsPullsWereCancelled(t *testing.T) {
 	const expired = " 408 Request Timeout"
-	const ofEarlierRelease = expired + "\r\nGeomq-Cancelled: true"
-	const confirmed = ofEarlierRelease + "\r\nGeomq-Ack-Policy: explicit"
+	const confirmed = expired + "\r\nGeomq-Cancelled: true\r\nGeomq-Ack-Policy: explicit"
 	unknown := []string{subLine, pullLine}
 	known := []string{lookupLine, infoLine(ackExplicit, groupField), subLine, pullLine}
 	for name, c := range map[string]struct {
 		lines, statuses []string
 		moved           bool
 	}{
-		"a JetStream consumer":             {unknown, []string{expired}, false},
-		"a group":                          {unknown, []string{" 100 Idle Heartbeat", confirmed}, true},
-		"a group between two fetches":      {[]string{subLine, pullLine, unsubLine}, []string{confirmed}, true},
-		"a request that has just expired":  {known, []string{expired, confirmed}, true},
-		"a group of an earlier release":    {known, []string{ofEarlierRelease}, true},
-		"a consumer of an earlier release": {unknown, []string{ofEarlierRelease}, false},
+		"a JetStream consumer":            {unknown, []string{expired}, false},
+		"a group":                         {unknown, []string{" 100 Idle Heartbeat", confirmed}, true},
+		"a group between two fetches":     {[]string{subLine, pullLine, unsubLine}, []string{confirmed}, true},
+		"a request that has just expired": {known, []string{expired, confirmed}, true},
 	} {
 		tracked := observed(movableConnect, 1, c.lines...)
 		if text := string(tracked.cancellations()); !strings.Contains(text, "PUB $JS.API.CONSUMER.MSG.NEXT.S.c in ") {

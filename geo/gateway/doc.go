@@ -102,8 +102,7 @@
 //
 // A node fails /readyz until its own logs are open, which can take hours with an empty disk. The gateway then prefers
 // any backend that accepts publishes, even a remote one that is on probation or catching up. Clients stay if
-// gateway.elsewhere is false, or if a listed backend has no admin address. A node of 0.4.0 reports only its Isolation,
-// which then stands for all its logs.
+// gateway.elsewhere is false, or if a listed backend has no admin address.
 //
 // Other regions are tried in the failover order. The option prefer overrides that only among regions that hold the same
 // logs. A gateway with a fixed list of backends does not know that order, and uses prefer and then the

@@ -43,13 +43,11 @@ type Readiness struct {
 	Why     string // why it is not ready
 	// Stopping is set if the node is shutting down, and waits for its clients to leave.
 	Stopping bool
-	// Isolation is that of a ready backend's region.
-	Isolation Isolation
 	// Until is when the backend's write lease expires unless it is renewed, or zero if it needs none. A lease from the
 	// Directory takes precedence.
 	Until time.Time
 
-	report *serving.Report // nil if the node serves no clients, or runs 0.4.0
+	report *serving.Report // nil if the node serves no clients
 }
 
 // Opened reports the start of a connection attempt. Exactly one Closed follows.

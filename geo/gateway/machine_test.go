@@ -608,17 +608,15 @@ func TestUnreadyLocalBackendRanksBelowDegradedRemoteBackend(t *testing.T) {
 }
 
 func TestClientsLeaveAnIsolatedRegionOnlyForABetterOne(t *testing.T) {
-	var connected Isolation
-	asynchronous := Isolation{Why: "no link"}
-	refusing := Isolation{Why: "no link", Refuses: true}
+	const connected, asynchronous, refusing answers = "w", "d", "r"
 	p := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
-	report := func(name string, state Isolation) { p.step(Readiness{Backend: name, Ready: true, Isolation: state}) }
+	report := func(name string, state answers) { p.step(state.readiness(name)) }
 	report("east-1", connected)
 	report("west-1", connected)
 	p.connect()
 
 	for _, step := range []struct {
-		east, west Isolation
+		east, west answers
 		after      time.Duration
 		want       string
 	}{

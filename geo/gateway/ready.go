@@ -82,7 +82,7 @@ func (p *readyPoller) check(ctx context.Context, clients string) (event Readines
 	}
 	switch response.StatusCode {
 	case http.StatusOK:
-		event = Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt), Isolation: parseIsolation(response.Header)}
+		event = Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt)}
 		reported = parseThrottles(response.Header)
 	case http.StatusServiceUnavailable:
 		event = Readiness{Why: "its node is not ready: " + reason(text), Stopping: response.Header.Get(stoppingHeader) != ""}

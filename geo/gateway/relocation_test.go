@@ -198,11 +198,11 @@ func TestClientsOfADeadRegionFindTheirLogs(t *testing.T) {
 	dr.wantDestination(dr.connect(), "B", "south-1")
 }
 
-func TestClientsStayIfAnOlderNodeMayLackTheirLog(t *testing.T) {
+func TestClientsStayIfANodeWithoutAReportMayLackTheirLog(t *testing.T) {
 	dr := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
 	dr.entry("west-1").MissingLogs = 1
 	dr.list()
-	dr.step(Readiness{Backend: "east-1", Ready: true, Isolation: Isolation{Why: "no link"}})
+	dr.step(answers("d").readiness("east-1"))
 	dr.step(Readiness{Backend: "west-1", Ready: true})
 	dr.run(time.Minute)
 	dr.wantDestination("east-1", allLogs, "east-1")
@@ -217,7 +217,7 @@ func TestNewConnectionPrefersAnUnreadyNodeThatServesMoreLogs(t *testing.T) {
 	}
 }
 
-func TestOlderNodeIsNotCreditedWithALogThatItMayLack(t *testing.T) {
+func TestNodeWithoutAReportIsNotCreditedWithALogThatItMayLack(t *testing.T) {
 	dr := newThreeRegions(t)
 	dr.entry("west-1").MissingLogs = 1
 	dr.entry("south-1").MissingLogs = 1

@@ -11,7 +11,7 @@ import (
 
 const (
 	// VersionHeader is the header of a readiness response that has the Version of the node's Report. It is missing if the
-	// node serves no clients, or runs 0.4.0.
+	// node serves no clients.
 	VersionHeader = "Geomq-Logs"
 	// Parameter is the query parameter of a readiness request that selects the Report instead.
 	Parameter = "logs"

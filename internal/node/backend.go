@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"geomq/broker"
-	"geomq/geo/gateway"
 	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/availability/placement"
@@ -162,6 +161,6 @@ func (b backend) Members(group string) (all []api.Member, err error) {
 }
 
 // Report implements api.LogReporter.
-func (b backend) Report(ready bool) (*serving.Report, gateway.Isolation) {
+func (b backend) Report(ready bool) *serving.Report {
 	return b.Availability.Report(ready)
 }

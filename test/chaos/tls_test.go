@@ -156,7 +156,7 @@ func (c *rollout) linked(ctx context.Context) error {
 	streaming := 0
 	for _, l := range status.Links {
 		if l.State != api.LinkStreaming {
-			return fmt.Errorf("the link of %s into %s is %s", status.StreamOf(l), l.To, l.State)
+			return fmt.Errorf("the link of %s into %s is %s", l.Stream, l.To, l.State)
 		}
 		streaming++
 	}

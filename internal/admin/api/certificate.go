@@ -21,7 +21,7 @@ type Certificate struct {
 	Until time.Time `json:"until"`
 	// Refused explains why a newer certificate in File, or a newer CA file, was not loaded.
 	Refused string `json:"refused,omitempty"`
-	// Authorities are the CAs that the node has loaded. A node of an earlier release omits them.
+	// Authorities are the CAs that the node has loaded.
 	Authorities certs.Authorities `json:"authorities,omitzero"`
 	// Optional means that the node also accepts plaintext connections. Clear lists the brokers that its links reach in
 	// plaintext, with the reasons.

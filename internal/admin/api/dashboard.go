@@ -95,7 +95,7 @@ func (s *Status) Dashboard() Dashboard {
 			var none float64
 			d.Copies = append(d.Copies, DashboardLinks{From: l.Origin, To: l.To, State: l.State, Reason: l.Reason, LagSeconds: &none})
 		}
-		d.Copies[at].add(l, s.StreamOf(l))
+		d.Copies[at].add(l, l.Stream)
 	}
 	for i := range d.Copies {
 		d.Copies[i].HeldBack = all.explain(d.Copies[i].From, d.Copies[i].To)
@@ -169,7 +169,7 @@ func (s *Status) unreachableLinks() (all []Link) {
 	}
 	result := map[copyID]bool{}
 	for _, l := range s.Links {
-		result[copyID{s.StreamOf(l), l.To}] = true
+		result[copyID{l.Stream, l.To}] = true
 	}
 	for _, r := range unreachable {
 		for _, l := range s.Logs {

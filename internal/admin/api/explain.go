@@ -172,17 +172,14 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 		return nil
 	}
 	now := *worst // on a slow network the link's head is stale, and its rates are averages
-	origin := s.findLog(s.StreamOf(now), from)
-	CountLag(&now, origin, s.findLog(s.StreamOf(now), to))
+	origin := s.findLog(now.Stream, from)
+	CountLag(&now, origin, s.findLog(now.Stream, to))
 	if now.Flow != nil && origin != nil && origin.IdleSeconds != nil && *origin.IdleSeconds > maxIdleSeconds {
 		flow := *now.Flow
 		flow.WrittenRate = 0
 		now.Flow = &flow
 	}
-	e := &Explanation{From: from, To: to, Log: s.StreamOf(now), By: now.HeldBack, GoneSeconds: now.catchUpSeconds()}
-	if e.By == "" { // reported by an older version
-		e.By = worst.Bottleneck(worst.OriginAsked)
-	}
+	e := &Explanation{From: from, To: to, Log: now.Stream, By: now.HeldBack, GoneSeconds: now.catchUpSeconds()}
 	e.Text, e.Command = Diagnose(s, worst, e.By, e.Log)
 	together, _ := s.sharedThroughput(worst)
 	e.Text += worst.workaround()

@@ -17,7 +17,7 @@ type Gateway struct {
 	Node string `json:"node,omitempty"`
 	// Passthrough means that the gateway does not terminate TLS.
 	Passthrough bool `json:"passthrough,omitempty"`
-	// Authorities are the CAs with which a standalone gateway connects to nodes. One of an earlier release omits them.
+	// Authorities are the CAs with which a standalone gateway connects to nodes.
 	Authorities certs.Authorities `json:"authorities,omitzero"`
 	// SilentSeconds is the time since a standalone gateway last polled a node.
 	SilentSeconds float64 `json:"silent_seconds,omitempty"`

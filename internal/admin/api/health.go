@@ -54,8 +54,7 @@ type Scrub struct {
 	Repaired uint64 `json:"repaired"`
 	// Round is when the last full pass ended.
 	Round time.Time `json:"round,omitzero"`
-	// Scrubbed lists, in ascending order, the blocks that were found intact since the node started. It is nil for older
-	// nodes.
+	// Scrubbed lists, in ascending order, the blocks that were found intact since the node started.
 	Scrubbed []ScrubbedBlocks `json:"scrubbed,omitzero"`
 }
 
@@ -119,7 +118,7 @@ type Disk struct {
 	Since        time.Time `json:"since,omitzero"`
 	// Problem is why the broker rejects writes, if it does.
 	Problem string `json:"problem,omitempty"`
-	// Directory is the data directory. Older nodes do not report it.
+	// Directory is the data directory.
 	Directory string `json:"directory,omitempty"`
 }
 

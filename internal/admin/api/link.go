@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"time"
 
 	"geomq/geo"
@@ -33,7 +32,7 @@ const LinkDiskFull = "disk"
 // Link replicates one CommitLog into one region. Counters are totals since the node that runs the link started.
 type Link struct {
 	Log geo.LogName `json:"log"`
-	// Queue is as in Log. Stream names the CommitLog; older versions omit it.
+	// Queue is as in Log. Stream names the CommitLog.
 	Queue  string     `json:"queue"`
 	Stream string     `json:"stream,omitempty"`
 	Origin geo.Region `json:"origin"`
@@ -59,8 +58,7 @@ type Link struct {
 	LagEntries *uint64 `json:"lag_entries,omitempty"`
 	LagBytes   *uint64 `json:"lag_bytes,omitempty"`
 	// LagSeconds is an upper bound on the age of the oldest acknowledged entry that the replica is missing, or nil if
-	// unknown. It is based on OriginAsked, the last time that the origin's last offset was reported. Older versions do
-	// not query the origin and may underestimate it.
+	// unknown. It is based on OriginAsked, the last time that the origin's last offset was reported.
 	LagSeconds  *float64  `json:"lag_seconds,omitempty"`
 	OriginAsked time.Time `json:"origin_asked,omitzero"`
 
@@ -129,29 +127,12 @@ type OriginHeartbeat struct {
 // Control reports whether l replicates a control log.
 func (l *Link) Control() bool { return l.Log == geo.ControlLog(l.Origin).Log }
 
-// StreamOf returns the stream name of l's CommitLog. Older versions do not report it, and then only s.Logs
-// distinguishes a sole queue from queue 0. If the log is unknown, a sole queue is assumed.
-func (s *Status) StreamOf(l Link) string {
-	if l.Stream != "" {
-		return l.Stream
-	}
-	for _, held := range s.Logs {
-		if held.Log == l.Log && held.Queue == l.Queue && held.Origin == l.Origin {
-			return held.Stream
-		}
-	}
-	if l.Queue == "" || l.Queue == "0" || l.Queue == SoleQueue {
-		return fmt.Sprintf("%s@%s", l.Log, l.Origin)
-	}
-	return fmt.Sprintf("%s-%s@%s", l.Log, l.Queue, l.Origin)
-}
-
 // HasElsewhere reports whether a region other than the origin and to replicates the stream with a lag within the
 // tolerance.
 func (s *Status) HasElsewhere(stream string, to geo.Region) bool {
 	for i := range s.Links {
 		l := &s.Links[i]
-		if s.StreamOf(*l) == stream && l.To != to && l.Cause != LinkPaused && l.State != LinkHalted && l.LagSeconds != nil && *l.LagSeconds <= s.ToleranceSeconds {
+		if l.Stream == stream && l.To != to && l.Cause != LinkPaused && l.State != LinkHalted && l.LagSeconds != nil && *l.LagSeconds <= s.ToleranceSeconds {
 			return true
 		}
 	}

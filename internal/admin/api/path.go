@@ -168,7 +168,7 @@ func (s *Status) logsToPrioritize(l *Link) (names []string) {
 		if o.Origin != l.Origin || o.To != l.To || o.Log.Internal() || idle {
 			continue
 		}
-		CountLag(&o, s.findLog(s.StreamOf(o), o.Origin), s.findLog(s.StreamOf(o), o.To))
+		CountLag(&o, s.findLog(o.Stream, o.Origin), s.findLog(o.Stream, o.To))
 		if o.LagBytes == nil {
 			return nil
 		}

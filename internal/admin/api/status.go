@@ -291,7 +291,7 @@ type DigestQuery struct {
 	Range geo.Range
 	// Step is the maximum number of offsets per verify.Stretch: 1024 or 1.
 	Step uint64
-	// Quick permits a complete block's stored seal in place of its digest. Older nodes ignore it, and read every entry.
+	// Quick permits a complete block's stored seal in place of its digest.
 	Quick bool
 }
 

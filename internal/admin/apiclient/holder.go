@@ -49,7 +49,7 @@ func (h holder) digests(ctx context.Context, log geo.CommitLog, q api.DigestQuer
 }
 
 func (h holder) find(ctx context.Context, log geo.CommitLog) (api.Log, error) {
-	status, err := h.client.status(ctx, url.Values{"scope": {string(api.ScopeLocal)}, "stream": {log.Stream()}}) // older nodes return all logs
+	status, err := h.client.status(ctx, url.Values{"scope": {string(api.ScopeLocal)}, "stream": {log.Stream()}})
 	if err != nil {
 		return api.Log{}, err
 	}

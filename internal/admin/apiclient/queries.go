@@ -101,7 +101,7 @@ func (c *Client) LaterBacklog(ctx context.Context, stream string) (backlog api.L
 }
 
 // Reach makes the node check the non-empty addresses of to, and return its own. It requires Login.Secret. Errors wrap
-// ErrNoAnswer, ErrForeign, ErrForbidden, or ErrNotFound for an older node.
+// ErrNoAnswer, ErrForeign or ErrForbidden.
 func (c *Client) Reach(ctx context.Context, to api.Ports) (api.Connectivity, error) {
 	q := url.Values{}
 	for name, value := range map[string]string{

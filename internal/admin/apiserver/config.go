@@ -56,8 +56,6 @@ type Config struct {
 	Gateway func() gateway.Status
 	// Clients, if not nil, receives the reports that gateways send with their readiness requests.
 	Clients *gateway.Clients
-	// Isolation, if not nil, reports to gateways whether too few regions confirm the messages of a log.
-	Isolation func() gateway.Isolation
 	// Collectors are additional metrics of the node.
 	Collectors []prometheus.Collector
 	// Log is the logger. The default is slog.Default.

@@ -96,7 +96,7 @@ func TestLagHistoryMemoryIsBounded(t *testing.T) {
 	for at := time.Duration(0); at <= time.Hour; at += lagSampleInterval {
 		s := api.Status{}
 		for i := range copies {
-			s.Links = append(s.Links, api.Link{Log: "ORDERS", Origin: "us-east", To: geo.Region(fmt.Sprint("region-", i)), State: api.LinkStreaming, LagSeconds: new(at.Seconds() + float64(i))})
+			s.Links = append(s.Links, api.Link{Log: "ORDERS", Stream: "ORDERS@us-east", Origin: "us-east", To: geo.Region(fmt.Sprint("region-", i)), State: api.LinkStreaming, LagSeconds: new(at.Seconds() + float64(i))})
 		}
 		h.sample(began.Add(at), s.Dashboard().Copies)
 	}

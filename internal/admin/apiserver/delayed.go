@@ -44,7 +44,7 @@ func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
 		s.forward(w, r, s.region(), nil, err)
 		return
 	}
-	// Procedures wait for an empty list, and older clients ignore Missing.
+	// Procedures wait for an empty list, so one that is incomplete must fail.
 	if err == nil && list.Waiting == 0 && len(list.Missing) > 0 && !isLocal(r) {
 		err = fmt.Errorf("%w: no leader is ready to list the pending messages of %s; try again, or see geomq status", api.ErrNotReady, api.JoinNames(list.Missing))
 	}
@@ -73,8 +73,7 @@ func (s *Server) gatherDelayed(r *http.Request, service api.DelayedService, name
 	return list, nil
 }
 
-// addDelayedOf asks n for each log that is missing from list, until n fails to respond. It asks for one log at a time,
-// because a node of an earlier release does not report which logs its list lacks.
+// addDelayedOf asks n for each log that is missing from list, until n fails to respond.
 func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.DelayedList, name string, limit int) {
 	client, err := s.peers.client(n)
 	if err != nil {

@@ -21,7 +21,6 @@ func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
 	s.writeDigests(w, r, s.cfg.Backend.Digests)
 }
 
-// serveCopyDigests has a route of its own, because earlier releases would ignore a parameter, and read the leader's copy.
 func (s *Server) serveCopyDigests(w http.ResponseWriter, r *http.Request) {
 	digester, err := backendAs[api.CopyDigester](s.cfg.Backend)
 	if err != nil {

@@ -37,10 +37,8 @@
 // the status is then 503. A NATS client is listed as a member of a group while it waits for messages and for a minute
 // after a request, unless it consumes the stream of a single origin.
 //
-// In a response of /readyz, an elected master reports its remaining lease in the header Geomq-Lease. While a log with
-// the option confirm has links to too few regions, Geomq-Isolated gives the reason, and Geomq-Refusing is set if the log
-// refuses publishes. Gateways of 0.4.0 then prefer other regions. Later ones fetch /readyz?logs=true whenever the header
-// Geomq-Logs changes; see package serving.
+// In a response of /readyz, an elected master reports its remaining lease in the header Geomq-Lease. Gateways fetch
+// /readyz?logs=true whenever the header Geomq-Logs changes; see package serving.
 //
 // # Operations
 //
@@ -60,8 +58,7 @@
 // # Teams
 //
 // A team's requests for other logs and groups are refused whether or not these exist. For a team, only the 1,000
-// pending messages of a log that are due first are searched. During an upgrade, a team's user cannot read through a
-// region that runs an earlier release.
+// pending messages of a log that are due first are searched.
 //
 // # Console
 //

@@ -271,7 +271,7 @@ func (s *Server) relay(r *http.Request, n api.Node, body []byte) (*http.Response
 	}
 	if limited && response.StatusCode == http.StatusOK && response.Header.Get(teamHeader) == "" {
 		response.Body.Close()
-		return nil, fmt.Errorf("%s does not limit this user to a team; upgrade it, or give it the same users file", n.Name)
+		return nil, fmt.Errorf("%s does not limit this user to a team; give it the same users file", n.Name)
 	}
 	if response.StatusCode == http.StatusMisdirectedRequest {
 		defer response.Body.Close()

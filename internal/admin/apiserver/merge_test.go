@@ -10,8 +10,7 @@ import (
 	"geomq/internal/admin/assess"
 )
 
-// The log had one queue and then two. Nodes may differ in what they know, and older versions do not report the streams
-// of links.
+// The log had one queue and then two. Nodes may differ in what they know.
 func TestQueuesAreDistinguishedByStream(t *testing.T) {
 	first := func(l *api.Log) { l.Stream = "ORDERS-0@us-east" }
 	replicas := func(s *api.Status) {

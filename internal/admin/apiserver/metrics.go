@@ -159,7 +159,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		send(out, logMetrics, &l, string(l.Log), l.Queue, string(l.Origin), string(l.Region))
 		collectConfirm(out, &l)
 	}
-	for _, l := range assess.DedupeLinks(assess.NamedLinks(&local)) {
+	for _, l := range assess.DedupeLinks(slices.Clone(local.Links)) {
 		values := []string{string(l.Log), l.Queue, string(l.Origin), string(l.To)}
 		send(out, linkMetrics, &l, values...)
 		if l.HeldBack != "" {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"geomq/geo"
@@ -26,7 +27,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	}
 	left, elected := s.cfg.Backend.Lease() // read first, so that Ready detects an expiry in between
 	err := s.cfg.Backend.Ready()
-	report, isolation := s.report(err == nil)
+	report := s.report(err == nil)
 	if report != nil {
 		w.Header().Set(serving.VersionHeader, report.Version())
 	}
@@ -41,7 +42,6 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	for _, throttle := range s.cfg.Backend.Brakes() {
 		w.Header().Add(gateway.ThrottleHeader, throttle.String())
 	}
-	isolation.AddTo(w.Header())
 	if elected {
 		w.Header().Set(gateway.LeaseHeader, left.String())
 	}
@@ -50,7 +50,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 
 // serveReport responds with the node's answer for each log.
 func (s *Server) serveReport(w http.ResponseWriter) {
-	report, _ := s.report(s.cfg.Backend.Ready() == nil)
+	report := s.report(s.cfg.Backend.Ready() == nil)
 	if report == nil {
 		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, "the node serves no clients; /readyz has the reason")
 		return
@@ -59,14 +59,11 @@ func (s *Server) serveReport(w http.ResponseWriter) {
 	api.WriteJSON(w, http.StatusOK, report)
 }
 
-func (s *Server) report(ready bool) (report *serving.Report, isolation gateway.Isolation) {
+func (s *Server) report(ready bool) *serving.Report {
 	if reporter, ok := s.cfg.Backend.(api.LogReporter); ok {
-		report, isolation = reporter.Report(ready)
+		return reporter.Report(ready)
 	}
-	if s.cfg.Isolation != nil {
-		isolation = s.cfg.Isolation()
-	}
-	return report, isolation
+	return nil
 }
 
 // failedOver reports whether a gateway serves clients although no broker of its own region does. While one does, or
@@ -168,7 +165,7 @@ func (s *Server) localOf(stream string) api.Status {
 		st.At = time.Now()
 	}
 	st.Regions = complete(st.Regions)
-	st.Logs, st.Links = assess.DedupeLogs(st.Logs), assess.DedupeLinks(assess.NamedLinks(&st))
+	st.Logs, st.Links = assess.DedupeLogs(st.Logs), assess.DedupeLinks(slices.Clone(st.Links))
 	for i := range st.Logs {
 		if l := &st.Logs[i]; !l.LastTime.IsZero() {
 			idle := max(0, st.At.Sub(l.LastTime).Seconds())

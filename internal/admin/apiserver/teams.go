@@ -14,7 +14,7 @@ import (
 )
 
 // teamHeader marks a forwarded request, and a response, that is limited to the caller's team. A forwarding node relays no other response to a team's
-// user, because an older node, or one with another users file, would show everything.
+// user, because a node with another users file might show everything.
 const teamHeader = "Geomq-Team"
 
 // admitsTeam reports whether a caller without the role view may make a request.

@@ -41,7 +41,7 @@ func Held(region geo.Region, last geo.Offset, change ...func(*api.Log)) func(*ap
 // Pulled adds the link of ORDERS@us-east into region.
 func Pulled(region geo.Region, applied, head geo.Offset, lag *float64, change ...func(*api.Link)) func(*api.Status) {
 	return func(s *api.Status) {
-		l := api.Link{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: region, State: api.LinkStreaming, Applied: applied, Head: head}
+		l := api.Link{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: region, State: api.LinkStreaming, Applied: applied, Head: head}
 		if lag != nil {
 			l.LagEntries, l.LagSeconds = new(uint64(head-applied)), lag
 		}

@@ -38,7 +38,7 @@ func contradictions(s api.Status) map[copyID]bool {
 	found := map[copyID]bool{}
 	for _, l := range s.Links {
 		if contradicts(&l) {
-			found[copyID{s.StreamOf(l), l.To}] = true
+			found[copyID{l.Stream, l.To}] = true
 		}
 	}
 	return found
@@ -65,7 +65,6 @@ type evidence struct {
 	conflict      bool       // a replica is halted because it has diverged
 	fresh         bool
 	seconds       *float64             // the lag of the most advanced replica
-	bounded       bool                 // seconds is an upper bound
 	numbered      bool                 // it is one of several queues
 	ended         geo.Offset           // the last offset known in the origin's region before the log became unavailable
 	heartbeat     *api.OriginHeartbeat // the origin's latest heartbeat to any reporting link
@@ -185,13 +184,13 @@ func collect(s api.Status) []*evidence {
 	for i := range s.Links {
 		l := &s.Links[i]
 		if !l.Log.Internal() && !l.NoOrigin {
-			of(s.StreamOf(*l), l.Log, l.Queue, l.Origin).addLink(l)
+			of(l.Stream, l.Log, l.Queue, l.Origin).addLink(l)
 		}
 	}
 	for i := range s.Links {
 		l := &s.Links[i]
-		if e := byStream[s.StreamOf(*l)]; e != nil && e.origin == nil && e.applied == 0 && l.From == l.Origin && l.Cause == string(mirror.CauseDenied) {
-			delete(byStream, s.StreamOf(*l)) // the region does not write this log, so there is nothing to lose
+		if e := byStream[l.Stream]; e != nil && e.origin == nil && e.applied == 0 && l.From == l.Origin && l.Cause == string(mirror.CauseDenied) {
+			delete(byStream, l.Stream) // the region does not write this log, so there is nothing to lose
 		}
 	}
 	addRetired(&s, byStream)
@@ -240,30 +239,14 @@ func (e *evidence) addLink(l *api.Link) {
 	if h := l.OriginHeard; h != nil && (e.heartbeat == nil || h.At.After(e.heartbeat.At)) {
 		e.heartbeat = h
 	}
-	e.addLag(l)
+	if l.LagSeconds != nil && (e.seconds == nil || *l.LagSeconds < *e.seconds) {
+		e.seconds = l.LagSeconds // each is an upper bound, so the lowest counts
+	}
 	if l.From != l.Origin {
 		return // the origin may be ahead of a relay's head
 	}
 	e.head = max(e.head, l.Head)
 	e.fresh = e.fresh || l.LagEntries != nil
-}
-
-// addLag keeps the lowest lag. A lag based on a response from the origin is an upper bound and is preferred to the
-// unbounded lags of older versions.
-func (e *evidence) addLag(l *api.Link) {
-	bounded := !l.OriginAsked.IsZero()
-	switch {
-	case l.LagSeconds == nil:
-		return
-	case !bounded && e.bounded:
-		return // keep the upper bound
-	case !bounded && l.From != l.Origin:
-		return // the origin may be ahead of the relay
-	}
-	firstBound := bounded && !e.bounded
-	if e.seconds == nil || firstBound || *l.LagSeconds < *e.seconds {
-		e.seconds, e.bounded = l.LagSeconds, bounded
-	}
 }
 
 // assess determines whether the CommitLog is replicated to another region within the tolerance.
@@ -289,7 +272,7 @@ func (e *evidence) assess(s api.Status) api.LogAssessment {
 		if a.Safe == api.Unsafe {
 			a.Seconds = e.seconds
 		}
-		if e.bounded && *e.seconds <= s.ToleranceSeconds {
+		if e.seconds != nil && *e.seconds <= s.ToleranceSeconds {
 			a.Safe = api.Safe
 		}
 	}

@@ -12,9 +12,6 @@ import (
 // from sets a link's source.
 func from(holder geo.Region) func(*api.Link) { return func(l *api.Link) { l.From = holder } }
 
-// boundedLag makes a link's lag an upper bound, based on a response from the origin.
-func boundedLag(l *api.Link) { l.OriginAsked = apitest.StatusTime }
-
 func tolerance(seconds float64) func(*api.Status) {
 	return func(s *api.Status) { s.ToleranceSeconds = seconds }
 }
@@ -29,7 +26,7 @@ func lastHeartbeat(last geo.Offset, unreported uint64, window float64) func(*api
 // halted adds a link into region that waits for an operator.
 func halted(region geo.Region, cause string) func(*api.Status) {
 	return func(s *api.Status) {
-		s.Links = append(s.Links, api.Link{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: region, State: api.LinkHalted, Cause: cause})
+		s.Links = append(s.Links, api.Link{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: region, State: api.LinkHalted, Cause: cause})
 	}
 }
 
@@ -65,14 +62,12 @@ func TestRegionSafetyAssessment(t *testing.T) {
 		"the most advanced replica counts": {apitest.ThreeRegionStatus(apitest.Held("us-east", 1412), apitest.Held("eu-west", 1000), apitest.Held("ap-south", 500),
 			apitest.Pulled("eu-west", 1000, 1412, new(0.8)), apitest.Pulled("ap-south", 500, 1412, new(4.0))), "no, ≤ 412 entries (0.8 s) are not replicated", 1},
 		"entries are in flight": {apitest.ThreeRegionStatus(tolerance(5), apitest.Held("us-east", 1412), apitest.Held("eu-west", 1000), apitest.Held("ap-south", 500),
-			apitest.Pulled("eu-west", 1000, 1412, new(0.8), boundedLag), apitest.Pulled("ap-south", 500, 1412, new(9.0), boundedLag)),
+			apitest.Pulled("eu-west", 1000, 1412, new(0.8)), apitest.Pulled("ap-south", 500, 1412, new(9.0))),
 			"yes, every entry is replicated, except for at most the last 0.8 s", 0},
 		"behind for longer than is tolerated": {apitest.ThreeRegionStatus(tolerance(5), apitest.Held("us-east", 1412), apitest.Held("eu-west", 1000),
-			apitest.Pulled("eu-west", 1000, 1412, new(5.2), boundedLag)), "no, ≤ 412 entries (5.2 s) are not replicated", 1},
+			apitest.Pulled("eu-west", 1000, 1412, new(5.2))), "no, ≤ 412 entries (5.2 s) are not replicated", 1},
 		"a relay brings what the origin was asked for": {apitest.ThreeRegionStatus(tolerance(5), apitest.Held("us-east", 1412), apitest.Held("eu-west", 1000),
-			apitest.Pulled("eu-west", 1000, 1000, new(0.8), from("ap-south"), boundedLag)), "yes, every entry is replicated, except for at most the last 0.8 s", 0},
-		"an older node's lag is no bound": {apitest.ThreeRegionStatus(tolerance(5), apitest.Held("us-east", 1412), apitest.Held("eu-west", 1000),
-			apitest.Pulled("eu-west", 1000, 1412, new(0.8))), "no, ≤ 412 entries (0.8 s) are not replicated", 1},
+			apitest.Pulled("eu-west", 1000, 1000, new(0.8), from("ap-south"))), "yes, every entry is replicated, except for at most the last 0.8 s", 0},
 		"a replica that contradicts is not tolerated": {apitest.ThreeRegionStatus(tolerance(5), apitest.Held("us-east", 9), apitest.Held("eu-west", 12, in(api.LogConflict)), halted("eu-west", "ahead"),
 			func(s *api.Status) {
 				s.Links[0].LagSeconds, s.Links[0].OriginAsked = new(0.1), apitest.StatusTime
@@ -163,7 +158,7 @@ func TestUnsafeCodeOverridesUnknown(t *testing.T) {
 func TestWitnessIsNotAssessed(t *testing.T) {
 	v := Assess(apitest.ThreeRegionStatus(apitest.Held("us-east", 9), apitest.Held("eu-west", 9), witness(0), func(s *api.Status) {
 		s.Regions = append(s.Regions, api.Region{Name: "office"})
-		s.Links = append(s.Links, api.Link{Log: "GEOMQ", Queue: "0", Origin: "office", To: "us-east", State: api.LinkWaiting})
+		s.Links = append(s.Links, api.Link{Log: "GEOMQ", Queue: "0", Stream: "GEOMQ@office", Origin: "office", To: "us-east", State: api.LinkWaiting})
 	}))
 	if len(v.Regions) != 3 || v.Code != 0 {
 		t.Errorf("%+v", v)

@@ -43,9 +43,8 @@ func TestConfigurationDifferencesAreReported(t *testing.T) {
 			[]string{"7d in us-east, 1h in eu-west; unless this is intended, " + remedy}},
 		"a log that one file names": {[]api.Configuration{nodeConfig("us-east", "a", hour, "regions=x"), nodeConfig("eu-west", "b", hour, "regions=x", "logs[STOCK].regions=all"), nodeConfig("ap-south", "c", hour, "regions=x")}, true,
 			[]string{"node configurations differ in logs[STOCK]: missing in us-east and ap-south, named in eu-west; " + remedy}},
-		"a log of two regions":         {[]api.Configuration{nodeConfig("us-east", "a", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("eu-west", "b", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("ap-south", "c", hour, "regions=x")}, false, nil},
-		"a node of an earlier version": {[]api.Configuration{nodeConfig("us-east", "a", hour, topics), nodeConfig("eu-west", "b", hour)}, false, nil},
-		"a field that is new":          {[]api.Configuration{nodeConfig("us-east", "a", hour, topics, "colour=red"), nodeConfig("eu-west", "b", hour, topics)}, false, nil},
+		"a log of two regions": {[]api.Configuration{nodeConfig("us-east", "a", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("eu-west", "b", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("ap-south", "c", hour, "regions=x")}, false, nil},
+		"a field that is new":  {[]api.Configuration{nodeConfig("us-east", "a", hour, topics, "colour=red"), nodeConfig("eu-west", "b", hour, topics)}, false, nil},
 	} {
 		got := findProblems(api.Status{Configurations: c.all})
 		v := api.Assessment{Troubles: got}

@@ -157,15 +157,6 @@ func fillLog(l *api.Log, other api.Log) {
 	}
 }
 
-// NamedLinks returns the links of s with Stream filled in.
-func NamedLinks(s *api.Status) []api.Link {
-	links := slices.Clone(s.Links)
-	for i := range links {
-		links[i].Stream = s.StreamOf(links[i])
-	}
-	return links
-}
-
 // DedupeLinks returns one report for each link.
 func DedupeLinks(links []api.Link) []api.Link {
 	return dedupe(links, func(l api.Link) copyID { return copyID{l.Stream, l.To} }, func(a, b api.Link) api.Link {

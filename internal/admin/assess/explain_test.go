@@ -48,7 +48,7 @@ func TestExplainIdentifiesBottleneck(t *testing.T) {
 
 // laggingLink returns a network-bound link that lags by 90 s and would catch up in a minute.
 func laggingLink(now time.Time) api.Link {
-	return api.Link{Log: "ORDERS", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkStreaming, OriginAsked: now, LagSeconds: new(90.0), LagEntries: new(uint64(3000)), LagBytes: new(uint64(60 << 20)),
+	return api.Link{Log: "ORDERS", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkStreaming, OriginAsked: now, LagSeconds: new(90.0), LagEntries: new(uint64(3000)), LagBytes: new(uint64(60 << 20)),
 		Compression: "zstd", Credit: 16 << 20, WireBytes: 100, RawBytes: 400, RTTSeconds: new(0.08),
 		Flow: &api.LinkFlow{AppliedRate: 150, WrittenRate: 100, WireRate: 5e6, Starved: new(0.9)}}
 }
@@ -116,7 +116,7 @@ func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 		}, api.HeldBySilence, "geomq region ls"},
 	} {
 		ops, audit := laggingLink(now), laggingLink(now)
-		audit.Log, audit.LagSeconds = "AUDIT", new(80.0)
+		audit.Log, audit.Stream, audit.LagSeconds = "AUDIT", "AUDIT@us-east", new(80.0)
 		c.change(&ops, &audit)
 		ops.HeldBack, audit.HeldBack = ops.Bottleneck(now), audit.Bottleneck(now)
 		e := (&api.Status{At: now, Links: []api.Link{audit, ops}}).Explain("us-east", "eu-west")

@@ -29,7 +29,7 @@ func Merge(own api.Status, peers []api.Node, responses []Response) api.Status {
 	out := own
 	out.Scope = api.ScopeAll
 	out.Logs = byNode(own.Logs, own.Node)
-	out.Links = NamedLinks(&own)
+	out.Links = slices.Clone(own.Links)
 	out.Retired = slices.Clone(own.Retired)
 	out.Problems = slices.Clone(own.Problems)
 	out.Disks = slices.Clone(own.Disks)
@@ -153,7 +153,7 @@ func mergePeer(s *api.Status, response Response) {
 			s.Retired = append(s.Retired, l)
 		}
 	}
-	for _, l := range NamedLinks(&response.Status) {
+	for _, l := range response.Status.Links {
 		if l.To == response.Node.Region {
 			s.Links = append(s.Links, l)
 		}
@@ -281,7 +281,7 @@ func CountLags(s *api.Status) {
 	}
 	for i := range s.Links {
 		if l := &s.Links[i]; l.LagEntries == nil && !contradicts(l) {
-			api.CountLag(l, held[copyID{s.StreamOf(*l), l.Origin}], held[copyID{s.StreamOf(*l), l.To}])
+			api.CountLag(l, held[copyID{l.Stream, l.Origin}], held[copyID{l.Stream, l.To}])
 		}
 	}
 }

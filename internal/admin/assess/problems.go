@@ -29,6 +29,7 @@ func findProblems(s api.Status) []api.Problem {
 		all = append(all, regionProblems(&s, &s.Regions[i])...)
 	}
 	all = append(all, offlineNodes(&s)...)
+	all = append(all, unsupportedNodes(&s)...)
 	all = append(all, s.Findings...)
 	for _, twin := range s.Twins {
 		all = append(all, duplicateProblem(twin))
@@ -106,7 +107,7 @@ func linkProblems(s *api.Status, l *api.Link) []api.Problem {
 	if l.State != api.LinkHalted {
 		return nil
 	}
-	stream := s.StreamOf(*l)
+	stream := l.Stream
 	text := fmt.Sprintf("the replica of %s in %s stopped", stream, l.To)
 	if !l.Since.IsZero() && s.At.After(l.Since) {
 		text += fmt.Sprintf(" %s ago", api.FormatAge(s.At.Sub(l.Since)))
@@ -147,7 +148,7 @@ func throttledLinks(s *api.Status, region *api.RegionAssessment) (all []api.Prob
 		if l.Origin != region.Region || !behind || !throttled {
 			continue
 		}
-		why, help := api.Diagnose(s, l, l.HeldBack, s.StreamOf(*l))
+		why, help := api.Diagnose(s, l, l.HeldBack, l.Stream)
 		p := api.Problem{Kind: api.ProblemLink, Region: region.Region, Text: fmt.Sprintf(
 			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", region.Region, l.To, why, help)}
 		if !slices.Contains(all, p) { // one setting covers many logs
@@ -166,7 +167,7 @@ func linkAdvice(l *api.Link, stream string) string {
 	case cause.Contradicts():
 		return fmt.Sprintf("compare the holders: geomq verify %s; see what a repair would do: geomq log repair %s --dry-run", stream, at)
 	case cause == mirror.CauseVersion:
-		return "upgrade the older node: geomq region ls"
+		return "upgrade the older node, which geomq region ls shows; one before 0.5.0 must be upgraded to 0.5.0 first"
 	case cause == mirror.CauseDenied && strings.Contains(l.Reason, "geomq region add"):
 		return "the link then resumes automatically"
 	case cause == mirror.CauseDenied:
@@ -251,7 +252,7 @@ func recoveryText(l *api.Log, now time.Time) string {
 // hasHaltedLink reports whether the link into l is halted.
 func hasHaltedLink(s *api.Status, l *api.Log) bool {
 	return slices.ContainsFunc(s.Links, func(k api.Link) bool {
-		return k.State == api.LinkHalted && k.To == l.Region && s.StreamOf(k) == l.Stream
+		return k.State == api.LinkHalted && k.To == l.Region && k.Stream == l.Stream
 	})
 }
 

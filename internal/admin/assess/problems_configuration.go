@@ -38,8 +38,7 @@ func (s *settingValues) add(value string, by *api.Configuration) {
 	s.values[at].by = append(s.values[at].by, by)
 }
 
-// collectSettings collects the nodes' values for each setting. Nodes that report no settings, as older versions do, are
-// ignored.
+// collectSettings collects the nodes' values for each setting.
 func collectSettings(s *api.Status) (all []*settingValues) {
 	type key struct {
 		field  string

@@ -3,6 +3,7 @@ package assess
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -59,6 +60,22 @@ func failbackBlocker(s *api.Status, region geo.Region) *api.Explanation {
 		}
 	}
 	return nil
+}
+
+// unsupportedVersion matches the releases that cannot run beside this one.
+var unsupportedVersion = regexp.MustCompile(`^v?0\.[1-4]\.`)
+
+// unsupportedNodes reports the running nodes of releases before 0.5.0.
+func unsupportedNodes(s *api.Status) (all []api.Problem) {
+	for _, r := range s.Regions {
+		for _, n := range r.Nodes {
+			if n.Answering && unsupportedVersion.MatchString(n.Version) {
+				text := fmt.Sprintf("%s, a node of %s, runs geomq %s, which cannot run beside this version: upgrade it to 0.5.0 first", n.Name, r.Name, n.Version)
+				all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: true, Region: r.Name, Node: n.Name, Text: text})
+			}
+		}
+	}
+	return all
 }
 
 // offlineGracePeriod is how long a node may be unreachable before it is reported. A restart takes less.

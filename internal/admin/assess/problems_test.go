@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,8 +65,12 @@ func TestProblemMessages(t *testing.T) {
 			"the replica of ORDERS@us-east in eu-west stopped 3 min ago (trimmed): the origin begins at 10; no reachable holder has offsets 5…9: bring back a region that has them, or skip them: geomq link accept-gap ORDERS@us-east --region eu-west"},
 		"a replica that contradicts": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9), apitest.Held("ap-south", 9), halted("eu-west", "conflict")), true,
 			"the replica of ORDERS@us-east in eu-west stopped (conflict); compare the holders: geomq verify ORDERS@us-east; see what a repair would do: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
-		"versions": {apitest.ThreeRegionStatus(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node: geomq region ls"},
-		"unfit":    {apitest.ThreeRegionStatus(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
+		"a node before 0.5.0": {apitest.ThreeRegionStatus(at, running("0.4.0-dev.20261222104400")), true,
+			"a, a node of eu-west, runs geomq 0.4.0-dev.20261222104400, which cannot run beside this version: upgrade it to 0.5.0 first"},
+		"a node of 0.5.0":                   {apitest.ThreeRegionStatus(at, running("0.5.0")), false, ""},
+		"a node that was built from source": {apitest.ThreeRegionStatus(at, running("v0.0.0-20270105154508-e64138400000")), false, ""},
+		"versions":                          {apitest.ThreeRegionStatus(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node, which geomq region ls shows; one before 0.5.0 must be upgraded to 0.5.0 first"},
+		"unfit":                             {apitest.ThreeRegionStatus(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
 		"opening": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, opening), apitest.Held("eu-west", 9)), true,
 			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for at most 18 s more"},
 		"fetching": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, in(api.LogOpening), func(l *api.Log) {
@@ -254,5 +259,15 @@ func TestRefusalIsCriticalAndReportedOnce(t *testing.T) {
 	s.Logs = []api.Log{{Log: "ORDERS", Stream: "ORDERS-1@us-east", Origin: "us-east", Region: "us-east", State: api.LogFenced}}
 	if got := Critical(&s); len(got) != 1 || got[0].Kind != api.ProblemLog {
 		t.Errorf("with a fenced queue, the problems are %+v", got)
+	}
+}
+
+// running gives eu-west a node of a version.
+func running(version string) func(*api.Status) {
+	return func(s *api.Status) {
+		node := apitest.Peer("eu-west", "a")
+		node.Version = version
+		at := slices.IndexFunc(s.Regions, func(r api.Region) bool { return r.Name == node.Region })
+		s.Regions[at].Nodes = []api.Node{node}
 	}
 }

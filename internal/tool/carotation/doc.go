@@ -10,6 +10,5 @@
 // [StepIssue] deletes the key of the old CA, and [StepTrust] after [StepFinish] starts another replacement.
 //
 // A gateway is checked only if it has the option join, and only for its files tls.backend_ca and tls.backend_cert.
-// Applications are not checked. nats.go loads the files of nats.RootCAs and nats.ClientCert at each reconnect, whereas
-// nodes of earlier releases load a CA file only when they restart.
+// Applications are not checked. nats.go loads the files of nats.RootCAs and nats.ClientCert at each reconnect.
 package carotation

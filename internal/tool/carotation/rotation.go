@@ -139,7 +139,7 @@ func (r *Rotation) checkRunning(ctx context.Context, step, problem, remedy strin
 		return tooEarly(step, problem+" "+strings.Join(behind, ", "), remedy+", and repeat the command")
 	case len(unknown) > 0:
 		return tooEarly(step, "the CAs of "+strings.Join(unknown, ", ")+" are unknown",
-			"start what is down, and upgrade what runs an earlier release; "+unchecked)
+			"start what is down; "+unchecked)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func TestSilentNodesHaveUnknownAuthorities(t *testing.T) {
 		Witnesses: []api.Witness{{Name: "office"}},
 		Certificates: []api.Certificate{
 			{Region: "us", Node: "us-1", Authorities: loaded},
-			{Region: "us", Node: "us-2"}, // an earlier release
+			{Region: "us", Node: "us-2"}, // it has reported no CAs
 		},
 		Gateways: []api.Gateway{{Address: "a:1", Authorities: loaded}, {Address: "b:1"}, {Address: "c:1", Node: "us-1"}},
 	}

@@ -6,7 +6,7 @@
 //
 // A quick verification gives each range of blocks a state. "scrubbed" means that each block was found intact between
 // the times since and until, and "never" that this has not happened since the node started. The state is "off" if no
-// scrubber runs for the copy, and "unknown" for a node of an earlier release.
+// scrubber runs for the copy.
 //
 // [Searchable] lists the copies in which to look for a message, and [Search] scans one of them.
 //

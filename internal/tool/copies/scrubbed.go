@@ -8,10 +8,9 @@ import (
 
 // States of a ScrubbedRange.
 const (
-	ScrubDone    = "scrubbed"
-	ScrubNever   = "never" // since the node started
-	ScrubOff     = "off"
-	ScrubUnknown = "unknown" // the node runs an older release
+	ScrubDone  = "scrubbed"
+	ScrubNever = "never" // since the node started
+	ScrubOff   = "off"
 )
 
 // ScrubbedRange says when a region last scrubbed a range of blocks.
@@ -51,17 +50,14 @@ func scrubbedIn(region geo.Region, scrub *api.Scrub, first, end geo.Block) (all 
 			first = before
 		}
 	}
-	switch {
-	case scrub == nil:
+	if scrub == nil {
 		add(ScrubOff, end, api.ScrubbedBlocks{})
-	case scrub.Scrubbed == nil:
-		add(ScrubUnknown, end, api.ScrubbedBlocks{})
-	default:
-		for _, span := range scrub.Scrubbed {
-			add(ScrubNever, span.First, api.ScrubbedBlocks{})
-			add(ScrubDone, span.Last+1, span)
-		}
-		add(ScrubNever, end, api.ScrubbedBlocks{})
+		return all
 	}
+	for _, span := range scrub.Scrubbed {
+		add(ScrubNever, span.First, api.ScrubbedBlocks{})
+		add(ScrubDone, span.Last+1, span)
+	}
+	add(ScrubNever, end, api.ScrubbedBlocks{})
 	return all
 }

@@ -110,7 +110,7 @@ func TestFindings(t *testing.T) {
 // Each cause is reported once, and a fault of another machine is not a problem here.
 func TestPeerFindings(t *testing.T) {
 	failed := []api.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
-	there := api.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
+	there := api.Node{Region: "eu-west", Name: "b", Answering: true}
 	away := there
 	away.Answering = false
 	for want, o := range map[string]peer{
@@ -119,7 +119,6 @@ func TestPeerFindings(t *testing.T) {
 		"notice eu-west/b does not respond: ":                         {Node: away, err: api.ErrNoAnswer, tried: failed},
 		"problem no connection from here to eu-west/b: admin at":      {Node: there, err: api.ErrNoAnswer, tried: failed},
 		"problem no connection from eu-west/b to this node: admin at": {Node: there, back: failed},
-		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: api.ErrNotFound},
 	} {
 		if found := o.assess(""); len(found) != 1 || !strings.HasPrefix(summary(found...), want) {
 			t.Errorf("got  %s\nwant %s", summary(found...), want)

@@ -290,8 +290,6 @@ func (p *peer) assess(whyNot string) (found []Finding) {
 		return []Finding{{"others", Notice, fmt.Sprintf("%s does not respond: start it, or check the network", p.name())}}
 	case errors.Is(p.err, api.ErrForbidden): // the probe of its admin port failed for the same reason
 		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", p.name())}}
-	case errors.Is(p.err, api.ErrNotFound):
-		add("others", Untried, "%s runs geomq %s, which cannot probe this node: try again when it is upgraded", p.name(), p.Version)
 	case p.err != nil: // already reported for its admin port
 	case whyNot != "":
 		add("others", Untried, "could not check whether %s reaches this node: %s", p.name(), whyNot)

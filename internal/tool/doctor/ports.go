@@ -28,7 +28,7 @@ func (chk *checker) findSelf(ctx context.Context) {
 	}
 	defer client.Close()
 	there, err := client.Reach(ctx, api.Ports{})
-	if errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrForbidden) { // an earlier version, or another key
+	if errors.Is(err, api.ErrForbidden) { // it has another key
 		var st api.Status
 		st, err = client.Status(ctx, api.ScopeLocal)
 		there.Ports = chk.prober.Own

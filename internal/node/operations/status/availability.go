@@ -10,7 +10,6 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/gateway"
 	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/sys"
@@ -39,11 +38,10 @@ type refusals struct {
 }
 
 // Report implements api.LogReporter.
-func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
+func (a *Availability) Report(ready bool) *serving.Report {
 	c := a.collector
-	var worst gateway.Isolation
 	if c.withdrawn() != nil || c.fault() != nil || c.Role.Unready() != nil {
-		return nil, worst
+		return nil
 	}
 	all := c.facts.logs(ready)
 	decided, _ := c.Decisions.Now()
@@ -60,22 +58,8 @@ func (a *Availability) Report(ready bool) (*serving.Report, gateway.Isolation) {
 			aliases = append(aliases, alias.Name)
 		}
 		report.Logs[log.Name] = serving.Log{Answer: answer, Topics: log.Topics, Aliases: aliases}
-		if state := isolationOf(log.Name, facts); answer.Delivers && state.WorseThan(worst) {
-			worst = state
-		}
 	}
-	return report, worst
-}
-
-func isolationOf(name geo.LogName, facts *serving.Facts) gateway.Isolation {
-	switch state := serving.Confirm(facts.Queues); {
-	case state.Unreachable == "":
-		return gateway.Isolation{}
-	case state.Async:
-		return gateway.Isolation{Why: fmt.Sprintf("%s has no RPO 0, because %s", name, state.Unreachable)}
-	default:
-		return gateway.Isolation{Why: fmt.Sprintf("%s refuses publishes, because %s", name, state.Unreachable), Refuses: true}
-	}
+	return report
 }
 
 // Run samples the local region until ctx is cancelled.
@@ -114,7 +98,7 @@ func (a *Availability) Run(ctx context.Context) error {
 
 // sample returns the logs that the region refuses now, or nil if the node serves no clients.
 func (a *Availability) sample() map[geo.LogName]string {
-	report, _ := a.Report(true)
+	report := a.Report(true)
 	if report == nil {
 		return nil
 	}
@@ -166,7 +150,7 @@ func (a *Availability) Observe(region geo.Region, refused []geo.LogName) {
 }
 
 // Refusal returns why a region does not accept the publishes to a log, or "". It does not block, and may be a second
-// late. A region that is unreachable or runs 0.4.0 is judged only by its state and the log's configuration.
+// late. A region that is unreachable is judged only by its state and the log's configuration.
 func (a *Availability) Refusal(region geo.Region, log *configs.Log) string {
 	decided, _ := a.collector.Decisions.Now()
 	answer := serving.Assess(serving.Facts{

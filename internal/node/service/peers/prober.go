@@ -144,8 +144,6 @@ func (p *Prober) admin(ctx context.Context, to api.Ports) error {
 	defer client.Close()
 	remote, err := client.Reach(ctx, api.Ports{})
 	switch {
-	case errors.Is(err, api.ErrNotFound): // a node of an earlier version
-		return nil
 	case err != nil:
 		return err
 	case to.Node != "" && (remote.Region != to.Region || remote.Node != to.Node):
