@@ -69,7 +69,9 @@ func startTLSAdmin(t *testing.T, dir string) (url string) {
 // startAdmin starts an admin API with the given configuration.
 func startAdmin(t *testing.T, cfg apiserver.Config) (url string) {
 	t.Helper()
-	cfg.Listen, cfg.Backend, cfg.Log = "127.0.0.1:0", withNodes{newDeployment(t, 1).regions["us-east"]}, slog.New(slog.DiscardHandler)
+	region := newDeployment(t, 1).regions["us-east"]
+	cfg.Backend, cfg.Handlers = withNodes{region}, region.handlers()
+	cfg.Listen, cfg.Log = "127.0.0.1:0", slog.New(slog.DiscardHandler)
 	server, err := apiserver.New(cfg)
 	if err != nil {
 		t.Fatal(err)

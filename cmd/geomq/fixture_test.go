@@ -17,8 +17,10 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/gateway"
+	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiserver"
+	"geomq/internal/admin/apitest"
 	"geomq/internal/sys/membudget"
 	"geomq/internal/testkit"
 	"geomq/mirror/verify"
@@ -67,7 +69,7 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 		var err error
 		latency := apiserver.NewPublishLatency()
 		latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
-		r.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: append([]prometheus.Collector{latency}, apiserver.MemoryCollectors(membudget.New(1<<30))...), Log: slog.New(slog.DiscardHandler)})
+		r.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: r, Handlers: r.handlers(), Collectors: append([]prometheus.Collector{latency}, apiserver.MemoryCollectors(membudget.New(1<<30))...), Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +89,7 @@ func (d *fakeDeployment) addSlave(t *testing.T) (slave *fakeRegion) {
 	master.peer = &slave.fakeOperator
 	slave.refuse = fmt.Errorf("%w: us-east-2 is a slave", api.ErrElsewhere)
 	var err error
-	slave.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: slave, Log: slog.New(slog.DiscardHandler)})
+	slave.server, err = apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: slave, Handlers: slave.handlers(), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,6 +157,26 @@ func (r *fakeRegion) Local() api.Status {
 
 func (r *fakeRegion) Regions() []api.Region { return r.Local().Regions }
 func (r *fakeRegion) Links() []api.Link     { return r.Local().Links }
+
+func (r *fakeRegion) LocalOf(string) api.Status { return r.Local() }
+
+func (r *fakeRegion) Report(bool) *serving.Report { return nil }
+
+func (r *fakeRegion) RecordOperation(api.OperationRecord) {}
+
+func (r *fakeRegion) handlers() *api.Handlers {
+	h := apitest.NewHandlers(r.execute)
+	api.HandleOperation(h, r.Republish)
+	api.Handle[api.ReadDigests](h, r.Digests)
+	api.Handle[api.ReadEntry](h, r.Entry)
+	api.Handle[api.ListLedger](h, r.LedgerEntries)
+	api.Handle[api.ReadLedgerEntry](h, r.LedgerEntry)
+	api.Handle[api.ListEvents](h, r.Events)
+	api.Handle[api.ListGroups](h, r.Groups)
+	api.Handle[api.ListDeadLetters](h, r.DeadLetters)
+	api.Handle[api.ListDurables](h, r.Durables)
+	return h
+}
 
 func (r *fakeRegion) Brakes() []gateway.Throttle { return nil }
 

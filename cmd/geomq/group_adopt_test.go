@@ -8,12 +8,6 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// AdoptGroup implements api.GroupAdopter.
-func (r *fakeRegion) AdoptGroup(_ context.Context, o api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// Durables implements api.GroupAdopter.
 func (r *fakeRegion) Durables(context.Context, api.DurableQuery) ([]api.Durable, error) {
 	return nil, nil
 }

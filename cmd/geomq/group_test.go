@@ -14,7 +14,6 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// Groups implements api.GroupService.
 func (r *fakeRegion) Groups(context.Context) ([]api.Group, error) {
 	return []api.Group{{
 		Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWaitSeconds: 30, BackoffSeconds: []float64{1, 60}, MaxDeliver: 5, MaxAckPending: 1000,
@@ -25,30 +24,8 @@ func (r *fakeRegion) Groups(context.Context) ([]api.Group, error) {
 	}}, nil
 }
 
-// LastBackup implements api.BackupHistory.
 func (r *fakeRegion) LastBackup() time.Time { return noon }
 
-// CreateGroup implements api.GroupService.
-func (r *fakeRegion) CreateGroup(_ context.Context, o api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// DeleteGroup implements api.GroupService.
-func (r *fakeRegion) DeleteGroup(_ context.Context, o api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// ResetGroup implements api.GroupService.
-func (r *fakeRegion) ResetGroup(_ context.Context, o api.ResetGroupRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// RepublishDead implements api.GroupService.
-func (r *fakeRegion) RepublishDead(_ context.Context, o api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// DeadLetters implements api.GroupService.
 func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]api.DeadLetter, error) {
 	letter := api.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
 	if name == "FLOODED" {
@@ -132,16 +109,6 @@ func TestGroupCreateAndDelete(t *testing.T) {
 			t.Errorf("%q: exit code %d, %s", args, r.code, r.err)
 		}
 	}
-}
-
-// RetryDead implements api.GroupRecoverer.
-func (r *fakeRegion) RetryDead(_ context.Context, o api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
-}
-
-// AcceptGroupLoss implements api.GroupRecoverer.
-func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
-	return r.execute(o, report)
 }
 
 func TestGroupRecoveryCommands(t *testing.T) {

@@ -46,7 +46,8 @@ func TestHealthCheckLogsInAsLocalNodeButOperationsDoNot(t *testing.T) {
 	if err := errors.Join(certErr, usersErr, keyErr); err != nil {
 		t.Fatal(err)
 	}
-	url := startAdmin(t, apiserver.Config{Identity: id, Verify: true, Secret: secret, Users: func() *users.Directory { return listed }})
+	secrets := func() [][]byte { return [][]byte{secret} }
+	url := startAdmin(t, apiserver.Config{Identity: id, Verify: true, Secrets: secrets, Users: func() *users.Directory { return listed }})
 	env := writeLocalNode(t, dir, strings.TrimPrefix(url, "https://"), firstKey)
 	if r := newCLI(env).run(t.Context(), "region", "ls"); r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)

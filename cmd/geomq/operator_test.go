@@ -10,7 +10,7 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// fakeOperator makes a fakeRegion an api.Operator and an api.Archive.
+// fakeOperator runs the operations of a fakeRegion, and holds its ledger and events.
 type fakeOperator struct {
 	mu       sync.Mutex
 	received []api.Operation
@@ -27,7 +27,7 @@ type fakeOperator struct {
 }
 
 // execute implements every operation as two steps, the second with a count.
-func (o *fakeOperator) execute(op api.Operation, report api.Report) (api.Outcome, error) {
+func (o *fakeOperator) execute(_ context.Context, op api.Operation, report api.Report) (api.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.failOnce; err != nil {
@@ -58,73 +58,9 @@ func (o *fakeOperator) changed() []api.Operation {
 	return slices.DeleteFunc(slices.Clone(o.received), api.Operation.Dry)
 }
 
-func (o *fakeOperator) DrainRegion(_ context.Context, op api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) AddRegion(_ context.Context, op api.AddRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) RemoveRegion(_ context.Context, op api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) RebuildRegion(_ context.Context, op api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Failover(_ context.Context, op api.FailoverRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Failback(_ context.Context, op api.FailbackRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Purge(_ context.Context, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) RetireLog(_ context.Context, op api.RetireRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) RemoveLog(_ context.Context, op api.RemoveLogRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) TakeLog(_ context.Context, op api.MigrateRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Delete(_ context.Context, op api.DeleteRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Repair(_ context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Admit(_ context.Context, op api.AdmitRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) AcceptGap(_ context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Even(_ context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) Queues(_ context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
 // Republish assigns offsets from 100 on and marks the records.
-func (o *fakeOperator) Republish(_ context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
-	out, err := o.execute(op, report)
+func (o *fakeOperator) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
+	out, err := o.execute(ctx, op, report)
 	if err == nil && op.Node != o.ledgerOwner {
 		o = o.peer
 	}
@@ -211,12 +147,4 @@ func lost(region geo.Region, offset geo.Offset, digest string) api.LedgerRecord 
 		ID: fmt.Sprintf("ORDERS@us-east/1/%d", offset), Digest: digest, Region: region, Log: "ORDERS@us-east", Epoch: 1, Offset: offset,
 		Found: noon, Time: noon, Reason: "the origin lost its tail", Subject: "orders.created", Key: fmt.Sprintf("K%d", offset), Size: 70,
 	}
-}
-
-func (o *fakeOperator) SetLinks(_ context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
-}
-
-func (o *fakeOperator) PauseLinks(_ context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
-	return o.execute(op, report)
 }

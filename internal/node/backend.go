@@ -7,118 +7,94 @@ import (
 	"strings"
 
 	"geomq/broker"
-	"geomq/geo/serving"
 	"geomq/internal/admin/api"
-	"geomq/internal/node/availability/placement"
-	"geomq/internal/node/messaging/delayed"
 	"geomq/internal/node/messaging/groups"
 	"geomq/internal/node/messaging/rocketmq"
 	"geomq/internal/node/operations/export"
-	"geomq/internal/node/operations/logadmin"
-	"geomq/internal/node/operations/settings"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/controllog"
-	"geomq/internal/node/service"
 	"geomq/internal/node/service/peers"
 )
 
-// backend implements the admin API's queries and operations for a node.
+// backend implements apiserver.Backend.
 type backend struct {
 	*status.Collector
-	controllog.Archive
-	groupOperations
-	api.BucketService
-	api.DelayedService
-	api.QueueOperator
-	api.ReplicaOperator
-	api.Retirer
-	api.Promoter
-	api.Drainer
-	api.BrokerRemover
-	regionOperations
-	api.BacklogCounter
-	*logadmin.Service
+	*status.Availability
 	replication.LagLimits
-	api.Migrator
-	api.BackupSource
-
-	shared      *service.Shared
-	groups      *groups.Coordinator
-	endpoints   *endpoints
-	credentials *peers.Credentials
-	users       *settings.Users // may be nil
+	controllog.Archive
 }
 
-// regionOperations is the part of api.Operator that changes regions.
-type regionOperations interface {
-	AddRegion(context.Context, api.AddRegionRequest, api.Report) (api.Outcome, error)
-	DrainRegion(context.Context, api.DrainRegionRequest, api.Report) (api.Outcome, error)
-	RemoveRegion(context.Context, api.RemoveRegionRequest, api.Report) (api.Outcome, error)
-	RebuildRegion(context.Context, api.RebuildRegionRequest, api.Report) (api.Outcome, error)
-	Failover(context.Context, api.FailoverRequest, api.Report) (api.Outcome, error)
-	Failback(context.Context, api.FailbackRequest, api.Report) (api.Outcome, error)
-}
-
-func newBackend(n *Node) backend {
+func (n *Node) newBackend() backend {
 	c := n.components
 	return backend{
-		Collector:        c.status,
-		Archive:          n.newArchive(),
-		groupOperations:  groups.Operations{Coordinator: c.groups},
-		BucketService:    c.buckets,
-		DelayedService:   c.delayed,
-		QueueOperator:    c.queues,
-		ReplicaOperator:  replicaOperations{c.replicas, n.workers, n.shared.Features},
-		Retirer:          c.retired,
-		Promoter:         n.shared.Role,
-		Drainer:          c.balancer,
-		BrokerRemover:    &placement.Remover{Shared: &n.shared, Drainer: c.balancer},
-		regionOperations: c.failover,
-		BacklogCounter:   delayed.Lifecycle{Scheduler: c.delayed},
-		Service:          c.logAdmin,
-		LagLimits:        replication.LagLimits{Manager: c.replicas, Confirmations: c.confirmations},
-		Migrator:         c.migration,
-		BackupSource:     export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.metadata.positions.Snapshot},
-
-		shared: &n.shared, groups: c.groups, endpoints: &n.endpoints, credentials: n.credentials, users: n.users,
+		Collector:    c.status,
+		Availability: &c.status.Availability,
+		LagLimits:    replication.LagLimits{Manager: c.replicas, Confirmations: c.confirmations},
+		Archive:      n.newArchive(),
 	}
 }
 
-// Reach implements api.ConnectivityChecker. It requires the node's own ports to be bound.
-func (b backend) Reach(ctx context.Context, to api.Ports) api.Connectivity {
-	cfg := b.shared.Config
-	now := b.shared.Settings.Current()
+// newHandlers collects the operations and queries of the admin API. The server refuses to start if one is missing.
+func (n *Node) newHandlers(b backend) *api.Handlers {
+	c := n.components
+	h := &api.Handlers{}
+	b.Archive.Register(h)
+	b.LagLimits.Register(h)
+	c.replicas.Register(h)
+	c.failover.Register(h)
+	c.balancer.Register(h)
+	c.queues.Register(h)
+	c.delayed.Register(h)
+	c.buckets.Register(h)
+	c.logAdmin.Register(h)
+	c.retired.Register(h)
+	c.migration.Register(h)
+	groups.Operations{Coordinator: c.groups}.Register(h)
+	export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.metadata.positions.Snapshot}.Register(h)
+	api.HandleOperation(h, n.shared.Role.Promote)
+
+	// These queries belong to no single feature.
+	api.Handle[api.CheckConnectivity](h, n.checkConnectivity)
+	api.Handle[api.TraceMessage](h, n.traceMessage)
+	api.Handle[api.ListConnections](h, n.listConnections)
+	api.Handle[api.ListMembers](h, n.listMembers)
+	return h
+}
+
+// checkConnectivity requires the node's own ports to be bound.
+func (n *Node) checkConnectivity(ctx context.Context, to api.Ports) api.Connectivity {
+	cfg := n.shared.Config
+	now := n.shared.Settings.Current()
 	key, _ := now.Gossip.Key.Bytes() // validated
 	own := api.Ports{
-		Region: cfg.Region, Node: cfg.Node, Boot: b.shared.Boot,
-		NATS: natsURL(cfg, b.shared.Broker), Admin: adminURL(cfg, b.endpoints.admin.Addr()), Gossip: cfg.Advertise.Gossip,
+		Region: cfg.Region, Node: cfg.Node, Boot: n.shared.Boot,
+		NATS: n.NATS(), Admin: n.Admin(), Gossip: cfg.Advertise.Gossip,
 	}
-	if members := b.shared.Gossip.Members; own.Gossip == "" && members != nil {
+	if members := n.shared.Gossip.Members; own.Gossip == "" && members != nil {
 		own.Gossip = members.Addr()
 	}
-	prober := &peers.Prober{Own: own, TLS: b.credentials.ClientTLS(), Key: key, Secret: validSecrets(now)[0], Via: now.Link.Via}
+	prober := &peers.Prober{Own: own, TLS: n.credentials.ClientTLS(), Key: key, Secret: validSecrets(now)[0], Via: now.Link.Via}
 	return prober.Reach(ctx, to)
 }
 
-// Trace implements api.Tracer. It finds messages, and adds their state in each consumer group.
-func (b backend) Trace(ctx context.Context, q api.TraceQuery) (api.TracePage, error) {
-	page, err := b.Service.Trace(ctx, q)
+// traceMessage finds messages, and adds their state in each consumer group.
+func (n *Node) traceMessage(ctx context.Context, q api.TraceQuery) (api.TracePage, error) {
+	page, err := n.components.logAdmin.Trace(ctx, q)
 	if err != nil {
 		return page, err
 	}
 	for i := range page.Entries {
 		e := &page.Entries[i]
-		if e.Groups, err = b.groups.Trace(ctx, e); err != nil {
+		if e.Groups, err = n.components.groups.Trace(ctx, e); err != nil {
 			return page, err
 		}
 	}
 	return page, nil
 }
 
-// Connections implements api.ConnectionLister.
-func (b backend) Connections() (all []api.Connection, err error) {
-	connections, err := b.shared.Broker.Connections()
+func (n *Node) listConnections() (all []api.Connection, err error) {
+	connections, err := n.shared.Broker.Connections()
 	for _, c := range connections {
 		all = append(all, describeConnection(c))
 	}
@@ -136,9 +112,9 @@ func describeConnection(c broker.Connection) api.Connection {
 	return shown
 }
 
-// Members implements api.MemberLister. The RocketMQ listener's clients replace its own connection.
-func (b backend) Members(group string) (all []api.Member, err error) {
-	connections, err := b.shared.Broker.GroupMembers(group)
+// listMembers lists the RocketMQ listener's clients in place of its own connection.
+func (n *Node) listMembers(group string) (all []api.Member, err error) {
+	connections, err := n.shared.Broker.GroupMembers(group)
 	if err != nil {
 		return nil, err
 	}
@@ -149,18 +125,13 @@ func (b backend) Members(group string) (all []api.Member, err error) {
 			})
 		}
 	}
-	if b.endpoints.rocketMQ == nil {
+	if n.endpoints.rocketMQ == nil {
 		return all, nil
 	}
-	for _, m := range b.endpoints.rocketMQ.Members(group) {
-		user, _ := b.users.Now().User(m.User) // without a users file, it has no team
+	for _, m := range n.endpoints.rocketMQ.Members(group) {
+		user, _ := n.users.Now().User(m.User) // without a users file, it has no team
 		m.Team = user.Team
 		all = append(all, m)
 	}
 	return all, nil
-}
-
-// Report implements api.LogReporter.
-func (b backend) Report(ready bool) *serving.Report {
-	return b.Availability.Report(ready)
 }

@@ -87,7 +87,7 @@ func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	for i, text := range []string{"whoever asked has gone", "it may be stopped"} {
-		w.nodes["us-east"].Backend().KeepOrder(api.OperationRecord{
+		w.nodes["us-east"].Backend().RecordOperation(api.OperationRecord{
 			Verb: "region drain", Region: "us-east", Began: time.Unix(int64(i), 0).UTC(), Done: i == 1, Text: text,
 			Steps: []api.Step{{Name: "close the logs", State: api.StepDone, Seconds: 0.25}},
 		})

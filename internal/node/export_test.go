@@ -15,7 +15,16 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/node/availability/failover"
+	"geomq/internal/node/messaging/delayed"
 	"geomq/internal/node/messaging/delayed/machine"
+	"geomq/internal/node/messaging/groups"
+	"geomq/internal/node/messaging/kv"
+	"geomq/internal/node/messaging/queues"
+	"geomq/internal/node/operations/logadmin"
+	"geomq/internal/node/operations/migrate"
+	"geomq/internal/node/operations/status"
+	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/controllog"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/node/service/diskspace"
@@ -48,11 +57,47 @@ func (n *Node) Broker() *broker.Broker { return n.shared.Broker }
 // Routes returns the patterns of the admin API.
 func (n *Node) Routes() []string { return n.endpoints.admin.Routes() }
 
-// Backend returns the implementation of the node's admin API.
-func (n *Node) Backend() Backend { return newBackend(n) }
+// Backend returns the features behind the node's admin API.
+func (n *Node) Backend() Backend {
+	c := n.components
+	b := n.newBackend()
+	return Backend{
+		n, c.status, b.LagLimits, b.Archive, c.failover, c.logAdmin, c.retired, c.migration, c.delayed,
+		c.groups, groups.Operations{Coordinator: c.groups}, c.replicas.Tuning, c.replicas, c.queues, c.buckets, n.shared.Role,
+	}
+}
 
-// Backend implements the admin API.
-type Backend = backend
+// Backend lets a test call the handlers of the admin API directly, so that a request is not forwarded to another node,
+// and each step is reported while the operation waits.
+type Backend struct {
+	node *Node
+	*status.Collector
+	replication.LagLimits
+	controllog.Archive
+	*failover.Controller
+	*logadmin.Service
+	*logadmin.RetiredLogs
+	*migrate.Migrator
+	*delayed.Scheduler
+	*groups.Coordinator
+	groups.Operations
+	*replication.Tuning
+	*replicaManager
+	*queueManager
+	*bucketManager
+	logs.Role
+}
+
+type (
+	replicaManager = replication.Manager
+	queueManager   = queues.Manager
+	bucketManager  = kv.Manager
+)
+
+// Trace includes the state of the groups, unlike the method of logadmin.Service.
+func (b Backend) Trace(ctx context.Context, q api.TraceQuery) (api.TracePage, error) {
+	return b.node.traceMessage(ctx, q)
+}
 
 // Decide injects a decision about a region.
 func (n *Node) Decide(s states.Decision) { n.metadata.decisions.Apply(s) }

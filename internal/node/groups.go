@@ -6,20 +6,12 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/admin/api"
 	"geomq/internal/node/availability/failover"
 	"geomq/internal/node/operations/logadmin"
 	"geomq/internal/node/operations/settings"
 	"geomq/internal/node/service/lifecycle"
 	"geomq/internal/node/service/logs"
 )
-
-// groupOperations is the admin API of consumer groups.
-type groupOperations interface {
-	api.GroupService
-	api.GroupRecoverer
-	api.GroupAdopter
-}
 
 // groupNode implements groups.Node.
 type groupNode struct {

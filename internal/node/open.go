@@ -236,8 +236,10 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.users != nil {
 		listed = n.users.Now
 	}
+	backend := n.newBackend()
 	adminConfig := apiserver.Config{
-		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version,
+		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Version: n.opts.Version,
+		Backend: backend, Handlers: n.newHandlers(backend),
 		Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
 		Collectors: append(gatewayhttp.Collectors(n.endpoints.gateway), n.latency), Clients: &n.clients,

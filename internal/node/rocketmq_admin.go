@@ -52,7 +52,7 @@ func (r rocketMQAdmin) ResetGroup(ctx context.Context, user string, op api.Reset
 	if err != nil {
 		return err
 	}
-	r.audit.KeepOrder(api.OperationRecord{
+	r.audit.RecordOperation(api.OperationRecord{
 		Verb: op.Verb(), Region: r.shared.Config.Region, Name: op.Name, User: user, Reason: "requested at the RocketMQ listener",
 		Began: began.UTC(), Seconds: time.Since(began).Seconds(), Done: true, Text: outcome.Text,
 	})

@@ -22,10 +22,11 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiserver"
+	"geomq/internal/admin/apitest"
 	"geomq/internal/sys/membudget"
-	"geomq/mirror/verify"
 )
 
 func TestOptionsTableMatchesReference(t *testing.T) {
@@ -103,7 +104,9 @@ func servedMetrics(t *testing.T) []string {
 	latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
 	collectors := []prometheus.Collector{latency}
 	collectors = append(collectors, apiserver.MemoryCollectors(membudget.New(1<<30))...)
-	server, err := apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
+	handlers := apitest.NewHandlers(nil)
+	api.Handle[api.ListGroups](handlers, fullBackend{}.Groups)
+	server, err := apiserver.New(apiserver.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Handlers: handlers, Collectors: collectors, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,12 +171,14 @@ func (fullBackend) Peers() []api.Node            { return nil }
 func (fullBackend) Ready() error                 { return nil }
 func (fullBackend) Lease() (time.Duration, bool) { return 0, false }
 
-func (fullBackend) Digests(context.Context, api.DigestQuery, func(verify.Stretch) error) error {
-	return api.ErrNotFound
-}
+func (e fullBackend) LocalOf(string) api.Status         { return e.Local() }
+func (fullBackend) RecordOperation(api.OperationRecord) {}
+func (fullBackend) LastBackup() time.Time               { return time.Now() }
 
-func (fullBackend) Entry(context.Context, string, geo.Offset) (api.EntryView, error) {
-	return api.EntryView{}, api.ErrNotFound
+func (fullBackend) Report(bool) *serving.Report { return nil }
+
+func (fullBackend) Groups(context.Context) ([]api.Group, error) {
+	return []api.Group{{Name: "BILLING", MaxDeliver: 5, Parts: []api.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }
 
 func TestEveryCauseIsExplained(t *testing.T) {

@@ -31,9 +31,6 @@ type OperationRecord struct {
 	Steps []Step `json:"steps"`
 }
 
-// AuditService is an optional Operator interface that stores audit records. KeepOrder must not block.
-type AuditService interface{ KeepOrder(OperationRecord) }
-
 // String formats the record as a sentence.
 func (r OperationRecord) String() string {
 	var b strings.Builder

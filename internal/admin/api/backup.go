@@ -18,15 +18,14 @@ type SavedQuery struct {
 	Range        geo.Range
 }
 
-// BackupSource is an optional Backend interface for backups.
-type BackupSource interface {
-	// Saved describes the data that the node can back up.
-	Saved(context.Context) (saved.Region, error)
-	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
-	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
-	// SavedMessages writes a range of messages in the format of package internal/node/operations/export.
-	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
-}
+// DescribeBackup describes the data that the node can back up.
+type DescribeBackup func(context.Context) (saved.Region, error)
+
+// DescribeStream returns a stream's current metadata for a backup. It wraps ErrNotFound if the stream is not on this node.
+type DescribeStream func(ctx context.Context, team, stream string) (saved.Stream, error)
+
+// ExportMessages writes a range of messages in the format of package export.
+type ExportMessages func(ctx context.Context, q SavedQuery, to io.Writer) error
 
 // BackupTimeout limits how long a node may take to return backup metadata.
 const BackupTimeout = time.Minute
@@ -45,9 +44,3 @@ func (BackupDoneRequest) Dry() bool { return false }
 
 // In implements Operation.
 func (r BackupDoneRequest) In() (geo.Region, error) { return r.Region, checkRegion(r.Region) }
-
-// BackupHistory is an optional Backend interface.
-type BackupHistory interface {
-	// LastBackup returns the time of the last BackupDoneRequest for the node's region, or the zero time.
-	LastBackup() time.Time
-}

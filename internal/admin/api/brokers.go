@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -60,12 +59,6 @@ func checkBroker(region geo.Region, node string) (geo.Region, error) {
 	return region, checkRegion(region)
 }
 
-// Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
-// another node.
-type Drainer interface {
-	Drain(ctx context.Context, op DrainRequest, report Report) (Outcome, error)
-}
-
 // EvacuateRequest drains a running broker, and moves its copies to the other brokers of its cluster.
 type EvacuateRequest struct {
 	Region geo.Region `json:"region"`
@@ -98,13 +91,6 @@ func (r RemoveBrokerRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
 func (r RemoveBrokerRequest) In() (geo.Region, error) { return checkBroker(r.Region, r.Node) }
-
-// BrokerRemover is an optional Operator interface for shrinking a cluster. Evacuate returns ErrElsewhere if the operation
-// names another node.
-type BrokerRemover interface {
-	Evacuate(ctx context.Context, op EvacuateRequest, report Report) (Outcome, error)
-	RemoveBroker(ctx context.Context, op RemoveBrokerRequest, report Report) (Outcome, error)
-}
 
 // Election is the state of the master election in a region with mode async.
 type Election struct {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"geomq/geo"
@@ -113,11 +112,4 @@ func checkBucket(b geo.Bucket) error {
 		return fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
 	return nil
-}
-
-// BucketService is an optional Operator interface for managing multi-region buckets.
-type BucketService interface {
-	CreateBucket(ctx context.Context, op CreateBucketRequest, report Report) (Outcome, error)
-	MoveBucket(ctx context.Context, op MoveBucketRequest, report Report) (Outcome, error)
-	DeleteBucket(ctx context.Context, op DeleteBucketRequest, report Report) (Outcome, error)
 }

@@ -20,8 +20,8 @@ type Connection struct {
 	Received int64 `json:"received"`
 }
 
-// ConnectionLister is an optional Backend interface that lists the clients of the node's broker.
-type ConnectionLister interface{ Connections() ([]Connection, error) }
+// ListConnections lists the clients of the node's broker.
+type ListConnections func() ([]Connection, error)
 
 // ClientStreams lists the streams, buckets and object stores that clients created in a region. They are not replicated.
 type ClientStreams struct {

@@ -70,14 +70,10 @@ func (r DropDelayedRequest) In() (geo.Region, error) {
 	return "", err
 }
 
-// DelayedService is an optional Backend interface for delayed and transactional messages.
-type DelayedService interface {
-	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
-	// SHOP-LATER@us-east/17, or empty for all logs. The logs that this node does not lead are in Missing. For a single
-	// message of such a log, the error wraps ErrElsewhere.
-	Later(ctx context.Context, name string, limit int) (DelayedList, error)
-	DropLater(ctx context.Context, op DropDelayedRequest, report Report) (Outcome, error)
-}
+// ListDelayed lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
+// SHOP-LATER@us-east/17, or empty for all logs. The logs that this node does not lead are in Missing. For a single
+// message of such a log, the error wraps ErrElsewhere.
+type ListDelayed func(ctx context.Context, name string, limit int) (DelayedList, error)
 
 // LaterBacklog counts the undelivered messages in one region's log of delayed messages.
 type LaterBacklog struct {
@@ -91,9 +87,6 @@ type LaterBacklog struct {
 	Through uint64 `json:"through"`
 }
 
-// BacklogCounter is implemented by a Backend that delivers delayed messages.
-type BacklogCounter interface {
-	// LaterBacklog counts everything that the local copy of a stream, such as SHOP-LATER@us-east, holds at the time of
-	// the call. The error wraps ErrElsewhere if another node leads the log, and ErrNotReady if it is still being read.
-	LaterBacklog(ctx context.Context, stream string) (LaterBacklog, error)
-}
+// CountDelayed counts everything that the local copy of a stream, such as SHOP-LATER@us-east, holds at the time of the
+// call. The error wraps ErrElsewhere if another node leads the log, and ErrNotReady if it is still being read.
+type CountDelayed func(ctx context.Context, stream string) (LaterBacklog, error)

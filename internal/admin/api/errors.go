@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	// ErrNotFound means that the stream, entry or path does not exist. Backends wrap it. Callers should try another
+	// ErrNotFound means that the stream, entry or path does not exist. Handlers wrap it. Callers should try another
 	// holder or correct the name.
 	ErrNotFound = errors.New("not found")
 	// ErrNotReady means that the node is running but cannot serve the request yet. Callers should retry.
@@ -17,9 +17,9 @@ var (
 	// ErrBadRequest means that the request is invalid. Retrying does not help.
 	ErrBadRequest = errors.New("bad request")
 	// ErrRefused means that a precondition of an operation is not met, such as the log being open, and that nothing was
-	// changed. Backends wrap it with the precondition.
+	// changed. Handlers wrap it with the precondition.
 	ErrRefused = errors.New("refused")
-	// ErrElsewhere means that another node of the same region must run the operation. When a Backend returns it, the
+	// ErrElsewhere means that another node of the same region must run the operation. When a handler returns it, the
 	// Server forwards the request.
 	ErrElsewhere = errors.New("must run on another node")
 	// ErrForbidden means that the node does not accept operations from this caller. Use another node or change the

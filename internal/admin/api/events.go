@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -88,3 +89,6 @@ type EventPage struct {
 	// More reports whether more events are available now.
 	More bool `json:"more"`
 }
+
+// ListEvents returns up to limit records after the cursor from this region's copies of all control logs. It does not wait.
+type ListEvents func(ctx context.Context, after EventCursor, limit int) (EventPage, error)

@@ -209,18 +209,11 @@ func (r CreateGroupRequest) Definition() *group.Definition {
 	}
 }
 
-// GroupService is an optional Backend interface for managing consumer groups. It must be safe for concurrent use. Its
-// operations behave like those of Operator.
-type GroupService interface {
-	// Groups lists the groups as known in this region. Other regions' progress is up to a second old.
-	Groups(ctx context.Context) ([]Group, error)
-	// DeadLetters lists up to limit of a group's newest dead letters, oldest first.
-	DeadLetters(ctx context.Context, name string, limit int) ([]DeadLetter, error)
-	CreateGroup(ctx context.Context, op CreateGroupRequest, report Report) (Outcome, error)
-	DeleteGroup(ctx context.Context, op DeleteGroupRequest, report Report) (Outcome, error)
-	ResetGroup(ctx context.Context, op ResetGroupRequest, report Report) (Outcome, error)
-	RepublishDead(ctx context.Context, op RepublishDeadRequest, report Report) (Outcome, error)
-}
+// ListGroups lists the groups as known in this region. Other regions' progress is up to a second old.
+type ListGroups func(context.Context) ([]Group, error)
+
+// ListDeadLetters lists up to limit of a group's newest dead letters, oldest first.
+type ListDeadLetters func(ctx context.Context, group string, limit int) ([]DeadLetter, error)
 
 // GroupList is the response that lists groups.
 type GroupList struct {

@@ -10,12 +10,8 @@ import (
 	"geomq/geo/group"
 )
 
-// GroupAdopter is implemented by a Backend that converts clients' durable consumers to groups.
-type GroupAdopter interface {
-	AdoptGroup(ctx context.Context, op AdoptGroupRequest, report Report) (Outcome, error)
-	// Durables returns the consumers in this region that match q. The error wraps ErrElsewhere at a slave.
-	Durables(ctx context.Context, q DurableQuery) ([]Durable, error)
-}
+// ListDurables returns the clients' consumers in this region that match a query. The error wraps ErrElsewhere at a slave.
+type ListDurables func(context.Context, DurableQuery) ([]Durable, error)
 
 // AdoptGroupRequest converts the durable consumers of one name on the streams of a log, in all regions,
 // to the group of that name.

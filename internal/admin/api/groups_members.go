@@ -23,7 +23,5 @@ type Member struct {
 	Since   time.Time `json:"since"`
 }
 
-// MemberLister is an optional Backend interface that lists the members of a group that are connected to the node.
-type MemberLister interface {
-	Members(group string) ([]Member, error)
-}
+// ListMembers lists the members of a group that are connected to the node.
+type ListMembers func(group string) ([]Member, error)

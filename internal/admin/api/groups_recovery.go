@@ -2,17 +2,10 @@ package api
 
 import (
 	"cmp"
-	"context"
 
 	"geomq/geo"
 	"geomq/geo/group"
 )
-
-// GroupRecoverer is implemented by a Backend that handles the messages a group failed to process.
-type GroupRecoverer interface {
-	AcceptGroupLoss(ctx context.Context, op AcceptGroupLossRequest, report Report) (Outcome, error)
-	RetryDead(ctx context.Context, op RetryDeadRequest, report Report) (Outcome, error)
-}
 
 // AcceptGroupLossRequest clears the report of the messages that retention has removed so far before
 // a group acknowledged them. It does not move the group.
@@ -67,9 +60,4 @@ func (r DropDeadRequest) Dry() bool { return r.DryRun }
 func (r DropDeadRequest) In() (geo.Region, error) {
 	origin, err := originOf(r.Log)
 	return origin, cmp.Or(badGroup(group.CheckName(r.Name)), err)
-}
-
-// DeadLetterDropper is implemented by a Backend that deletes dead letters.
-type DeadLetterDropper interface {
-	DropDead(ctx context.Context, op DropDeadRequest, report Report) (Outcome, error)
 }

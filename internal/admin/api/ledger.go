@@ -73,15 +73,8 @@ type LedgerPage struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Archive is an optional Backend interface for reading the ledger and the control logs. It must be safe for concurrent
-// use.
-type Archive interface {
-	// LedgerEntries returns a page of this node's ledger, which may be shared by its region. It wraps ErrBadRequest for
-	// an invalid After.
-	LedgerEntries(ctx context.Context, q LedgerQuery) (LedgerPage, error)
-	// LedgerEntry returns one record. It wraps ErrNotFound for an unknown id.
-	LedgerEntry(ctx context.Context, id string) (LedgerEntry, error)
-	// Events returns up to limit records after the cursor from this region's copies of all control logs. It does not
-	// wait for new records.
-	Events(ctx context.Context, after EventCursor, limit int) (EventPage, error)
-}
+// ListLedger returns a page of this node's ledger, which its region may share. It wraps ErrBadRequest for an invalid After.
+type ListLedger func(context.Context, LedgerQuery) (LedgerPage, error)
+
+// ReadLedgerEntry returns one record. It wraps ErrNotFound for an unknown id.
+type ReadLedgerEntry func(ctx context.Context, id string) (LedgerEntry, error)

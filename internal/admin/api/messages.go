@@ -76,9 +76,5 @@ func (p PublishRequest) In() (geo.Region, error) {
 	return p.Region, checkRegion(p.Region)
 }
 
-// MessageService is an optional Backend interface for browsing and publishing messages.
-type MessageService interface {
-	// Messages wraps ErrNotFound if the region has no such log.
-	Messages(ctx context.Context, q MessageQuery) (MessagePage, error)
-	PublishMessage(ctx context.Context, op PublishRequest, report Report) (Outcome, error)
-}
+// ListMessages returns a page of a log. It wraps ErrNotFound if the region has no such log.
+type ListMessages func(context.Context, MessageQuery) (MessagePage, error)

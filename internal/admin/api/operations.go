@@ -210,39 +210,12 @@ type Outcome struct {
 	Again []Republished `json:"again,omitempty"`
 }
 
-// Operator is an optional Backend interface that runs operations. It must be safe for concurrent use.
+// OperationHandler runs the operations of type O on this node.
 //
-// Methods report each step when it is planned, running and done. With DryRun they change nothing. They are idempotent:
-// repeating an interrupted operation completes it. Errors wrap ErrNotFound, ErrBadRequest, ErrNotReady, ErrRefused if a
+// It reports each step when it is planned, running and done. With DryRun it changes nothing. It is idempotent: repeating
+// an interrupted operation completes it. Errors wrap ErrNotFound, ErrBadRequest, ErrNotReady, ErrRefused if a
 // precondition is not met, or ErrElsewhere if another node of this region must run the operation.
-type Operator interface {
-	QueueOperator
-	ReplicaOperator
-	Purge(ctx context.Context, op PurgeRequest, report Report) (Outcome, error)
-	Delete(ctx context.Context, op DeleteRequest, report Report) (Outcome, error)
-	Admit(ctx context.Context, op AdmitRequest, report Report) (Outcome, error)
-	Republish(ctx context.Context, op RepublishRequest, report Report) (Outcome, error)
-	DrainRegion(ctx context.Context, op DrainRegionRequest, report Report) (Outcome, error)
-	AddRegion(ctx context.Context, op AddRegionRequest, report Report) (Outcome, error)
-	RemoveRegion(ctx context.Context, op RemoveRegionRequest, report Report) (Outcome, error)
-	RebuildRegion(ctx context.Context, op RebuildRegionRequest, report Report) (Outcome, error)
-	Failover(ctx context.Context, op FailoverRequest, report Report) (Outcome, error)
-	Failback(ctx context.Context, op FailbackRequest, report Report) (Outcome, error)
-}
-
-// ReplicaOperator runs operations on replicas and links.
-type ReplicaOperator interface {
-	Repair(ctx context.Context, op RepairRequest, report Report) (Outcome, error)
-	AcceptGap(ctx context.Context, op AcceptGapRequest, report Report) (Outcome, error)
-	PauseLinks(ctx context.Context, op PauseLinksRequest, report Report) (Outcome, error)
-	SetLinks(ctx context.Context, op SetLinksRequest, report Report) (Outcome, error)
-}
-
-// QueueOperator runs operations on a log's queues.
-type QueueOperator interface {
-	Even(ctx context.Context, op RebalanceRequest, report Report) (Outcome, error)
-	Queues(ctx context.Context, op QueuesRequest, report Report) (Outcome, error)
-}
+type OperationHandler[O Operation] func(ctx context.Context, op O, report Report) (Outcome, error)
 
 // OperationLine is one line of an operation's response: a step, the outcome, an error, or an empty keepalive.
 type OperationLine struct {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/url"
 	"slices"
@@ -92,9 +91,4 @@ func checkServers(list string) error {
 		}
 	}
 	return nil
-}
-
-// Migrator is an optional Operator interface for migrating streams from other servers.
-type Migrator interface {
-	TakeLog(ctx context.Context, op MigrateRequest, report Report) (Outcome, error)
 }

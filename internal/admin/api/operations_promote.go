@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 
 	"geomq/geo"
@@ -31,9 +30,4 @@ func (r PromoteRequest) In() (geo.Region, error) {
 		return "", fmt.Errorf("%w: specify the node, the voters to exclude, and a reason", ErrBadRequest)
 	}
 	return r.Region, checkRegion(r.Region)
-}
-
-// Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.
-type Promoter interface {
-	Promote(ctx context.Context, op PromoteRequest, report Report) (Outcome, error)
 }

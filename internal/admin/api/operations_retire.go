@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"geomq/geo"
@@ -66,10 +65,4 @@ func (r RemoveLogRequest) In() (geo.Region, error) {
 		err = fmt.Errorf("%w: %w; write a log as ORDERS or ORDERS@us-east", ErrBadRequest, err)
 	}
 	return r.Region, cmp.Or(err, checkRegion(r.Region))
-}
-
-// Retirer is an optional Operator interface for retiring and removing logs.
-type Retirer interface {
-	RetireLog(ctx context.Context, op RetireRequest, report Report) (Outcome, error)
-	RemoveLog(ctx context.Context, op RemoveLogRequest, report Report) (Outcome, error)
 }

@@ -37,8 +37,5 @@ type Attempt struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// ConnectivityChecker is an optional Backend interface for connectivity checks.
-type ConnectivityChecker interface {
-	// Reach checks the non-empty addresses of to, and returns the node's own.
-	Reach(ctx context.Context, to Ports) Connectivity
-}
+// CheckConnectivity checks the non-empty addresses of to, and returns the node's own.
+type CheckConnectivity func(ctx context.Context, to Ports) Connectivity

@@ -7,7 +7,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/gateway"
 	"geomq/geo/states"
 	"geomq/mirror/verify"
 )
@@ -295,10 +294,12 @@ type DigestQuery struct {
 	Quick bool
 }
 
-// CopyDigester is an optional Backend interface. CopyDigests is like Digests, but reads only the node's own copy of the log.
-type CopyDigester interface {
-	CopyDigests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error
-}
+// ReadDigests calls yield for each range of q, in order, with digests computed from the stored entries. A missing entry
+// has a zero digest. It stops at the first error from yield, and wraps ErrNotFound if this region has no such stream.
+type ReadDigests func(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error
+
+// ReadCopyDigests is like ReadDigests, but reads only the node's own copy of the log.
+type ReadCopyDigests ReadDigests
 
 // DoneLine marks the end of a complete digest stream.
 type DoneLine struct {
@@ -327,34 +328,5 @@ func ViewEntry(stream string, e *entry.Entry) EntryView {
 	}
 }
 
-// LogShower is an optional Backend interface that reports a single log more cheaply than Local.
-type LogShower interface {
-	// LocalOf is like Local but includes only the log of the given stream, and no links or other lists.
-	LocalOf(stream string) Status
-}
-
-// Backend is the admin server's view of its node. It must be safe for concurrent use.
-type Backend interface {
-	// Local returns this node's view: its region's logs, the links it runs, and the regions and nodes seen in gossip.
-	// It uses cached state and does not wait for the network. The server fills in API, Scope and Verdict.
-	Local() Status
-	// Regions returns Local().Regions without querying a broker. Gateways call it every second.
-	Regions() []Region
-	// Links returns Local().Links without querying a broker, so it can be polled.
-	Links() []Link
-	// Peers lists all nodes seen in gossip, including this one, which is marked Self.
-	Peers() []Node
-	// Ready returns nil if every configured local log is open and gossip is running, and otherwise an error that
-	// describes what is missing.
-	Ready() error
-	// Lease returns the time left on this node's master lease. elected is false if the region has no election.
-	Lease() (left time.Duration, elected bool)
-	// Brakes returns the backpressure that gateways should apply to producers of this region's logs.
-	Brakes() []gateway.Throttle
-	// Digests calls yield for each range of q, in order, with digests computed from the stored entries. A missing entry
-	// has a zero digest. It stops at the first error from yield, and wraps ErrNotFound if this region has no such
-	// stream.
-	Digests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error
-	// Entry reads one entry. It wraps ErrNotFound if this region has no such stream or no entry at the offset.
-	Entry(ctx context.Context, stream string, offset geo.Offset) (EntryView, error)
-}
+// ReadEntry reads one entry. It wraps ErrNotFound if this region has no such stream or no entry at the offset.
+type ReadEntry func(ctx context.Context, stream string, offset geo.Offset) (EntryView, error)

@@ -9,7 +9,7 @@ import (
 type teamKey struct{}
 
 // TeamOf returns the team to which the request with this context is limited, or nil. A group may consume the logs of
-// several teams, so a Backend must leave out those on which the team may not use it.
+// several teams, so a handler must leave out those on which the team may not use it.
 func TeamOf(ctx context.Context) *users.Team {
 	team, _ := ctx.Value(teamKey{}).(*users.Team)
 	return team

@@ -59,8 +59,6 @@ const (
 	TracedPassed TracedState = "passed"
 )
 
-// Tracer is an optional Backend interface for finding messages.
-type Tracer interface {
-	// Trace returns within a few seconds, with a Rest if necessary. It wraps ErrNotFound if the region has no such log.
-	Trace(ctx context.Context, q TraceQuery) (TracePage, error)
-}
+// TraceMessage searches a log for a message. It returns within a few seconds, with a Rest if necessary. It wraps
+// ErrNotFound if the region has no such log.
+type TraceMessage func(context.Context, TraceQuery) (TracePage, error)

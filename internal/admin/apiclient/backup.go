@@ -22,13 +22,13 @@ func savedValues(q api.SavedQuery) url.Values {
 
 // Saved returns a description of the data that a node can back up.
 func (c *Client) Saved(ctx context.Context, q api.SavedQuery) (region saved.Region, err error) {
-	err = c.readWithin(ctx, api.BackupTimeout, api.Prefix+"backup?"+savedValues(q).Encode(), &region)
+	err = c.Get(ctx, api.BackupTimeout, api.Prefix+"backup?"+savedValues(q).Encode(), &region)
 	return region, err
 }
 
 // SavedStream returns a stream's metadata.
 func (c *Client) SavedStream(ctx context.Context, q api.SavedQuery) (stream saved.Stream, err error) {
-	err = c.readWithin(ctx, api.BackupTimeout, api.Prefix+"backup/stream?"+savedValues(q).Encode(), &stream)
+	err = c.Get(ctx, api.BackupTimeout, api.Prefix+"backup/stream?"+savedValues(q).Encode(), &stream)
 	return stream, err
 }
 

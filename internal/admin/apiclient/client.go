@@ -122,10 +122,11 @@ func (c *Client) Ready(ctx context.Context) error {
 
 // read fetches path and decodes it into value.
 func (c *Client) read(ctx context.Context, path string, value any) error {
-	return c.readWithin(ctx, RequestTimeout, path, value)
+	return c.Get(ctx, RequestTimeout, path, value)
 }
 
-func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path string, value any) error {
+// Get fetches path within timeout, and decodes it into value.
+func (c *Client) Get(ctx context.Context, timeout time.Duration, path string, value any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	response, err := c.open(ctx, path)
@@ -144,12 +145,6 @@ func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path str
 		return &ForeignError{URL: c.base, Reason: err.Error()}
 	}
 	return nil
-}
-
-// Get fetches path from c's node and decodes it into value. Nodes use it for the queries that only they make. It is not a
-// method, because package admin exports the methods of Client.
-func Get(ctx context.Context, c *Client, timeout time.Duration, path string, value any) error {
-	return c.readWithin(ctx, timeout, path, value)
 }
 
 // open sends a GET request. On success the status is 200 and the caller must close the body.

@@ -113,7 +113,7 @@ func (w *watcher) fetchRegions(ctx context.Context, source string) ([]api.Region
 		path += "?" + gatewayQuery(d.Self()).Encode()
 	}
 	var answer struct{ Regions []api.Region }
-	err := w.client.readWithin(ctx, regionsTimeout, path, &answer)
+	err := w.client.Get(ctx, regionsTimeout, path, &answer)
 	if err != nil {
 		w.disconnect() // a new connection uses the current certificate
 	}

@@ -49,7 +49,7 @@ func (c *Client) Events(ctx context.Context, q api.EventQuery) (api.EventPage, e
 		values.Set("wait", q.Wait.String())
 	}
 	var page api.EventPage
-	err := c.readWithin(ctx, RequestTimeout+q.Wait, api.Prefix+"events?"+values.Encode(), &page)
+	err := c.Get(ctx, RequestTimeout+q.Wait, api.Prefix+"events?"+values.Encode(), &page)
 	return page, err
 }
 
@@ -73,7 +73,7 @@ func (c *Client) DeadLetters(ctx context.Context, name string, limit int) ([]api
 	return list.Letters, err
 }
 
-// Delayed lists up to limit pending messages. See [api.DelayedService].
+// Delayed lists up to limit pending messages. See [api.ListDelayed].
 func (c *Client) Delayed(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
 	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", api.Prefix, url.QueryEscape(name), limit), &list)
 	return list, err
@@ -94,7 +94,7 @@ func (c *Client) Lags(ctx context.Context, scope api.Scope) (api.LagHistory, err
 	return all, err
 }
 
-// LaterBacklog implements [api.BacklogCounter].
+// LaterBacklog counts a stream's pending messages. See [api.CountDelayed].
 func (c *Client) LaterBacklog(ctx context.Context, stream string) (backlog api.LaterBacklog, err error) {
 	err = c.read(ctx, api.Prefix+"later/backlog?log="+url.QueryEscape(stream), &backlog)
 	return backlog, err

@@ -23,27 +23,17 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request, list api.ListLedger) error {
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	query, err := ledgerQuery(r.URL.Query())
+	q, err := ledgerQuery(r.URL.Query())
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
-	archive, err := backendAs[api.Archive](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	page, err := archive.LedgerEntries(r.Context(), query)
-	if err != nil {
-		fail(w, err)
-		return
-	}
+	page, err := list(r.Context(), q)
 	page.Records = append([]api.LedgerRecord{}, page.Records...)
-	api.WriteJSON(w, http.StatusOK, page)
+	return respond(w, page, err)
 }
 
 func ledgerQuery(values url.Values) (api.LedgerQuery, error) {
@@ -70,56 +60,39 @@ func limitParam(values url.Values, to *int) error {
 	return nil
 }
 
-func (s *Server) serveLedgerEntry(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveLedgerEntry(w http.ResponseWriter, r *http.Request, read api.ReadLedgerEntry) error {
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
 	id := r.URL.Query().Get("id")
-	archive, err := backendAs[api.Archive](s.cfg.Backend)
-	if err == nil && id == "" {
-		err = fmt.Errorf("%w: name the record, e.g. ?id=ORDERS@us-east/1/42", api.ErrBadRequest)
+	if id == "" {
+		return fmt.Errorf("%w: name the record, e.g. ?id=ORDERS@us-east/1/42", api.ErrBadRequest)
 	}
-	var entry api.LedgerEntry
-	if err == nil {
-		entry, err = archive.LedgerEntry(r.Context(), id)
-	}
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	api.WriteJSON(w, http.StatusOK, entry)
+	entry, err := read(r.Context(), id)
+	return respond(w, entry, err)
 }
 
 // serveEvents returns the matching events after the cursor, optionally waiting for the first.
-func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
-	query, err := eventQuery(r.URL.Query())
+func serveEvents(w http.ResponseWriter, r *http.Request, list api.ListEvents) error {
+	q, err := eventQuery(r.URL.Query())
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
-	archive, err := backendAs[api.Archive](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	deadline := time.Now().Add(query.Wait)
+	deadline := time.Now().Add(q.Wait)
 	for {
-		page, err := archive.Events(r.Context(), query.After, query.Limit)
+		page, err := list(r.Context(), q.After, q.Limit)
 		if err != nil {
-			fail(w, err)
-			return
+			return err
 		}
-		query.After = page.Next
-		page.Events = slices.DeleteFunc(slices.Clone(page.Events), func(e api.Event) bool { return !matchesEvent(query, e) })
+		q.After = page.Next
+		page.Events = slices.DeleteFunc(slices.Clone(page.Events), func(e api.Event) bool { return !matchesEvent(q, e) })
 		timedOut := !page.More && !time.Now().Before(deadline)
 		if len(page.Events) > 0 || timedOut {
 			page.Events = append([]api.Event{}, page.Events...)
-			api.WriteJSON(w, http.StatusOK, page)
-			return
+			return respond(w, page, nil)
 		}
 		if !page.More && !sys.Sleep(r.Context(), pollInterval) {
-			fail(w, fmt.Errorf("%w: the node is stopping", api.ErrNotReady)) // or the client has disconnected
-			return
+			return fmt.Errorf("%w: the node is stopping", api.ErrNotReady) // or the client has disconnected
 		}
 	}
 }

@@ -210,13 +210,10 @@ func (s *Server) signed(w http.ResponseWriter, r *http.Request) (bool, error) {
 
 // secrets returns the valid secrets, or nil if nodes do not authenticate each other.
 func (cfg *Config) secrets() [][]byte {
-	switch {
-	case cfg.Secrets != nil:
-		return cfg.Secrets()
-	case cfg.Secret != nil:
-		return [][]byte{cfg.Secret}
+	if cfg.Secrets == nil {
+		return nil
 	}
-	return nil
+	return cfg.Secrets()
 }
 
 // login returns the credentials for requests to other nodes.

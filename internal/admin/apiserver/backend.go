@@ -1,72 +1,39 @@
 package apiserver
 
 import (
-	"context"
-	"fmt"
+	"time"
 
+	"geomq/geo/gateway"
+	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 )
 
-// backendAs returns backend as the optional interface T. If backend does not implement T, the error wraps ErrNotReady.
-func backendAs[T any](backend any) (T, error) {
-	service, ok := backend.(T)
-	if !ok {
-		return service, fmt.Errorf("%w: %s", api.ErrNotReady, unsupportedText(&service))
-	}
-	return service, nil
-}
-
-// unsupportedText describes a node that lacks the interface to which service points.
-func unsupportedText(service any) string {
-	switch service.(type) {
-	case *api.Operator:
-		return "this node does not accept operations"
-	case *api.Archive:
-		return "this node has no ledger or control logs"
-	case *api.BackupSource:
-		return "this node has nothing to back up"
-	case *api.BucketService:
-		return "this node does not manage multi-region buckets"
-	case *api.ConnectionLister:
-		return "this node does not list its clients"
-	case *api.ConnectivityChecker:
-		return "this node does not support connectivity checks"
-	case *api.DelayedService, *api.BacklogCounter:
-		return "this node does not handle delayed messages"
-	case *api.Drainer:
-		return "this node's broker can't be drained"
-	case *api.GroupService, *api.GroupAdopter, *api.GroupRecoverer, *api.DeadLetterDropper:
-		return "this node does not manage consumer groups"
-	case *api.MemberLister:
-		return "this node does not list the members of groups"
-	case *api.MessageService:
-		return "this node does not serve messages"
-	case *api.Migrator:
-		return "this node cannot migrate streams"
-	case *api.Retirer:
-		return "this node cannot retire logs"
-	case *api.Tracer:
-		return "this node cannot search for messages"
-	}
-	return "this node does not support the request"
-}
-
-// ifImplements adapts a method of the optional interface T to an operation.
-func ifImplements[T any, O api.Operation](method func(T, context.Context, O, api.Report) (api.Outcome, error)) runFunc[O] {
-	return func(operator api.Operator, ctx context.Context, op O, report api.Report) (api.Outcome, error) {
-		service, err := backendAs[T](operator)
-		if err != nil {
-			return api.Outcome{}, err
-		}
-		return method(service, ctx, op, report)
-	}
-}
-
-// promote runs a PromoteRequest. Without an election it is refused, because a retry cannot succeed.
-func promote(operator api.Operator, ctx context.Context, op api.PromoteRequest, report api.Report) (api.Outcome, error) {
-	promoter, ok := operator.(api.Promoter)
-	if !ok {
-		return api.Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", api.ErrRefused, op.Region)
-	}
-	return promoter.Promote(ctx, op, report)
+// Backend is the state of the node that the server itself needs, to report status, readiness and metrics, and to forward
+// and audit requests. Everything else is in api.Handlers. It must be safe for concurrent use.
+type Backend interface {
+	// Local returns this node's view: its region's logs, the links it runs, and the regions and nodes seen in gossip.
+	// It uses cached state and does not wait for the network. The server fills in API, Scope and Verdict.
+	Local() api.Status
+	// LocalOf is like Local but includes only the log of the given stream, and no links or other lists.
+	LocalOf(stream string) api.Status
+	// Regions returns Local().Regions without querying a broker. Gateways call it every second.
+	Regions() []api.Region
+	// Links returns Local().Links without querying a broker, so it can be polled.
+	Links() []api.Link
+	// Peers lists all nodes seen in gossip, including this one, which is marked Self.
+	Peers() []api.Node
+	// Ready returns nil if every configured local log is open and gossip is running, and otherwise an error that
+	// describes what is missing.
+	Ready() error
+	// Report tells gateways which logs the node serves. It returns nil if the node serves no clients. ready is whether
+	// Ready has just succeeded.
+	Report(ready bool) *serving.Report
+	// Lease returns the time left on this node's master lease. elected is false if the region has no election.
+	Lease() (left time.Duration, elected bool)
+	// Brakes returns the backpressure that gateways should apply to producers of this region's logs.
+	Brakes() []gateway.Throttle
+	// RecordOperation stores an audit record. It must not block.
+	RecordOperation(api.OperationRecord)
+	// LastBackup returns the time of the last api.BackupDoneRequest for the node's region, or the zero time.
+	LastBackup() time.Time
 }

@@ -14,11 +14,23 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/gateway"
+	"geomq/geo/serving"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/admin/apitest"
 	"geomq/mirror/verify"
 )
+
+// testNode is a Backend with its handlers.
+type testNode interface {
+	Backend
+	handlers() *api.Handlers
+}
+
+// configOf returns the minimal Config of a server for n.
+func configOf(n testNode) Config {
+	return Config{Listen: "127.0.0.1:0", Backend: n, Handlers: n.handlers(), Version: "v0.1.0", Log: slog.New(slog.DiscardHandler)}
+}
 
 // node is a Backend over a fixed Status and entries of one stream.
 type node struct {
@@ -35,6 +47,21 @@ type node struct {
 var errDisk = fmt.Errorf("disk: input/output error")
 
 func (n *node) Local() api.Status { n.mu.Lock(); defer n.mu.Unlock(); return n.status }
+
+func (n *node) LocalOf(string) api.Status { return n.Local() }
+
+func (n *node) Report(bool) *serving.Report { return nil }
+
+func (n *node) RecordOperation(api.OperationRecord) {}
+
+func (n *node) LastBackup() time.Time { return time.Time{} }
+
+func (n *node) handlers() *api.Handlers {
+	h := apitest.NewHandlers(nil)
+	api.Handle[api.ReadDigests](h, n.Digests)
+	api.Handle[api.ReadEntry](h, n.Entry)
+	return h
+}
 
 func (n *node) Regions() []api.Region { return n.Local().Regions }
 
@@ -91,9 +118,9 @@ func orders(region geo.Region, n geo.Offset) *node {
 }
 
 // serve runs a server for b until the test ends.
-func serve(t *testing.T, b api.Backend, change ...func(*Config)) *Server {
+func serve(t *testing.T, b testNode, change ...func(*Config)) *Server {
 	t.Helper()
-	cfg := Config{Listen: "127.0.0.1:0", Backend: b, Version: "v0.1.0", Log: slog.New(slog.DiscardHandler)}
+	cfg := configOf(b)
 	for _, c := range change {
 		c(&cfg)
 	}

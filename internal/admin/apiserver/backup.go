@@ -10,44 +10,28 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// serveSaved wraps a backup handler and requires the admin role.
-func (s *Server) serveSaved(answer func(api.BackupSource, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+// backupQuery is like query, and also requires the admin role and forwards requests for other nodes.
+func backupQuery[F any](s *Server, serve func(http.ResponseWriter, *http.Request, F) error) http.HandlerFunc {
+	serveHere := query(s, serve)
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !s.requireAdmin(w, r, "making a backup", "backups") {
-			return
-		}
-		if s.elsewhere(w, r) {
-			return
-		}
-		saver, err := backendAs[api.BackupSource](s.cfg.Backend)
-		if err != nil {
-			fail(w, err)
-			return
-		}
-		if err := answer(saver, w, r); err != nil {
-			fail(w, err)
+		if s.requireAdmin(w, r, "making a backup", "backups") && !s.elsewhere(w, r) {
+			serveHere(w, r)
 		}
 	}
 }
 
-func serveSavedRegion(saver api.BackupSource, w http.ResponseWriter, r *http.Request) error {
-	region, err := saver.Saved(r.Context())
-	if err == nil {
-		api.WriteJSON(w, http.StatusOK, region)
-	}
-	return err
+func serveSavedRegion(w http.ResponseWriter, r *http.Request, describe api.DescribeBackup) error {
+	region, err := describe(r.Context())
+	return respond(w, region, err)
 }
 
-func serveSavedStream(saver api.BackupSource, w http.ResponseWriter, r *http.Request) error {
+func serveSavedStream(w http.ResponseWriter, r *http.Request, describe api.DescribeStream) error {
 	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * api.BackupTimeout))
-	stream, err := saver.SavedStream(r.Context(), r.URL.Query().Get("team"), r.URL.Query().Get("stream"))
-	if err == nil {
-		api.WriteJSON(w, http.StatusOK, stream)
-	}
-	return err
+	stream, err := describe(r.Context(), r.URL.Query().Get("team"), r.URL.Query().Get("stream"))
+	return respond(w, stream, err)
 }
 
-func serveSavedMessages(saver api.BackupSource, w http.ResponseWriter, r *http.Request) error {
+func serveSavedMessages(w http.ResponseWriter, r *http.Request, export api.ExportMessages) error {
 	values := r.URL.Query()
 	q := api.SavedQuery{Team: values.Get("team"), Stream: values.Get("stream")}
 	if err := errors.Join(offsetParam(values, "first", &q.Range.First), offsetParam(values, "last", &q.Range.Last)); err != nil {
@@ -57,7 +41,7 @@ func serveSavedMessages(saver api.BackupSource, w http.ResponseWriter, r *http.R
 		return fmt.Errorf("%w: first and last must specify a non-empty range of the stream", api.ErrBadRequest)
 	}
 	out := &streamingWriter{w: w}
-	err := saver.SavedMessages(r.Context(), q, out)
+	err := export(r.Context(), q, out)
 	if err != nil && out.begun { // a truncated response must not look complete
 		panic(http.ErrAbortHandler)
 	}
@@ -80,6 +64,6 @@ func (s *streamingWriter) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
-func backupDone(_ api.Operator, _ context.Context, op api.BackupDoneRequest, _ api.Report) (api.Outcome, error) {
+func backupDone(_ context.Context, op api.BackupDoneRequest, _ api.Report) (api.Outcome, error) {
 	return api.Outcome{Text: fmt.Sprintf("backup %.64s is complete", op.ID)}, nil
 }

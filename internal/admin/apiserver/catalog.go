@@ -101,21 +101,12 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 	api.WriteJSON(w, http.StatusOK, c)
 }
 
-func (s *Server) serveClients(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveClients(w http.ResponseWriter, r *http.Request, list api.ListConnections) error {
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	lister, err := backendAs[api.ConnectionLister](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	all, err := lister.Connections()
-	if err != nil {
-		fail(w, err)
-		return
-	}
+	all, err := list()
 	team := visibleTo(r)
 	all = slices.DeleteFunc(append([]api.Connection{}, all...), func(c api.Connection) bool { return team != nil && c.Team != team.Name })
-	api.WriteJSON(w, http.StatusOK, map[string]any{"clients": all[:min(len(all), maxPage)], "total": len(all)})
+	return respond(w, map[string]any{"clients": all[:min(len(all), maxPage)], "total": len(all)}, err)
 }

@@ -20,7 +20,7 @@ import (
 
 var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-func query(first, last geo.Offset, step uint64) api.DigestQuery {
+func digestsOf(first, last geo.Offset, step uint64) api.DigestQuery {
 	return api.DigestQuery{Stream: "ORDERS@us-east", Range: geo.Range{First: first, Last: last}, Step: step}
 }
 
@@ -70,7 +70,7 @@ func TestTruncatedDigestsAreDetected(t *testing.T) {
 	failing.failAt = 2000
 	server := serve(t, failing)
 	got := 0
-	err := dial(t, server.URL()).Digests(t.Context(), query(1, 3000, 1024), func(verify.Stretch) error { got++; return nil })
+	err := dial(t, server.URL()).Digests(t.Context(), digestsOf(1, 3000, 1024), func(verify.Stretch) error { got++; return nil })
 	var result *apiclient.Error
 	if !errors.As(err, &result) || got != 1 || !strings.Contains(err.Error(), errDisk.Error()) {
 		t.Errorf("after the first line: %v after %d ranges", err, got)
@@ -86,7 +86,7 @@ func TestTruncatedDigestsAreDetected(t *testing.T) {
 
 func TestDigestsReturnsYieldError(t *testing.T) {
 	stop := errors.New("seen enough")
-	err := dial(t, serve(t, orders("us-east", 3000)).URL()).Digests(t.Context(), query(1, 3000, 1), func(verify.Stretch) error { return stop })
+	err := dial(t, serve(t, orders("us-east", 3000)).URL()).Digests(t.Context(), digestsOf(1, 3000, 1), func(verify.Stretch) error { return stop })
 	if err != stop {
 		t.Errorf("%v", err)
 	}
@@ -124,7 +124,7 @@ func foreign(t *testing.T, status int, body string) *apiclient.Client {
 }
 
 func TestUnreachableNodeErrors(t *testing.T) {
-	closed, err := New(Config{Listen: "127.0.0.1:0", Backend: orders("us-east", 1)})
+	closed, err := New(configOf(orders("us-east", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,11 +23,13 @@ const (
 	maxExtraTimeout = 4 * time.Second
 )
 
-// Config configures a Server. Listen and Backend are required.
+// Config configures a Server. Listen, Backend and Handlers are required.
 type Config struct {
 	// Listen is HOST:PORT. Port 0 picks a free port; see Server.Addr.
 	Listen  string
-	Backend api.Backend
+	Backend Backend
+	// Handlers must have exactly one handler for each query and operation.
+	Handlers *api.Handlers
 	// Names lists the accepted host names besides IP addresses, "localhost" and the names in the certificate.
 	// Requests for other names are rejected.
 	Names []string
@@ -39,12 +41,10 @@ type Config struct {
 	Verify   bool
 	// Optional accepts both TLS and plaintext.
 	Optional bool
-	// Users returns the current users; nil means that there is no users file. Secret authenticates nodes to each other;
-	// nil disables that.
-	Users  func() *users.Directory
-	Secret []byte
-	// Secrets, if set, replaces Secret to allow rotation. It returns all valid secrets, and requests are signed with
-	// the first.
+	// Users returns the current users; nil means that there is no users file.
+	Users func() *users.Directory
+	// Secrets returns all valid secrets with which nodes authenticate each other. Requests are signed with the first.
+	// Nil disables that.
 	Secrets func() [][]byte
 	// Version is the node's version for the metric geomq_build_info.
 	Version string
@@ -64,8 +64,8 @@ type Config struct {
 
 // withDefaults applies defaults to cfg. The error wraps ErrConfig.
 func (cfg Config) withDefaults() (Config, error) {
-	if cfg.Backend == nil || cfg.Listen == "" {
-		return cfg, fmt.Errorf("%w: Listen and Backend are required", ErrConfig)
+	if cfg.Backend == nil || cfg.Handlers == nil || cfg.Listen == "" {
+		return cfg, fmt.Errorf("%w: Listen, Backend and Handlers are required", ErrConfig)
 	}
 	if cfg.PeerTimeout == 0 {
 		cfg.PeerTimeout = peerTimeout

@@ -12,22 +12,16 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
-	"geomq/internal/admin/apiclient"
 )
 
-func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
-	service, err := backendAs[api.DelayedService](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
+func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request, listDelayed api.ListDelayed) error {
 	limit := pageSize
-	err = limitParam(r.URL.Query(), &limit)
+	err := limitParam(r.URL.Query(), &limit)
 	var list api.DelayedList
 	if name, team := r.URL.Query().Get("log"), visibleTo(r); err == nil && team == nil {
-		list, err = s.gatherDelayed(r, service, name, limit)
+		list, err = s.gatherDelayed(r, listDelayed, name, limit)
 	} else if err == nil { // the team's messages among those that are due first
-		list, err = s.gatherDelayed(r, service, name, maxPage)
+		list, err = s.gatherDelayed(r, listDelayed, name, maxPage)
 		list.Missing = slices.DeleteFunc(list.Missing, func(stream string) bool { return !team.derived(stream) })
 		list.Messages = slices.DeleteFunc(list.Messages, func(m api.DelayedMessage) bool { return !team.subject(m.Subject) })
 		list.Waiting, list.Messages = len(list.Messages), list.Messages[:min(limit, len(list.Messages))]
@@ -41,27 +35,22 @@ func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if errors.Is(err, api.ErrElsewhere) {
-		s.forward(w, r, s.region(), nil, err)
-		return
+		return s.forward(w, r, s.region(), nil, err)
 	}
 	// Procedures wait for an empty list, so one that is incomplete must fail.
 	if err == nil && list.Waiting == 0 && len(list.Missing) > 0 && !isLocal(r) {
 		err = fmt.Errorf("%w: no leader is ready to list the pending messages of %s; try again, or see geomq status", api.ErrNotReady, api.JoinNames(list.Missing))
 	}
-	if err != nil {
-		fail(w, err)
-		return
-	}
 	list.Messages = append([]api.DelayedMessage{}, list.Messages...)
-	api.WriteJSON(w, http.StatusOK, list)
+	return respond(w, list, err)
 }
 
 // isLocal reports whether r asks only for what this node knows, instead of what the nodes of its region know.
 func isLocal(r *http.Request) bool { return api.Scope(r.URL.Query().Get("scope")) == api.ScopeLocal }
 
 // gatherDelayed adds the pending messages of the logs that other nodes of the region lead to those of this node.
-func (s *Server) gatherDelayed(r *http.Request, service api.DelayedService, name string, limit int) (api.DelayedList, error) {
-	list, err := service.Later(r.Context(), name, limit)
+func (s *Server) gatherDelayed(r *http.Request, listDelayed api.ListDelayed, name string, limit int) (api.DelayedList, error) {
+	list, err := listDelayed(r.Context(), name, limit)
 	if err != nil || isLocal(r) {
 		return list, err
 	}
@@ -86,7 +75,7 @@ func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.Delayed
 		}
 		query := url.Values{"scope": {string(api.ScopeLocal)}, "log": {log}, "limit": {strconv.Itoa(limit)}}
 		var part api.DelayedList
-		err := apiclient.Get(ctx, client, 2*s.cfg.peerTimeoutFor(0), api.Prefix+"later?"+query.Encode(), &part)
+		err := client.Get(ctx, 2*s.cfg.peerTimeoutFor(0), api.Prefix+"later?"+query.Encode(), &part)
 		if errors.Is(err, api.ErrNoAnswer) {
 			return
 		}
@@ -99,18 +88,10 @@ func (s *Server) addDelayedOf(ctx context.Context, n api.Node, list *api.Delayed
 	}
 }
 
-func (s *Server) serveDelayedBacklog(w http.ResponseWriter, r *http.Request) {
-	counter, err := backendAs[api.BacklogCounter](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
+func (s *Server) serveDelayedBacklog(w http.ResponseWriter, r *http.Request, count api.CountDelayed) error {
+	backlog, err := count(r.Context(), r.URL.Query().Get("log"))
+	if errors.Is(err, api.ErrElsewhere) {
+		return s.forward(w, r, s.region(), nil, err)
 	}
-	switch backlog, err := counter.LaterBacklog(r.Context(), r.URL.Query().Get("log")); {
-	case errors.Is(err, api.ErrElsewhere):
-		s.forward(w, r, s.region(), nil, err)
-	case err != nil:
-		fail(w, err)
-	default:
-		api.WriteJSON(w, http.StatusOK, backlog)
-	}
+	return respond(w, backlog, err)
 }

@@ -16,7 +16,6 @@ import (
 // leads.
 type clusterNode struct {
 	*node
-	api.GroupService
 	leads string
 }
 
@@ -36,8 +35,11 @@ func (n *clusterNode) Later(_ context.Context, name string, _ int) (list api.Del
 	return list, nil
 }
 
-func (n *clusterNode) DropLater(context.Context, api.DropDelayedRequest, api.Report) (api.Outcome, error) {
-	return api.Outcome{}, errors.ErrUnsupported
+func (n *clusterNode) handlers() *api.Handlers {
+	h := n.node.handlers()
+	api.Handle[api.ListDelayed](h, n.Later)
+	api.Handle[api.ListGroups](h, n.Groups)
+	return h
 }
 
 func (n *clusterNode) Groups(context.Context) ([]api.Group, error) {

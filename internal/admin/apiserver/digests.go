@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -17,32 +16,23 @@ import (
 // linesPerDeadline is the number of lines after which the write deadline is extended.
 const linesPerDeadline = 64
 
-func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
-	s.writeDigests(w, r, s.cfg.Backend.Digests)
+func (s *Server) serveCopyDigests(w http.ResponseWriter, r *http.Request, digests api.ReadCopyDigests) error {
+	return s.serveDigests(w, r, api.ReadDigests(digests))
 }
 
-func (s *Server) serveCopyDigests(w http.ResponseWriter, r *http.Request) {
-	digester, err := backendAs[api.CopyDigester](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	s.writeDigests(w, r, digester.CopyDigests)
-}
-
-// writeDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
+// serveDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
 // last line.
-func (s *Server) writeDigests(w http.ResponseWriter, r *http.Request, digests func(context.Context, api.DigestQuery, func(verify.Stretch) error) error) {
-	query, err := s.digestQuery(r.URL.Query())
+func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request, digests api.ReadDigests) error {
+	q, err := s.digestQuery(r.URL.Query())
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	out := digestStream{w: w, lines: json.NewEncoder(w)}
-	if query.Range.Len() > 0 {
-		err = digests(r.Context(), query, out.write)
+	if q.Range.Len() > 0 {
+		err = digests(r.Context(), q, out.write)
 	}
 	out.end(err)
+	return nil
 }
 
 // digestQuery parses the parameters. first and last default to the bounds of the local log.

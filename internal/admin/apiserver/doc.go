@@ -1,5 +1,6 @@
 // Package apiserver serves a node's HTTP API: health checks, Prometheus metrics, the dashboard, and the versioned JSON
-// API. A Server gets its data from an api.Backend, which package node implements.
+// API. A Server reads the node's state from a [Backend], and passes queries and operations to the handlers that features
+// have registered in api.Handlers. New fails unless each route has exactly one.
 //
 //	GET /healthz                         liveness
 //	GET /readyz                          503 and the reason until the node is ready
@@ -92,6 +93,6 @@
 //
 // # Testing
 //
-// Give a Server a Backend whose Local returns a fixed Status, listen on 127.0.0.1:0, and use a Client. Routes that need
-// an Archive or an Operator return ErrNotReady if the Backend does not implement it.
+// Give a Server a Backend whose Local returns a fixed Status, and the result of apitest.NewHandlers. Listen on
+// 127.0.0.1:0, and use a Client.
 package apiserver

@@ -20,15 +20,30 @@ const (
 	drillFailbackTimeout = 5 * time.Minute
 )
 
-func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillRequest, report api.Report) (api.Outcome, error) {
+// drill drains a region, waits, and fails back.
+type drill struct {
+	server   *Server
+	drain    api.OperationHandler[api.DrainRegionRequest]
+	failback api.OperationHandler[api.FailbackRequest]
+}
+
+func newDrill(s *Server) drill {
+	return drill{
+		server:   s,
+		drain:    api.Lookup[api.OperationHandler[api.DrainRegionRequest]](s.cfg.Handlers),
+		failback: api.Lookup[api.OperationHandler[api.FailbackRequest]](s.cfg.Handlers),
+	}
+}
+
+func (d drill) run(ctx context.Context, op api.DrillRequest, report api.Report) (api.Outcome, error) {
 	// It must not end an operator's drain, or leave the deployment with a second region unavailable.
-	for _, r := range s.cfg.Backend.Regions() {
+	for _, r := range d.server.cfg.Backend.Regions() {
 		if state := cmp.Or(r.Standing.State, states.Up); r.Configured && state != states.Up {
 			return api.Outcome{}, fmt.Errorf("%w: %s is %s; a drill needs all regions up, see geomq region ls", api.ErrRefused, r.Name, state)
 		}
 	}
 	reason, hold := cmp.Or(op.Reason, "drill"), time.Duration(op.HoldSeconds*float64(time.Second))
-	outcome, err := operator.DrainRegion(ctx, api.DrainRegionRequest{Region: op.Region, Reason: reason, DryRun: op.DryRun}, report)
+	outcome, err := d.drain(ctx, api.DrainRegionRequest{Region: op.Region, Reason: reason, DryRun: op.DryRun}, report)
 	if op.DryRun {
 		outcome.Text += fmt.Sprintf(", and fail back after %s", hold)
 		return outcome, err
@@ -39,7 +54,7 @@ func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillR
 	step := api.Step{Name: api.DrillHoldStep, State: api.StepRunning}
 	report(step)
 	isUp := func() bool {
-		return slices.ContainsFunc(s.cfg.Backend.Regions(), func(r api.Region) bool { return r.Name == op.Region && r.Standing.State == states.Up })
+		return slices.ContainsFunc(d.server.cfg.Backend.Regions(), func(r api.Region) bool { return r.Name == op.Region && r.Standing.State == states.Up })
 	}
 	holding, endHold := context.WithTimeout(ctx, hold)
 	defer endHold()
@@ -51,7 +66,7 @@ func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillR
 	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillFailbackTimeout)
 	defer cancel()
 	for {
-		err = s.failBack(back, operator, api.FailbackRequest{Region: op.Region, Reason: reason}, report)
+		err = d.failBackAtLeader(back, api.FailbackRequest{Region: op.Region, Reason: reason}, report)
 		failedBackEarly := errors.Is(err, api.ErrRefused) && isUp()
 		if err == nil || failedBackEarly {
 			return api.Outcome{Text: fmt.Sprintf("%s was drained, and has failed back", op.Region)}, ctx.Err()
@@ -63,15 +78,15 @@ func (s *Server) drill(operator api.Operator, ctx context.Context, op api.DrillR
 	}
 }
 
-// failBack runs a drill's failback. If the leadership of the control log has moved during the hold, this node declines.
+// failBackAtLeader runs a drill's failback. If the leadership of the control log has moved during the hold, this node declines.
 // The request then goes to another node of the region, which forwards it to the leader.
-func (s *Server) failBack(ctx context.Context, operator api.Operator, op api.FailbackRequest, report api.Report) error {
-	_, err := operator.Failback(ctx, op, report)
-	for _, n := range s.nodesOf(op.Region) {
+func (d drill) failBackAtLeader(ctx context.Context, op api.FailbackRequest, report api.Report) error {
+	_, err := d.failback(ctx, op, report)
+	for _, n := range d.server.nodesOf(op.Region) {
 		if !notAccepted(err) {
 			break
 		}
-		peer, addressErr := s.peers.client(n)
+		peer, addressErr := d.server.peers.client(n)
 		if addressErr != nil {
 			continue
 		}

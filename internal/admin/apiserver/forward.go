@@ -63,21 +63,16 @@ func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
 	if region == self.Region && (node == "" || node == self.Node) {
 		return false
 	}
-	s.forward(w, r, region, nil)
+	if err := s.forward(w, r, region, nil); err != nil {
+		fail(w, err)
+	}
 	return true
 }
 
-// forward is like tryForward, but also responds if no node accepts r.
-func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
-	if err := s.tryForward(w, r, region, body, declined...); err != nil {
-		fail(w, err)
-	}
-}
-
-// tryForward sends r to the nodes of region in turn until one accepts it, and relays the response. If it returns an
+// forward sends r to the nodes of region in turn until one accepts it, and relays the response. If it returns an
 // error, it has written nothing. body is r's body, already read. declined is why this node, if it is in region, did not
 // handle r.
-func (s *Server) tryForward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) error {
+func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) error {
 	if r.Header.Get(forwardHeader) != "" {
 		return fmt.Errorf("%w: this request for %s was already forwarded to a node of %s and cannot be forwarded again; try again",
 			api.ErrElsewhere, region, s.region())

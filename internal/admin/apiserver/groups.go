@@ -12,21 +12,15 @@ import (
 	"geomq/internal/admin/apiclient"
 )
 
-func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
-	service, err := backendAs[api.GroupService](s.cfg.Backend)
+func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request, list api.ListGroups) error {
+	groups, err := list(r.Context())
 	if err != nil {
-		fail(w, err)
-		return
-	}
-	groups, err := service.Groups(r.Context())
-	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	if !isLocal(r) && len(groups) > 0 {
 		s.addLeaderReports(r.Context(), groups)
 	}
-	api.WriteJSON(w, http.StatusOK, api.GroupList{Groups: visibleTo(r).groups(groups)})
+	return respond(w, api.GroupList{Groups: visibleTo(r).groups(groups)}, nil)
 }
 
 // addLeaderReports completes groups with the fields that only the leader of a part's log knows. A node that does not
@@ -71,73 +65,45 @@ func (s *Server) queryGroups(ctx context.Context, n api.Node) []api.Group {
 		return nil
 	}
 	var list api.GroupList
-	if err := apiclient.Get(ctx, client, apiclient.RequestTimeout, api.Prefix+"groups?scope="+string(api.ScopeLocal), &list); err != nil {
+	if err := client.Get(ctx, apiclient.RequestTimeout, api.Prefix+"groups?scope="+string(api.ScopeLocal), &list); err != nil {
 		return nil
 	}
 	return list.Groups
 }
 
-func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
-	service, err := backendAs[api.GroupService](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
+func serveDeadLetters(w http.ResponseWriter, r *http.Request, list api.ListDeadLetters) error {
+	team, name := visibleTo(r), r.PathValue("name")
+	limit := pageSize
+	if err := cmp.Or(team.checkGroup(name), limitParam(r.URL.Query(), &limit)); err != nil {
+		return err
 	}
-	limit, team := pageSize, visibleTo(r)
-	err = cmp.Or(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
-	var letters []api.DeadLetter
-	if err == nil {
-		letters, err = service.DeadLetters(team.limit(r.Context()), r.PathValue("name"), limit)
-	}
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !team.group(r.PathValue("name"), l.Log) })
-	api.WriteJSON(w, http.StatusOK, api.DeadLetterList{Letters: append([]api.DeadLetter{}, letters...)})
+	letters, err := list(team.limit(r.Context()), name, limit)
+	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !team.group(name, l.Log) })
+	return respond(w, api.DeadLetterList{Letters: append([]api.DeadLetter{}, letters...)}, err)
 }
 
-func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
-	adopter, err := backendAs[api.GroupAdopter](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
+func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request, list api.ListDurables) error {
 	q := api.DurableQuery{Name: r.PathValue("name"), Team: r.URL.Query().Get("team"), Log: geo.LogName(r.URL.Query().Get("log"))}
 	if _, err := (api.AdoptGroupRequest{Name: q.Name, Team: q.Team}).In(); err != nil {
-		fail(w, err)
-		return
+		return err
 	}
-	switch found, err := adopter.Durables(r.Context(), q); {
-	case errors.Is(err, api.ErrElsewhere):
-		s.forward(w, r, s.region(), nil, err)
-	case err != nil:
-		fail(w, err)
-	default:
-		api.WriteJSON(w, http.StatusOK, api.DurableList{Durables: append([]api.Durable{}, found...)})
+	found, err := list(r.Context(), q)
+	if errors.Is(err, api.ErrElsewhere) {
+		return s.forward(w, r, s.region(), nil, err)
 	}
+	return respond(w, api.DurableList{Durables: append([]api.Durable{}, found...)}, err)
 }
 
 // serveMembers lists the members of a group. Teams may list the same group name, so a team sees only its own clients.
-func (s *Server) serveMembers(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveMembers(w http.ResponseWriter, r *http.Request, list api.ListMembers) error {
 	team, name := visibleTo(r), r.PathValue("name")
 	if err := team.checkGroup(name); err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	lister, err := backendAs[api.MemberLister](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	all, err := lister.Members(name)
-	if err != nil {
-		fail(w, err)
-		return
-	}
+	all, err := list(name)
 	all = slices.DeleteFunc(append([]api.Member{}, all...), func(m api.Member) bool { return team != nil && m.Team != team.Name })
-	api.WriteJSON(w, http.StatusOK, map[string]any{"members": all[:min(len(all), maxPage)], "total": len(all)})
+	return respond(w, map[string]any{"members": all[:min(len(all), maxPage)], "total": len(all)}, err)
 }

@@ -76,9 +76,8 @@ func (b *backlogs) of(group string, team *visible) []backlogPoint {
 
 // watchBacklogs samples the backlogs until ctx is cancelled.
 func (s *Server) watchBacklogs(ctx context.Context) {
-	service, ok := s.cfg.Backend.(api.GroupService)
-	for ok && sys.Tick(ctx, backlogStep) {
-		if groups, err := service.Groups(ctx); err == nil {
+	for sys.Tick(ctx, backlogStep) {
+		if groups, err := s.listGroups(ctx); err == nil {
 			s.backlogs.sample(time.Now(), groups)
 		}
 	}

@@ -28,7 +28,7 @@ func TestQueuesAreDistinguishedByStream(t *testing.T) {
 	if v := assess.Assess(out).Regions[0]; v.Entries != 3 || len(v.Logs) != 1 {
 		t.Errorf("%+v", v)
 	}
-	rows := testutil.CollectAndCount(collector{&node{status: own}, ""}, "geomq_log_entries")
+	rows := testutil.CollectAndCount(collectorOf(&node{status: own}), "geomq_log_entries")
 	if rows != 2 {
 		t.Errorf("%d queues are in the metrics", rows)
 	}

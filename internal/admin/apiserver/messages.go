@@ -17,27 +17,17 @@ const (
 	maxMessageWait               = 20 * time.Second
 )
 
-func (s *Server) serveMessages(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveMessages(w http.ResponseWriter, r *http.Request, list api.ListMessages) error {
 	q, err := messageQuery(r.URL.Query())
 	if err = cmp.Or(err, visibleTo(r).checkStream(q.Stream)); err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	service, err := backendAs[api.MessageService](s.cfg.Backend)
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	page, err := service.Messages(r.Context(), q)
-	if err != nil {
-		fail(w, err)
-		return
-	}
+	page, err := list(r.Context(), q)
 	page.Messages = append([]api.Message{}, page.Messages...)
-	api.WriteJSON(w, http.StatusOK, page)
+	return respond(w, page, err)
 }
 
 func messageQuery(values url.Values) (q api.MessageQuery, err error) {
@@ -77,22 +67,17 @@ func messageQuery(values url.Values) (q api.MessageQuery, err error) {
 	return q, err
 }
 
-func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request, read api.ReadEntry) error {
 	offset, err := strconv.ParseUint(r.PathValue("offset"), 10, 64)
 	if err != nil || offset == 0 {
-		fail(w, fmt.Errorf("%w: %q is not a valid offset; offsets start at 1", api.ErrBadRequest, r.PathValue("offset")))
-		return
+		return fmt.Errorf("%w: %q is not a valid offset; offsets start at 1", api.ErrBadRequest, r.PathValue("offset"))
 	}
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	view, err := s.cfg.Backend.Entry(r.Context(), r.PathValue("stream"), geo.Offset(offset))
+	view, err := read(r.Context(), r.PathValue("stream"), geo.Offset(offset))
 	if team := visibleTo(r); !team.entry(r.PathValue("stream"), view.Subject) {
 		err = team.checkStream(r.PathValue("stream"))
 	}
-	if err != nil {
-		fail(w, err)
-		return
-	}
-	api.WriteJSON(w, http.StatusOK, view)
+	return respond(w, view, err)
 }

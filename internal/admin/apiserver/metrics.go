@@ -18,10 +18,10 @@ import (
 )
 
 // newMetrics returns the /metrics handler. It fails if a configured collector cannot be registered.
-func newMetrics(cfg Config) (http.Handler, error) {
+func newMetrics(cfg Config, listGroups api.ListGroups) (http.Handler, error) {
 	registry := prometheus.NewRegistry()
 	all := append([]prometheus.Collector{
-		collector{cfg.Backend, cfg.Version},
+		collector{cfg.Backend, listGroups, cfg.Version},
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	}, cfg.Collectors...)
@@ -114,8 +114,9 @@ func stamp(t time.Time) (float64, bool) { return float64(t.UnixMilli()) / 1000, 
 
 // collector reads metrics from a Backend on each scrape.
 type collector struct {
-	backend api.Backend
-	version string
+	backend    Backend
+	listGroups api.ListGroups
+	version    string
 }
 
 // Describe sends all descriptions, so that duplicate names are detected at registration.
@@ -184,12 +185,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	if !slices.ContainsFunc(local.Disks, diskStalled) { // listing the groups would wait for the broker
-		collectGroups(c.backend, &local, out)
+		collectGroups(c.listGroups, &local, out)
 	}
-	if history, ok := c.backend.(api.BackupHistory); ok {
-		if at, known := stamp(history.LastBackup()); known {
-			out <- prometheus.MustNewConstMetric(backupDesc, prometheus.GaugeValue, at, string(local.Region))
-		}
+	if at, known := stamp(c.backend.LastBackup()); known {
+		out <- prometheus.MustNewConstMetric(backupDesc, prometheus.GaugeValue, at, string(local.Region))
 	}
 	for _, r := range local.Regions {
 		for _, state := range states.States() {

@@ -61,12 +61,8 @@ var groupMetrics = []groupMetric{
 var deadLettersDesc = prometheus.NewDesc("geomq_group_dead_letters_total", "Dead letters that this node has stored for the group.", []string{"group", "region"}, nil)
 
 // collectGroups exports the groups' progress in this region only.
-func collectGroups(backend api.Backend, local *api.Status, out chan<- prometheus.Metric) {
-	service, ok := backend.(api.GroupService)
-	if !ok {
-		return
-	}
-	groups, err := service.Groups(context.Background())
+func collectGroups(listGroups api.ListGroups, local *api.Status, out chan<- prometheus.Metric) {
+	groups, err := listGroups(context.Background())
 	if err != nil {
 		return
 	}

@@ -45,10 +45,14 @@ func full() *node {
 	return b
 }
 
-func registry(t *testing.T, b api.Backend) *prometheus.Registry {
+func collectorOf(n testNode) collector {
+	return collector{backend: n, listGroups: api.Lookup[api.ListGroups](n.handlers()), version: "v0.1.0"}
+}
+
+func registry(t *testing.T, b testNode) *prometheus.Registry {
 	t.Helper()
 	r := prometheus.NewPedanticRegistry()
-	if err := r.Register(collector{b, "v0.1.0"}); err != nil {
+	if err := r.Register(collectorOf(b)); err != nil {
 		t.Fatal(err)
 	}
 	return r

@@ -18,13 +18,11 @@ import (
 // maxOperationBytes limits an operation's body. It fits more than 100,000 separate offsets.
 const maxOperationBytes = 4 << 20
 
-// runFunc runs an operation on this node.
-type runFunc[O api.Operation] func(api.Operator, context.Context, O, api.Report) (api.Outcome, error)
-
 // operation is a row of operationTable: how requests of type O are authorized and run.
 type operation[O api.Operation] struct {
 	role users.Role
-	run  runFunc[O]
+	// run is set if the server implements the operation itself. Otherwise a feature must register a handler.
+	run api.OperationHandler[O]
 	// command names the operation to a caller who is refused. The default is the request's verb.
 	command string
 	// team applies to a team's user who lacks the role. If it is nil, such a user is refused.
@@ -58,6 +56,9 @@ func (o operation[O]) limitsToTeam(by caller) bool {
 func (o operation[O]) handler(s *Server) http.HandlerFunc {
 	var kind O
 	command := cmp.Or(o.command, kind.Verb())
+	if o.run == nil {
+		o.run = api.Lookup[api.OperationHandler[O]](s.cfg.Handlers)
+	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		by := callerOf(r.Context())
 		asTeam := o.limitsToTeam(by)
@@ -78,20 +79,20 @@ func (o operation[O]) handler(s *Server) http.HandlerFunc {
 		if add, ok := any(op).(api.AddRegionRequest); ok && add.Region == s.region() {
 			region = s.otherLiveRegion()
 		}
-		run := func(ctx context.Context, operator api.Operator, report api.Report) (api.Outcome, error) {
+		run := func(ctx context.Context, report api.Report) (api.Outcome, error) {
 			if asTeam {
 				team := (*visible)(by.team)
-				if err := o.team.check(team, ctx, s.cfg.Backend, op); err != nil {
+				if err := o.team.check(team, ctx, op); err != nil {
 					return api.Outcome{}, err
 				}
 				ctx = team.limit(ctx)
 			}
-			return o.run(operator, ctx, op, report)
+			return o.run(ctx, op, report)
 		}
 		remote := region != "" && region != s.region() && !s.deletesWithoutOrigin(r, op, region)
 		err = retryWithoutLeader(r.Context(), func() error {
 			if remote {
-				return s.tryForward(w, r, region, body)
+				return s.forward(w, r, region, body)
 			}
 			return s.runInRegion(w, r, op, body, run)
 		})
@@ -103,24 +104,18 @@ func (o operation[O]) handler(s *Server) http.HandlerFunc {
 
 // runInRegion runs an operation on this node, or on another node of its region if this one declines. If it returns an
 // error, it has written nothing.
-func (s *Server) runInRegion(w http.ResponseWriter, r *http.Request, op api.Operation, body []byte, run func(context.Context, api.Operator, api.Report) (api.Outcome, error)) error {
-	operator, err := backendAs[api.Operator](s.cfg.Backend)
-	if err != nil {
-		return err
-	}
+func (s *Server) runInRegion(w http.ResponseWriter, r *http.Request, op api.Operation, body []byte, run func(context.Context, api.Report) (api.Outcome, error)) error {
 	out := newOperationStream(w, op)
 	began := time.Now()
-	outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report api.Report) (api.Outcome, error) {
-		return run(ctx, operator, report)
-	})
+	outcome, err := s.execute(r.Context(), out, run)
 	if errors.Is(err, api.ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {
-		return s.tryForward(w, r, s.region(), body, err)
+		return s.forward(w, r, s.region(), body, err)
 	}
 	by := callerOf(r.Context())
-	if service, ok := operator.(api.AuditService); ok && !by.node {
+	if !by.node {
 		if record, ok := recordOf(op, body, out.timed(), outcome.Text, err, began); ok {
 			record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
-			service.KeepOrder(record)
+			s.cfg.Backend.RecordOperation(record)
 		}
 	}
 	out.end(s.identity(outcome), err)

@@ -413,16 +413,6 @@ func TestTruncatedOperationResponseIsAnError(t *testing.T) {
 	}
 }
 
-func TestBackendWithoutOperatorIsNotReady(t *testing.T) {
-	c := dial(t, serve(t, orders("us-east", 5)).URL())
-	if _, err := c.Do(t.Context(), purge, nil); !errors.Is(err, api.ErrNotReady) {
-		t.Errorf("%v", err)
-	}
-	if _, err := c.Ledger(t.Context(), "us-east", api.LedgerQuery{}); !errors.Is(err, api.ErrNotReady) {
-		t.Errorf("%v", err)
-	}
-}
-
 func TestForwardedOperationNamesTheNodeThatFailed(t *testing.T) {
 	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-ndjson")

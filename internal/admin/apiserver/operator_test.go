@@ -8,6 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/admin/apitest"
 )
 
 // operator is a node that runs operations and has a ledger and events.
@@ -43,70 +44,23 @@ func (o *operator) record(ctx context.Context, op api.Operation, report api.Repo
 	return do(ctx, op, report)
 }
 
-// KeepOrder implements AuditService.
-func (o *operator) KeepOrder(r api.OperationRecord) {
+func (o *operator) handlers() *api.Handlers {
+	h := apitest.NewHandlers(o.record)
+	api.Handle[api.ReadDigests](h, o.Digests)
+	api.Handle[api.ReadEntry](h, o.Entry)
+	api.Handle[api.ListLedger](h, o.LedgerEntries)
+	api.Handle[api.ReadLedgerEntry](h, o.LedgerEntry)
+	api.Handle[api.ListEvents](h, o.Events)
+	return h
+}
+
+func (o *operator) RecordOperation(r api.OperationRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.kept = append(o.kept, r)
 }
 
 func (o *operator) received() []api.Operation { o.mu.Lock(); defer o.mu.Unlock(); return o.ops }
-
-func (o *operator) DrainRegion(ctx context.Context, op api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) AddRegion(ctx context.Context, op api.AddRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) RemoveRegion(ctx context.Context, op api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) RebuildRegion(ctx context.Context, op api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Failover(ctx context.Context, op api.FailoverRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Failback(ctx context.Context, op api.FailbackRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Purge(ctx context.Context, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Delete(ctx context.Context, op api.DeleteRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) AcceptGap(ctx context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Admit(ctx context.Context, op api.AdmitRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Even(ctx context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
 
 // LedgerEntries uses the number of preceding records as its cursor.
 func (o *operator) LedgerEntries(_ context.Context, q api.LedgerQuery) (api.LedgerPage, error) {
@@ -198,23 +152,3 @@ func (l *lines) Header() http.Header {
 func (l *lines) Write(p []byte) (int, error) { l.written += string(p); return len(p), nil }
 
 func (l *lines) WriteHeader(int) {}
-
-func (o *operator) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}
-
-func (o *operator) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
-	return o.record(ctx, op, report)
-}

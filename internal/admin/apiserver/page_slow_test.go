@@ -59,7 +59,7 @@ func (a *activeNode) Local() api.Status {
 }
 
 // threeRegions serves the dashboard at us-east. A region without a node is down.
-func threeRegions(t *testing.T, others map[geo.Region]api.Backend, change ...func(*Config)) *Server {
+func threeRegions(t *testing.T, others map[geo.Region]testNode, change ...func(*Config)) *Server {
 	t.Helper()
 	us := copying("us-east", 0)
 	us.status.ToleranceSeconds = 5
@@ -87,7 +87,7 @@ func TestSlowDashboardInBrowser(t *testing.T) {
 	halted := func(l *api.Link) { l.State, l.Reason = api.LinkHalted, `<img src=x onerror="document.title='taken'">` }
 	b := browse(t)
 	for name, c := range map[string]struct {
-		ap   api.Backend
+		ap   testNode
 		want []string
 	}{
 		"calm":          {copying("ap-south", 0.6), []string{"All regions are healthy.", "us-east → eu-west", "0.4 s"}},
@@ -97,7 +97,7 @@ func TestSlowDashboardInBrowser(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t = t
-			url := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4), "ap-south": c.ap}).URL()
+			url := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4), "ap-south": c.ap}).URL()
 			b.open(url, 1240, "en", "light")
 			for _, part := range c.want {
 				b.until("document.querySelector('main').innerText.includes(`" + part + "`)")
@@ -121,7 +121,7 @@ func TestSlowDashboardShowsRecoveryProgress(t *testing.T) {
 	b, ap, percent := browse(t), copying("ap-south", 0.6), 42
 	ap.status.Logs[0].State = api.LogOpening
 	ap.status.Logs[0].Opening = &api.Opening{State: "pulling", Text: "ORDERS@ap-south is closed.", Percent: &percent, RemainingSeconds: new(720.0)}
-	url := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4), "ap-south": ap}).URL()
+	url := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4), "ap-south": ap}).URL()
 	for language, want := range map[string]string{"en": "Recovery: 42 % fetched, about 12 min remaining.", "zh": "已取回 42%，预计还需 12"} {
 		b.open(url, 1240, language, "light")
 		b.until("document.querySelector('main').innerText.includes(`" + want + "`)")
@@ -144,7 +144,7 @@ func TestSlowDashboardShowsRPOZeroOnlyWhileItHolds(t *testing.T) {
 			b.t = t
 			ap := copying("ap-south", 0.6)
 			apitest.Confirmed(c.state)(&ap.status.Logs[0])
-			url := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4), "ap-south": ap}).URL()
+			url := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4), "ap-south": ap}).URL()
 			for language, want := range c.want {
 				b.open(url, 1240, language, "light")
 				b.until("desk")
@@ -162,7 +162,7 @@ func TestSlowDashboardShowsRPOZeroOnlyWhileItHolds(t *testing.T) {
 func TestSlowViewerSeesNoButtons(t *testing.T) {
 	b := browse(t)
 	for _, refuse := range []bool{true, false} {
-		url := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 0.6)}, newTestUsers(t, refuse, allRoles).configure).URL()
+		url := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 0.6)}, newTestUsers(t, refuse, allRoles).configure).URL()
 		path := map[bool]string{true: "/", false: "/login"}[refuse]
 		for user, buttons := range map[string]bool{"viewer": false, "operator": true} {
 			b.open(strings.Replace(url, "://", "://"+user+":"+user+"@", 1)+path, 1240, "en", "light")
@@ -205,7 +205,7 @@ func TestSlowRateLimitInBrowser(t *testing.T) {
 	}
 	b := browse(t)
 	taking := &activeOperator{operator: &operator{node: ap.node, do: do}, activeNode: ap}
-	b.open(threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.3), "ap-south": taking}).URL(), 1240, "en", "light")
+	b.open(threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.3), "ap-south": taking}).URL(), 1240, "en", "light")
 	b.until("desk && desk.copies.length > 5")
 	b.js("chosen = 'us-east → ap-south'; draw()")
 	says := func(text string) {
@@ -256,13 +256,13 @@ func TestSlowDashboardScreenshots(t *testing.T) {
 		dir = filepath.Join("..", "..", "..", "docs", "images")
 	}
 	b := browse(t)
-	behind := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 1230)})
+	behind := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 1230)})
 	var hour []*float64
 	for i := range lagSteps {
 		hour = append(hour, new(math.Max(0.5, float64(i-79)*30)))
 	}
 	behind.lags.Curves = []api.LagCurve{{From: "us-east", To: "ap-south", Seconds: hour}}
-	lost := threeRegions(t, map[geo.Region]api.Backend{"eu-west": copying("eu-west", 0.4)})
+	lost := threeRegions(t, map[geo.Region]testNode{"eu-west": copying("eu-west", 0.4)})
 	for _, p := range []struct {
 		name, url       string
 		width           int

@@ -17,7 +17,7 @@ type remoteListener struct{ net.Listener }
 func (remoteListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero, Port: 8300} }
 
 func TestOnlyAdministratorsFetchProfiles(t *testing.T) {
-	cfg := Config{Listen: "127.0.0.1:0", Backend: orders("us-east", 5)}
+	cfg := configOf(orders("us-east", 5))
 	newTestUsers(t, false, allRoles).configure(&cfg)
 	s, err := New(cfg)
 	if err != nil {

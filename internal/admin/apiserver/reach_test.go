@@ -10,16 +10,17 @@ import (
 	"geomq/internal/admin/apiclient"
 )
 
-// reaching is a node that echoes the ports it was asked to check.
-type reaching struct{ *node }
-
-func (reaching) Reach(_ context.Context, to api.Ports) api.Connectivity {
+// echoPorts reports the ports that it was asked to check.
+func echoPorts(_ context.Context, to api.Ports) api.Connectivity {
 	return api.Connectivity{Ports: api.Ports{Node: "here"}, At: time.Unix(1, 0), Tried: []api.Attempt{{Port: "NATS", Address: to.NATS, Problem: to.Node}}}
 }
 
 // Other callers could use it to scan the node's network.
 func TestReachIsRestrictedToNodes(t *testing.T) {
-	s := serve(t, reaching{orders("us-east", 1)}, func(cfg *Config) { cfg.Secret = []byte("ours") })
+	s := serve(t, orders("us-east", 1), func(cfg *Config) {
+		cfg.Secrets = func() [][]byte { return [][]byte{[]byte("ours")} }
+		api.Handle[api.CheckConnectivity](cfg.Handlers, echoPorts)
+	})
 	for name, login := range map[string]apiclient.Login{"node": {Secret: []byte("ours")}, "other key": {Secret: []byte("theirs")}, "somebody": {}} {
 		c, err := login.Client(s.URL(), nil)
 		if err != nil {

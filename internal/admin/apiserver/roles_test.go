@@ -52,7 +52,8 @@ func (tu *testUsers) list(t *testing.T, refuse bool, roles map[string]users.Role
 
 // configure makes a server use the file and a shared node secret.
 func (tu *testUsers) configure(cfg *Config) {
-	cfg.Users, cfg.Secret = tu.Load, []byte("of the deployment")
+	cfg.Users = tu.Load
+	cfg.Secrets = func() [][]byte { return [][]byte{[]byte("of the deployment")} }
 }
 
 var allRoles = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}
@@ -135,7 +136,7 @@ func (operation[O]) verb() string {
 
 // A client derives the path from the request's verb.
 func TestOperationsAreServedAtThePathsOfTheirVerbs(t *testing.T) {
-	for path, op := range new(Server).operationTable() {
+	for path, op := range serve(t, &node{}).operations {
 		verb := op.(interface{ verb() string }).verb()
 		if api.OperationPath+path != api.PathOf(verb) {
 			t.Errorf("%q is served at %s", verb, path)
@@ -151,7 +152,7 @@ func TestOperationsOfferedToTeams(t *testing.T) {
 		"later/drop message/publish":  {Publish: []geo.Topic{"orders.>"}},
 	} {
 		var offered []string
-		for path, op := range new(Server).operationTable() {
+		for path, op := range serve(t, &node{}).operations {
 			if op.offeredTo(caller{team: team}) {
 				offered = append(offered, path)
 			}
@@ -291,7 +292,7 @@ func TestAuthenticationOverTLS(t *testing.T) {
 				t.Fatal(err)
 			}
 			var result self
-			err = apiclient.Get(t.Context(), client, apiclient.RequestTimeout, api.Prefix+"self", &result)
+			err = client.Get(t.Context(), apiclient.RequestTimeout, api.Prefix+"self", &result)
 			client.Close()
 			if result.User != c.user || (err == nil) != (c.user != "") {
 				t.Errorf("%s, verify %v: %+v, %v", name, verify, result, err)

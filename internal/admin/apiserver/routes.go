@@ -18,6 +18,25 @@ type readRoute struct {
 	teams bool
 }
 
+// query returns the HTTP handler of a route that a feature's handler of type F answers. If serve returns an error, it
+// has written nothing.
+func query[F any](s *Server, serve func(http.ResponseWriter, *http.Request, F) error) http.HandlerFunc {
+	handler := api.Lookup[F](s.cfg.Handlers)
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := serve(w, r, handler); err != nil {
+			fail(w, err)
+		}
+	}
+}
+
+// respond writes the result of a query, unless err is not nil. It returns err.
+func respond(w http.ResponseWriter, result any, err error) error {
+	if err == nil {
+		api.WriteJSON(w, http.StatusOK, result)
+	}
+	return err
+}
+
 // readTable returns the read-only routes by pattern.
 func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 	return map[string]readRoute{
@@ -30,19 +49,19 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "links":           {serve: s.serve(linksOf)},
 		api.Prefix + "desk":            {serve: s.serveDashboard},
 		api.Prefix + "lags":            {serve: s.serveLags},
-		api.Prefix + "digests":         {serve: s.serveDigests},
-		api.Prefix + "digests/copy":    {serve: s.serveCopyDigests},
-		api.Prefix + "ledger":          {serve: s.serveLedger},
-		api.Prefix + "ledger/entry":    {serve: s.serveLedgerEntry},
-		api.Prefix + "events":          {serve: s.serveEvents},
-		api.Prefix + "durables/{name}": {serve: s.serveDurables},
-		api.Prefix + "later/backlog":   {serve: s.serveDelayedBacklog},
+		api.Prefix + "digests":         {serve: query(s, s.serveDigests)},
+		api.Prefix + "digests/copy":    {serve: query(s, s.serveCopyDigests)},
+		api.Prefix + "ledger":          {serve: query(s, s.serveLedger)},
+		api.Prefix + "ledger/entry":    {serve: query(s, s.serveLedgerEntry)},
+		api.Prefix + "events":          {serve: query(s, serveEvents)},
+		api.Prefix + "durables/{name}": {serve: query(s, s.serveDurables)},
+		api.Prefix + "later/backlog":   {serve: query(s, s.serveDelayedBacklog)},
 
 		// The handlers of these routes require more than the role view.
-		api.Prefix + "backup":          {serve: s.serveSaved(serveSavedRegion)},
-		api.Prefix + "backup/stream":   {serve: s.serveSaved(serveSavedStream)},
-		api.Prefix + "backup/messages": {serve: s.serveSaved(serveSavedMessages)},
-		api.Prefix + "reach":           {serve: s.serveReach},
+		api.Prefix + "backup":          {serve: backupQuery(s, serveSavedRegion)},
+		api.Prefix + "backup/stream":   {serve: backupQuery(s, serveSavedStream)},
+		api.Prefix + "backup/messages": {serve: backupQuery(s, serveSavedMessages)},
+		api.Prefix + "reach":           {serve: query(s, serveReach)},
 		"/debug/pprof/{name}":          {serve: s.serveProfile},
 
 		"/{$}":                                    {teams: true, serve: servePage},
@@ -51,15 +70,15 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "regions":                    {teams: true, serve: s.serveRegions},
 		api.Prefix + "logs":                       {teams: true, serve: s.serve(logsOf)},
 		api.Prefix + "catalog":                    {teams: true, serve: s.serveCatalog},
-		api.Prefix + "clients":                    {teams: true, serve: s.serveClients},
-		api.Prefix + "messages":                   {teams: true, serve: s.serveMessages},
-		api.Prefix + "entries/{stream}/{offset}":  {teams: true, serve: s.serveEntry},
-		api.Prefix + "trace":                      {teams: true, serve: s.serveTrace},
-		api.Prefix + "later":                      {teams: true, serve: s.serveDelayed},
-		api.Prefix + "groups":                     {teams: true, serve: s.serveGroups},
-		api.Prefix + "groups/{name}/dead-letters": {teams: true, serve: s.serveDeadLetters},
+		api.Prefix + "clients":                    {teams: true, serve: query(s, s.serveClients)},
+		api.Prefix + "messages":                   {teams: true, serve: query(s, s.serveMessages)},
+		api.Prefix + "entries/{stream}/{offset}":  {teams: true, serve: query(s, s.serveEntry)},
+		api.Prefix + "trace":                      {teams: true, serve: query(s, s.serveTrace)},
+		api.Prefix + "later":                      {teams: true, serve: query(s, s.serveDelayed)},
+		api.Prefix + "groups":                     {teams: true, serve: query(s, s.serveGroups)},
+		api.Prefix + "groups/{name}/dead-letters": {teams: true, serve: query(s, serveDeadLetters)},
 		api.Prefix + "groups/{name}/history":      {teams: true, serve: s.serveGroupHistory},
-		api.Prefix + "groups/{name}/members":      {teams: true, serve: s.serveMembers},
+		api.Prefix + "groups/{name}/members":      {teams: true, serve: query(s, s.serveMembers)},
 	}
 }
 
@@ -67,67 +86,65 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 // irreversible require users.Admin.
 func (s *Server) operationTable() map[string]anyOperation {
 	return map[string]anyOperation{
-		"log/purge":  operation[api.PurgeRequest]{role: users.Admin, run: api.Operator.Purge},
-		"log/delete": operation[api.DeleteRequest]{role: users.Admin, run: api.Operator.Delete},
-		"log/queues": operation[api.QueuesRequest]{role: users.Admin, run: api.Operator.Queues},
-		"log/remove": operation[api.RemoveLogRequest]{role: users.Admin, run: ifImplements(api.Retirer.RemoveLog)},
-		"log/repair": operation[api.RepairRequest]{role: users.Operate, run: api.Operator.Repair},
-		"log/admit":  operation[api.AdmitRequest]{role: users.Operate, run: api.Operator.Admit},
-		"log/even":   operation[api.RebalanceRequest]{role: users.Operate, run: api.Operator.Even},
-		"log/retire": operation[api.RetireRequest]{role: users.Operate, run: ifImplements(api.Retirer.RetireLog)},
-		"log/take":   operation[api.MigrateRequest]{role: users.Operate, run: ifImplements(api.Migrator.TakeLog)},
+		"log/purge":  operation[api.PurgeRequest]{role: users.Admin},
+		"log/delete": operation[api.DeleteRequest]{role: users.Admin},
+		"log/queues": operation[api.QueuesRequest]{role: users.Admin},
+		"log/remove": operation[api.RemoveLogRequest]{role: users.Admin},
+		"log/repair": operation[api.RepairRequest]{role: users.Operate},
+		"log/admit":  operation[api.AdmitRequest]{role: users.Operate},
+		"log/even":   operation[api.RebalanceRequest]{role: users.Operate},
+		"log/retire": operation[api.RetireRequest]{role: users.Operate},
+		"log/take":   operation[api.MigrateRequest]{role: users.Operate},
 
-		"link/accept-gap":  operation[api.AcceptGapRequest]{role: users.Admin, run: api.Operator.AcceptGap},
-		"link/pause":       operation[api.PauseLinksRequest]{role: users.Operate, run: api.Operator.PauseLinks},
-		"link/set":         operation[api.SetLinksRequest]{role: users.Operate, run: api.Operator.SetLinks},
-		"ledger/republish": operation[api.RepublishRequest]{role: users.Operate, run: api.Operator.Republish},
+		"link/accept-gap":  operation[api.AcceptGapRequest]{role: users.Admin},
+		"link/pause":       operation[api.PauseLinksRequest]{role: users.Operate},
+		"link/set":         operation[api.SetLinksRequest]{role: users.Operate},
+		"ledger/republish": operation[api.RepublishRequest]{role: users.Operate},
 
-		"region/promote": operation[api.PromoteRequest]{role: users.Admin, run: promote},
-		"region/rebuild": operation[api.RebuildRegionRequest]{role: users.Admin, run: api.Operator.RebuildRegion},
-		"region/remove":  operation[api.RemoveRegionRequest]{role: users.Admin, run: api.Operator.RemoveRegion},
-		"region/add":     operation[api.AddRegionRequest]{role: users.Operate, run: api.Operator.AddRegion},
-		"region/drain":   operation[api.DrainRegionRequest]{role: users.Operate, run: api.Operator.DrainRegion},
-		"failover":       operation[api.FailoverRequest]{role: users.Operate, run: api.Operator.Failover},
-		"failback":       operation[api.FailbackRequest]{role: users.Operate, run: api.Operator.Failback},
-		"drill":          operation[api.DrillRequest]{role: users.Operate, run: s.drill},
+		"region/promote": operation[api.PromoteRequest]{role: users.Admin},
+		"region/rebuild": operation[api.RebuildRegionRequest]{role: users.Admin},
+		"region/remove":  operation[api.RemoveRegionRequest]{role: users.Admin},
+		"region/add":     operation[api.AddRegionRequest]{role: users.Operate},
+		"region/drain":   operation[api.DrainRegionRequest]{role: users.Operate},
+		"failover":       operation[api.FailoverRequest]{role: users.Operate},
+		"failback":       operation[api.FailbackRequest]{role: users.Operate},
+		"drill":          operation[api.DrillRequest]{role: users.Operate, run: newDrill(s).run},
 		"backup/done":    operation[api.BackupDoneRequest]{role: users.Admin, run: backupDone, command: "backup"},
 
-		"broker/remove":   operation[api.RemoveBrokerRequest]{role: users.Admin, run: ifImplements(api.BrokerRemover.RemoveBroker)},
-		"broker/evacuate": operation[api.EvacuateRequest]{role: users.Admin, run: ifImplements(api.BrokerRemover.Evacuate)},
-		"broker/drain":    operation[api.DrainRequest]{role: users.Operate, run: ifImplements(api.Drainer.Drain)},
+		"broker/remove":   operation[api.RemoveBrokerRequest]{role: users.Admin},
+		"broker/evacuate": operation[api.EvacuateRequest]{role: users.Admin},
+		"broker/drain":    operation[api.DrainRequest]{role: users.Operate},
 
-		"bucket/delete": operation[api.DeleteBucketRequest]{role: users.Admin, run: ifImplements(api.BucketService.DeleteBucket)},
-		"bucket/create": operation[api.CreateBucketRequest]{role: users.Operate, run: ifImplements(api.BucketService.CreateBucket)},
-		"bucket/move":   operation[api.MoveBucketRequest]{role: users.Operate, run: ifImplements(api.BucketService.MoveBucket)},
+		"bucket/delete": operation[api.DeleteBucketRequest]{role: users.Admin},
+		"bucket/create": operation[api.CreateBucketRequest]{role: users.Operate},
+		"bucket/move":   operation[api.MoveBucketRequest]{role: users.Operate},
 
-		"group/delete":      operation[api.DeleteGroupRequest]{role: users.Admin, run: ifImplements(api.GroupService.DeleteGroup)},
-		"group/create":      operation[api.CreateGroupRequest]{role: users.Operate, run: ifImplements(api.GroupService.CreateGroup)},
-		"group/adopt":       operation[api.AdoptGroupRequest]{role: users.Operate, run: ifImplements(api.GroupAdopter.AdoptGroup)},
-		"group/accept-loss": operation[api.AcceptGroupLossRequest]{role: users.Operate, run: ifImplements(api.GroupRecoverer.AcceptGroupLoss)},
-		"group/republish-dead": operation[api.RepublishDeadRequest]{
-			role: users.Operate, run: ifImplements(api.GroupService.RepublishDead), command: "group dead-letters republish",
-		},
+		"group/delete":         operation[api.DeleteGroupRequest]{role: users.Admin},
+		"group/create":         operation[api.CreateGroupRequest]{role: users.Operate},
+		"group/adopt":          operation[api.AdoptGroupRequest]{role: users.Operate},
+		"group/accept-loss":    operation[api.AcceptGroupLossRequest]{role: users.Operate},
+		"group/republish-dead": operation[api.RepublishDeadRequest]{role: users.Operate, command: "group dead-letters republish"},
 
 		// A team's user may run these on the team's own groups and topics.
 		"group/drop-dead": operation[api.DropDeadRequest]{
-			role: users.Admin, run: ifImplements(api.DeadLetterDropper.DropDead), command: "group dead-letters drop",
+			role: users.Admin, command: "group dead-letters drop",
 			team: forTeams((*visible).changesGroups, (*visible).checkDropDead),
 		},
 		"group/retry-dead": operation[api.RetryDeadRequest]{
-			role: users.Operate, run: ifImplements(api.GroupRecoverer.RetryDead), command: "group dead-letters retry",
+			role: users.Operate, command: "group dead-letters retry",
 			team: forTeams((*visible).hasGroups, (*visible).checkRetryDead),
 		},
 		"group/reset": operation[api.ResetGroupRequest]{
-			role: users.Operate, run: ifImplements(api.GroupService.ResetGroup),
+			role: users.Operate,
 			team: forTeams((*visible).changesGroups, (*visible).checkReset),
 		},
 		"message/publish": operation[api.PublishRequest]{
-			role: users.Operate, run: ifImplements(api.MessageService.PublishMessage), command: "publishing through the admin API",
+			role: users.Operate, command: "publishing through the admin API",
 			team: forTeams((*visible).hasTopics, (*visible).checkPublish),
 		},
 		"later/drop": operation[api.DropDelayedRequest]{
-			role: users.Operate, run: ifImplements(api.DelayedService.DropLater), command: "delayed drop",
-			team: forTeams((*visible).hasTopics, (*visible).checkDropDelayed),
+			role: users.Operate, command: "delayed drop",
+			team: forTeams((*visible).hasTopics, checkDropDelayed(api.Lookup[api.ListDelayed](s.cfg.Handlers))),
 		},
 	}
 }

@@ -36,23 +36,29 @@ type Server struct {
 	gateways  gatewayRegistry
 
 	// The following fields are written only by New. They are nil in a Server from NewMonitor.
+	listGroups api.ListGroups
 	reads      map[string]readRoute
 	operations map[string]anyOperation
 	teamRoutes *http.ServeMux // only matches the requests that a team's user may make without a role
 }
 
 // New opens the listener, so Addr is valid and a port in use is reported immediately, with an error that matches
-// syscall.EADDRINUSE. Requests are served once Run is called.
+// syscall.EADDRINUSE. Requests are served once Run is called. If a route has no handler, or two, the error wraps ErrConfig.
 func New(cfg Config) (*Server, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	metrics, err := newMetrics(cfg)
+	s := &Server{cfg: cfg, listGroups: api.Lookup[api.ListGroups](cfg.Handlers)}
+	metrics, err := newMetrics(cfg, s.listGroups)
 	if err != nil {
 		return nil, err
 	}
-	return open(cfg, func(s *Server) http.Handler { return s.routes(metrics) })
+	routes := s.routes(metrics)
+	if err := cfg.Handlers.Err(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return s.open(routes)
 }
 
 // NewMonitor returns a Server that serves pages to callers who may read the admin API of cfg.
@@ -61,21 +67,23 @@ func NewMonitor(cfg Config, pages http.Handler) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return open(cfg, func(*Server) http.Handler { return pages })
+	s := &Server{cfg: cfg}
+	return s.open(pages)
 }
 
-func open(cfg Config, responses func(*Server) http.Handler) (*Server, error) {
-	listener, err := net.Listen("tcp", cfg.Listen)
+// open opens the listener, and returns s.
+func (s *Server) open(handler http.Handler) (*Server, error) {
+	listener, err := net.Listen("tcp", s.cfg.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("listen for HTTP at %s: %w", cfg.Listen, err)
+		return nil, fmt.Errorf("listen for HTTP at %s: %w", s.cfg.Listen, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{cfg: cfg, listener: listener, cancel: cancel}
+	s.listener, s.cancel = listener, cancel
 	s.peers = peers{secure: s.secure(), login: s.cfg.login()}
 	s.http = &http.Server{
-		Handler:     s.guard(responses(s)),
+		Handler:     s.guard(handler),
 		ReadTimeout: readTimeout, WriteTimeout: api.WriteTimeout, IdleTimeout: api.IdleTimeout, MaxHeaderBytes: api.MaxHeaderBytes,
-		ErrorLog:    log.New(httpLog{cfg}, "", 0),
+		ErrorLog:    log.New(httpLog{s.cfg}, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	return s, nil

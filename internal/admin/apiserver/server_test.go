@@ -221,7 +221,7 @@ func TestNodeDoesNotQueryItself(t *testing.T) {
 
 func TestPortInUseIsReported(t *testing.T) {
 	s := serve(t, orders("us-east", 1))
-	if _, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1)}); !errors.Is(err, syscall.EADDRINUSE) {
+	if _, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1), Handlers: apitest.NewHandlers(nil)}); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("%v", err)
 	}
 	if _, err := New(Config{Listen: "127.0.0.1:0"}); !errors.Is(err, ErrConfig) {
@@ -230,7 +230,7 @@ func TestPortInUseIsReported(t *testing.T) {
 }
 
 func TestCloseWithoutRunFreesTheAddress(t *testing.T) {
-	s, err := New(Config{Listen: "127.0.0.1:0", Backend: orders("us-east", 1)})
+	s, err := New(configOf(orders("us-east", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,7 +242,7 @@ func TestCloseWithoutRunFreesTheAddress(t *testing.T) {
 	if err := s.Run(context.Background()); err != nil {
 		t.Errorf("Run after Close: %v", err)
 	}
-	again, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1)})
+	again, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1), Handlers: apitest.NewHandlers(nil)})
 	if err != nil {
 		t.Fatal(err)
 	}

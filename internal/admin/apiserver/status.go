@@ -27,7 +27,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	}
 	left, elected := s.cfg.Backend.Lease() // read first, so that Ready detects an expiry in between
 	err := s.cfg.Backend.Ready()
-	report := s.report(err == nil)
+	report := s.cfg.Backend.Report(err == nil)
 	if report != nil {
 		w.Header().Set(serving.VersionHeader, report.Version())
 	}
@@ -50,20 +50,13 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 
 // serveReport responds with the node's answer for each log.
 func (s *Server) serveReport(w http.ResponseWriter) {
-	report := s.report(s.cfg.Backend.Ready() == nil)
+	report := s.cfg.Backend.Report(s.cfg.Backend.Ready() == nil)
 	if report == nil {
 		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, "the node serves no clients; /readyz has the reason")
 		return
 	}
 	w.Header().Set(serving.VersionHeader, report.Version())
 	api.WriteJSON(w, http.StatusOK, report)
-}
-
-func (s *Server) report(ready bool) *serving.Report {
-	if reporter, ok := s.cfg.Backend.(api.LogReporter); ok {
-		return reporter.Report(ready)
-	}
-	return nil
 }
 
 // failedOver reports whether a gateway serves clients although no broker of its own region does. While one does, or
@@ -155,8 +148,8 @@ func (s *Server) local() api.Status { return s.localOf("") }
 // localOf is like local, but may omit all logs except stream if that is not empty.
 func (s *Server) localOf(stream string) api.Status {
 	var st api.Status
-	if one, can := s.cfg.Backend.(api.LogShower); can && stream != "" {
-		st = one.LocalOf(stream)
+	if stream != "" {
+		st = s.cfg.Backend.LocalOf(stream)
 	} else {
 		st = s.cfg.Backend.Local()
 	}

@@ -136,10 +136,10 @@ type teamRule[O api.Operation] struct {
 	// offered reports whether the team's rights allow any request. It only decides whether the console shows the operation.
 	offered func(*visible) bool
 	// check returns an error unless the team may run a request.
-	check func(*visible, context.Context, api.Backend, O) error
+	check func(*visible, context.Context, O) error
 }
 
-func forTeams[O api.Operation](offered func(*visible) bool, check func(*visible, context.Context, api.Backend, O) error) *teamRule[O] {
+func forTeams[O api.Operation](offered func(*visible) bool, check func(*visible, context.Context, O) error) *teamRule[O] {
 	return &teamRule[O]{offered: offered, check: check}
 }
 
@@ -147,22 +147,22 @@ func (v *visible) hasGroups() bool     { return len(v.Groups) > 0 }
 func (v *visible) changesGroups() bool { return v.CreateGroups }
 func (v *visible) hasTopics() bool     { return len(v.Publish) > 0 }
 
-func (v *visible) checkRetryDead(_ context.Context, _ api.Backend, op api.RetryDeadRequest) error {
+func (v *visible) checkRetryDead(_ context.Context, op api.RetryDeadRequest) error {
 	return v.checkGroup(op.Name)
 }
 
-func (v *visible) checkReset(_ context.Context, _ api.Backend, op api.ResetGroupRequest) error {
+func (v *visible) checkReset(_ context.Context, op api.ResetGroupRequest) error {
 	return v.checkGroupChange(op.Name)
 }
 
-func (v *visible) checkPublish(_ context.Context, _ api.Backend, op api.PublishRequest) error {
+func (v *visible) checkPublish(_ context.Context, op api.PublishRequest) error {
 	if !v.subject(op.Subject) {
 		return fmt.Errorf("%w: team %s may not publish to %s; add the topic to the team's publish in the users file", api.ErrForbidden, v.Name, op.Subject)
 	}
 	return nil
 }
 
-func (v *visible) checkDropDead(_ context.Context, _ api.Backend, op api.DropDeadRequest) error {
+func (v *visible) checkDropDead(_ context.Context, op api.DropDeadRequest) error {
 	if err := v.checkGroupChange(op.Name); err != nil {
 		return err
 	}
@@ -173,18 +173,16 @@ func (v *visible) checkDropDead(_ context.Context, _ api.Backend, op api.DropDea
 	return nil
 }
 
-func (v *visible) checkDropDelayed(ctx context.Context, backend api.Backend, op api.DropDelayedRequest) error {
-	service, err := backendAs[api.DelayedService](backend)
-	if err != nil {
-		return err
+func checkDropDelayed(listDelayed api.ListDelayed) func(*visible, context.Context, api.DropDelayedRequest) error {
+	return func(v *visible, ctx context.Context, op api.DropDelayedRequest) error {
+		position := fmt.Sprintf("%s/%d", op.Log, op.Offset)
+		list, err := listDelayed(ctx, position, 1)
+		if err != nil {
+			return err
+		}
+		if len(list.Messages) == 0 || !v.subject(list.Messages[0].Subject) {
+			return fmt.Errorf("%w: team %s has no pending message at %s; see geomq delayed ls", api.ErrForbidden, v.Name, position)
+		}
+		return nil
 	}
-	position := fmt.Sprintf("%s/%d", op.Log, op.Offset)
-	list, err := service.Later(ctx, position, 1)
-	if err != nil {
-		return err
-	}
-	if len(list.Messages) == 0 || !v.subject(list.Messages[0].Subject) {
-		return fmt.Errorf("%w: team %s has no pending message at %s; see geomq delayed ls", api.ErrForbidden, v.Name, position)
-	}
-	return nil
 }

@@ -13,27 +13,21 @@ import (
 	"geomq/internal/admin/api"
 )
 
-func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request, trace api.TraceMessage) error {
 	if s.elsewhere(w, r) {
-		return
+		return nil
 	}
-	tracer, unsupported := backendAs[api.Tracer](s.cfg.Backend)
-	query, err := traceQuery(r.URL.Query())
+	q, err := traceQuery(r.URL.Query())
 	team := visibleTo(r)
-	err = cmp.Or(err, team.checkStream(query.Stream), unsupported)
-	var page api.TracePage
-	if err == nil {
-		page, err = tracer.Trace(r.Context(), query)
+	if err = cmp.Or(err, team.checkStream(q.Stream)); err != nil {
+		return err
 	}
-	if err != nil {
-		fail(w, err)
-		return
-	}
+	page, err := trace(r.Context(), q)
 	page.Entries = append([]api.TracedEntry{}, page.Entries...)
 	for i := range page.Entries {
-		page.Entries[i].Groups = slices.DeleteFunc(append([]api.TracedGroup{}, page.Entries[i].Groups...), func(g api.TracedGroup) bool { return !team.group(g.Name, query.Stream) })
+		page.Entries[i].Groups = slices.DeleteFunc(append([]api.TracedGroup{}, page.Entries[i].Groups...), func(g api.TracedGroup) bool { return !team.group(g.Name, q.Stream) })
 	}
-	api.WriteJSON(w, http.StatusOK, page)
+	return respond(w, page, err)
 }
 
 func traceQuery(values url.Values) (q api.TraceQuery, err error) {

@@ -1,4 +1,4 @@
-// Package apitest builds values of api.Status for tests.
+// Package apitest builds values of api.Status and api.Handlers for tests.
 package apitest
 
 import (

@@ -14,7 +14,7 @@ import (
 	"geomq/mirror"
 )
 
-// AcceptGap implements api.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
+// AcceptGap handles an api.AcceptGapRequest. It refuses offsets that a reachable region has, or that have not been
 // written yet.
 func (mgr *Manager) AcceptGap(ctx context.Context, op api.AcceptGapRequest, report api.Report) (api.Outcome, error) {
 	c, held, err := mgr.find(ctx, op.Log)

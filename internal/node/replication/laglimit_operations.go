@@ -26,7 +26,7 @@ type Confirmations interface {
 	Admit(ctx context.Context, steps lifecycle.Steps, log geo.CommitLog, until time.Time, reason string) (string, error)
 }
 
-// Admit implements api.Operator.
+// Admit handles an api.AdmitRequest.
 func (l LagLimits) Admit(ctx context.Context, op api.AdmitRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {

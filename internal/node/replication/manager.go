@@ -65,16 +65,6 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 // Copy returns the handle for the local copy of a log.
 func (mgr *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: mgr} }
 
-// PauseLinks implements api.ReplicaOperator.
-func (mgr *Manager) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
-	return mgr.Tuning.PauseLinks(ctx, op, report)
-}
-
-// SetLinks implements api.ReplicaOperator.
-func (mgr *Manager) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
-	return mgr.Tuning.SetLinks(ctx, op, report)
-}
-
 // replica returns the copy that an operator names. It fails if that is not a replica, or another node leads it.
 func (mgr *Manager) replica(stream string) (*Copy, error) {
 	log, err := mgr.Local.LeaderLog(stream)

@@ -32,7 +32,7 @@ func (mgr *Manager) find(ctx context.Context, stream string) (*Copy, logs.Stored
 	return c, held, err
 }
 
-// Repair implements api.ReplicaOperator. The replica is
+// Repair handles an api.RepairRequest. The replica is
 // rebuilt from another holder, after the entries that only this region has were saved in the ledger.
 func (mgr *Manager) Repair(ctx context.Context, op api.RepairRequest, report api.Report) (api.Outcome, error) {
 	c, held, err := mgr.find(ctx, op.Log)
@@ -58,6 +58,9 @@ func (mgr *Manager) Repair(ctx context.Context, op api.RepairRequest, report api
 		s.Plan(rebuildStep, r.extent.Entries, "")
 	} else if err := c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, s) }); err != nil {
 		return api.Outcome{}, err
+	}
+	if log := mgr.Shared.Workers.Find(c.ID); log != nil {
+		mgr.Features.DescribeRecovery(s, log)
 	}
 	return api.Outcome{Entries: r.lost.Len(), Text: r.text(s.Dry)}, nil
 }

@@ -85,7 +85,7 @@ func (tuner Tuner) Run(ctx context.Context) {
 	}
 }
 
-// PauseLinks implements the method of api.ReplicaOperator.
+// PauseLinks handles an api.PauseLinksRequest.
 func (tn *Tuning) PauseLinks(ctx context.Context, op api.PauseLinksRequest, report api.Report) (api.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
@@ -111,6 +111,9 @@ func (tn *Tuning) PauseLinks(ctx context.Context, op api.PauseLinksRequest, repo
 		undo = []string{"geomq link resume " + path(op.From, op.To, op.Log)}
 	}
 	err = tn.announce(ctx, control.LinkPaused, map[string][]override{key: {pause}}, what, op.Reason, s)
+	if err == nil {
+		tn.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log})
+	}
 	return api.Outcome{Text: what, Undo: undo}, err
 }
 

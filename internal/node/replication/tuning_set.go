@@ -18,7 +18,7 @@ import (
 // maxOverrides is how many overrides are kept for undo, per pair of regions or per log.
 const maxOverrides = 10
 
-// SetLinks implements the method of api.ReplicaOperator.
+// SetLinks handles an api.SetLinksRequest.
 func (tn *Tuning) SetLinks(ctx context.Context, op api.SetLinksRequest, report api.Report) (api.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
@@ -38,7 +38,11 @@ func (tn *Tuning) SetLinks(ctx context.Context, op api.SetLinksRequest, report a
 			return api.Outcome{}, err
 		}
 	}
-	err = tn.announce(ctx, control.LinkSet, after, what+how, op.Reason, lifecycle.NewSteps(report, op.DryRun))
+	s := lifecycle.NewSteps(report, op.DryRun)
+	err = tn.announce(ctx, control.LinkSet, after, what+how, op.Reason, s)
+	if err == nil && op.MaxRate > 0 {
+		tn.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LinkLimit, Region: op.From, Log: op.Log})
+	}
 	return api.Outcome{Text: what + how + "." + tn.describeThroughput(op), Undo: undo}, err
 }
 

@@ -14,7 +14,7 @@ import (
 	"geomq/mirror"
 )
 
-// AddRegion implements api.Operator.
+// AddRegion handles an api.AddRegionRequest.
 func (c *Controller) AddRegion(ctx context.Context, req api.AddRegionRequest, report api.Report) (api.Outcome, error) {
 	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err

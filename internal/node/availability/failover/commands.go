@@ -23,7 +23,7 @@ const voteTimeout = 15 * time.Second
 // errSuperseded reports that another decision was made during an operation.
 var errSuperseded = errors.New("another decision was made in the meantime")
 
-// RebuildRegion implements api.Operator.
+// RebuildRegion handles an api.RebuildRegionRequest.
 func (c *Controller) RebuildRegion(ctx context.Context, req api.RebuildRegionRequest, report api.Report) (api.Outcome, error) {
 	r := &rebuild{c, lifecycle.NewSteps(report, req.DryRun), req}
 	if req.SetAside && !c.Restart.Requested() {

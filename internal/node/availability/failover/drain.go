@@ -18,7 +18,7 @@ import (
 	"geomq/mirror"
 )
 
-// DrainRegion implements api.Operator.
+// DrainRegion handles an api.DrainRegionRequest.
 func (c *Controller) DrainRegion(ctx context.Context, req api.DrainRegionRequest, report api.Report) (api.Outcome, error) {
 	d := &drain{ctrl: c, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
 	out, err := d.execute(ctx)

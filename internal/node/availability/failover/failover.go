@@ -15,7 +15,7 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// Failover implements api.Operator.
+// Failover handles an api.FailoverRequest.
 func (c *Controller) Failover(ctx context.Context, req api.FailoverRequest, report api.Report) (api.Outcome, error) {
 	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err
@@ -91,7 +91,7 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 	return override, nil
 }
 
-// Failback implements api.Operator.
+// Failback handles an api.FailbackRequest.
 func (c *Controller) Failback(ctx context.Context, req api.FailbackRequest, report api.Report) (api.Outcome, error) {
 	if err := c.checkMayPropose(ctx); err != nil {
 		return api.Outcome{}, err

@@ -15,7 +15,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// RemoveRegion implements api.Operator.
+// RemoveRegion handles an api.RemoveRegionRequest.
 func (c *Controller) RemoveRegion(ctx context.Context, req api.RemoveRegionRequest, report api.Report) (api.Outcome, error) {
 	may := c.checkMayPropose
 	if req.Region == c.Config.Region {

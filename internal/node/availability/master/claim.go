@@ -97,7 +97,7 @@ func (c *claim) end() {
 	c.claims = false
 }
 
-// Promote implements api.Promoter.
+// Promote handles an api.PromoteRequest.
 func (c *claim) Promote(ctx context.Context, op api.PromoteRequest, report api.Report) (api.Outcome, error) {
 	if op.Node != c.Config.Node {
 		return api.Outcome{}, fmt.Errorf("%w: this is %s", api.ErrElsewhere, c.Config.Node)

@@ -39,7 +39,7 @@ type BalancerDeps struct {
 	Decisions peers.Decisions
 }
 
-// Balancer transfers the leadership of a node's broker. It implements api.Drainer.
+// Balancer transfers the leadership of a node's broker.
 type Balancer struct {
 	BalancerDeps
 	drain drain
@@ -82,7 +82,7 @@ const (
 	stepAgain = "return it to service"
 )
 
-// Drain implements api.Drainer.
+// Drain handles an api.DrainRequest.
 func (b *Balancer) Drain(ctx context.Context, op api.DrainRequest, report api.Report) (api.Outcome, error) {
 	if op.Node != b.Config.Node {
 		return api.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", api.ErrElsewhere, b.Config.Node, op.Node)

@@ -18,10 +18,10 @@ import (
 // minBrokers is the size of the smallest cluster.
 const minBrokers = 3
 
-// Remover takes brokers out of a cluster. It implements api.BrokerRemover.
+// Remover takes brokers out of a cluster.
 type Remover struct {
 	*service.Shared
-	Drainer api.Drainer
+	Balancer *Balancer
 }
 
 // removal is a checked plan to remove a member.
@@ -103,7 +103,7 @@ func (p removal) vacate(ctx context.Context, steps lifecycle.Steps, name string,
 	})
 }
 
-// Evacuate implements api.BrokerRemover.
+// Evacuate handles an api.EvacuateRequest.
 func (r *Remover) Evacuate(ctx context.Context, op api.EvacuateRequest, report api.Report) (api.Outcome, error) {
 	membership := r.Broker.Membership()
 	if member, found := membership.Find(op.Node); found && !membership.Connected(member) {
@@ -116,7 +116,7 @@ func (r *Remover) Evacuate(ctx context.Context, op api.EvacuateRequest, report a
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	if _, err := r.Drainer.Drain(ctx, api.DrainRequest{Region: op.Region, Node: op.Node, DryRun: op.DryRun}, report); err != nil {
+	if _, err := r.Balancer.Drain(ctx, api.DrainRequest{Region: op.Region, Node: op.Node, DryRun: op.DryRun}, report); err != nil {
 		return api.Outcome{}, err
 	}
 	steps := lifecycle.NewSteps(report, op.DryRun)
@@ -168,7 +168,7 @@ func logOf(stream string) (geo.CommitLog, bool) {
 	return id, err == nil
 }
 
-// RemoveBroker implements api.BrokerRemover.
+// RemoveBroker handles an api.RemoveBrokerRequest.
 func (r *Remover) RemoveBroker(ctx context.Context, op api.RemoveBrokerRequest, report api.Report) (api.Outcome, error) {
 	p, err := r.plan(ctx, op.Node, false)
 	if err != nil {

@@ -174,7 +174,7 @@ func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (api.LaterB
 	return peer.LaterBacklog(ctx, log.ID.Stream())
 }
 
-// LaterBacklog implements api.BacklogCounter.
+// LaterBacklog implements api.CountDelayed.
 func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog api.LaterBacklog, err error) {
 	all := l.Scheduler.Workers.Logs()
 	at := slices.IndexFunc(all, func(log *logs.Log) bool {

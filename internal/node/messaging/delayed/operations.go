@@ -73,7 +73,7 @@ func (w *logWorker) problem() string {
 	return ""
 }
 
-// Later implements api.DelayedService.
+// Later implements api.ListDelayed.
 func (s *Scheduler) Later(ctx context.Context, name string, limit int) (list api.DelayedList, err error) {
 	if stream, _, listOne := strings.Cut(name, "/"); listOne {
 		return s.listOne(ctx, stream, name)
@@ -243,7 +243,7 @@ func (w *logWorker) show(ctx context.Context, m machine.Waiting) (api.DelayedMes
 	return shown, nil
 }
 
-// DropLater implements api.DelayedService.
+// DropLater handles an api.DropDelayedRequest.
 func (s *Scheduler) DropLater(ctx context.Context, op api.DropDelayedRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {

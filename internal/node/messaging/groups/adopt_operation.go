@@ -27,9 +27,7 @@ const (
 	adoptTimeout = 30 * time.Second
 )
 
-var _ api.GroupAdopter = Operations{}
-
-// Durables implements api.GroupAdopter.
+// Durables implements api.ListDurables.
 func (o Operations) Durables(ctx context.Context, q api.DurableQuery) (found []api.Durable, err error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return nil, err
@@ -125,7 +123,7 @@ func (o Operations) findDurables(ctx context.Context, op api.AdoptGroupRequest) 
 	return found, log, nil
 }
 
-// AdoptGroup implements api.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
+// AdoptGroup handles an api.AdoptGroupRequest. It records a group.Adoption, on which each region's work loop acts.
 func (o Operations) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

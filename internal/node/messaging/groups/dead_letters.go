@@ -151,7 +151,7 @@ func (w *logWorker) discard(ctx context.Context, g *group.Definition, o geo.Offs
 	return err
 }
 
-// DeadLetters implements api.GroupService.
+// DeadLetters implements api.ListDeadLetters.
 func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]api.DeadLetter, error) {
 	all, err := o.Dead.List(ctx, name, limit)
 	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Store.StoreExpired
@@ -171,7 +171,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 	return all, err
 }
 
-// RepublishDead implements api.GroupService.
+// RepublishDead handles an api.RepublishDeadRequest.
 func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
@@ -180,7 +180,7 @@ func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadReque
 	return o.Dead.Republish(ctx, op, groups, report)
 }
 
-// RetryDead implements api.GroupRecoverer.
+// RetryDead handles an api.RetryDeadRequest.
 func (o Operations) RetryDead(ctx context.Context, op api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

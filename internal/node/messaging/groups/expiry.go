@@ -180,7 +180,7 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 	return s.Expiry.Lost - min(s.Expiry.Lost, start.AcceptedLoss)
 }
 
-// AcceptGroupLoss implements api.GroupRecoverer.
+// AcceptGroupLoss handles an api.AcceptGroupLossRequest.
 func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

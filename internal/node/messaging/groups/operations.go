@@ -28,16 +28,14 @@ const operatorRevisions = 1000
 
 const createPollInterval = 50 * time.Millisecond
 
-// Operations implements api.GroupService.
+// Operations are the operations and queries on consumer groups.
 type Operations struct {
 	*Coordinator
 	// forClient is set if an application, not an operator, makes the changes.
 	forClient bool
 }
 
-var _ api.GroupService = Operations{}
-
-// CreateGroup implements api.GroupService.
+// CreateGroup handles an api.CreateGroupRequest.
 func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
@@ -92,7 +90,7 @@ func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, 
 	return outcome, o.awaitConsumers(ctx, s, g, on)
 }
 
-// DeleteGroup implements api.GroupService.
+// DeleteGroup handles an api.DeleteGroupRequest.
 func (o Operations) DeleteGroup(ctx context.Context, op api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

@@ -14,7 +14,7 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// ResetGroup implements api.GroupService. The selected parts start a new incarnation at another offset, and every region
+// ResetGroup handles an api.ResetGroupRequest. The selected parts start a new incarnation at another offset, and every region
 // discards their old positions.
 func (o Operations) ResetGroup(ctx context.Context, op api.ResetGroupRequest, report api.Report) (api.Outcome, error) {
 	if err := o.CheckMayDefine(); err != nil {

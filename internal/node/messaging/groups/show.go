@@ -72,7 +72,7 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 		s.Group, s.Part, self, home, home, home)
 }
 
-// Groups implements api.GroupService.
+// Groups implements api.ListGroups.
 func (c *Coordinator) Groups(ctx context.Context) ([]api.Group, error) {
 	definitions, _ := c.Positions.Definitions()
 	var all []api.Group

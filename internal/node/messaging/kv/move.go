@@ -36,7 +36,7 @@ type closed struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// MoveBucket implements api.BucketService.
+// MoveBucket handles an api.MoveBucketRequest.
 func (mgr *Manager) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

@@ -15,9 +15,7 @@ import (
 	"geomq/internal/node/service/lifecycle"
 )
 
-var _ api.BucketService = (*Manager)(nil)
-
-// CreateBucket implements api.BucketService.
+// CreateBucket handles an api.CreateBucketRequest.
 func (mgr *Manager) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err
@@ -205,7 +203,7 @@ func (mgr *Manager) availableIn(ctx context.Context, region geo.Region, d Defini
 	return false, ""
 }
 
-// DeleteBucket implements api.BucketService.
+// DeleteBucket handles an api.DeleteBucketRequest.
 func (mgr *Manager) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
 	if err := mgr.CheckMayDefine(); err != nil {
 		return api.Outcome{}, err

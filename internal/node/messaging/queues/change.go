@@ -18,7 +18,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// Queues implements api.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
+// Queues handles an api.QueuesRequest. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
 func (m *Manager) Queues(ctx context.Context, op api.QueuesRequest, report api.Report) (api.Outcome, error) {
 	if err := m.Role.CheckLeader(); err != nil {

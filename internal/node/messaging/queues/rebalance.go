@@ -13,7 +13,7 @@ import (
 	"geomq/internal/node/service/lifecycle"
 )
 
-// Even implements api.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
+// Even handles an api.RebalanceRequest. It moves queue copies one at a time until each origin's queues are spread evenly
 // over the reachable brokers. Leadership of replicated queues is balanced automatically.
 func (m *Manager) Even(ctx context.Context, op api.RebalanceRequest, report api.Report) (api.Outcome, error) {
 	reachable, err := m.Broker.Neighbours()

@@ -24,7 +24,7 @@ var StateFiles = []string{"regions", groupsFile, "buckets.json"}
 
 const groupsFile = "groups.json"
 
-// Saver implements api.BackupSource.
+// Saver provides the data of backups.
 type Saver struct {
 	*service.Shared
 	Version string
@@ -40,7 +40,7 @@ func Deployment(secret []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// Saved implements api.BackupSource.
+// Saved implements api.DescribeBackup.
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
@@ -90,7 +90,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 	return files, nil
 }
 
-// SavedStream implements api.BackupSource.
+// SavedStream implements api.DescribeStream.
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
 	if id, isLog := found.Log(); isLog {
@@ -101,7 +101,7 @@ func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stre
 	return found, mapError(err)
 }
 
-// SavedMessages implements api.BackupSource.
+// SavedMessages implements api.ExportMessages.
 func (s Saver) SavedMessages(ctx context.Context, q api.SavedQuery, to io.Writer) error {
 	out := NewFrameWriter(to)
 	err := s.Broker.Archives().Messages(ctx, q.Team, q.Stream, q.Range, func(e *entry.Entry) error { return out.Add(e) })

@@ -38,7 +38,7 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 	return log, nil
 }
 
-// Delete implements api.Operator.
+// Delete handles an api.DeleteRequest.
 func (svc *Service) Delete(ctx context.Context, op api.DeleteRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {

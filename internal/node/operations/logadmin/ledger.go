@@ -11,7 +11,7 @@ import (
 	"geomq/mirror/verify"
 )
 
-// LedgerEntries implements api.Archive.
+// LedgerEntries implements api.ListLedger.
 func (svc *Service) LedgerEntries(ctx context.Context, q api.LedgerQuery) (api.LedgerPage, error) {
 	filter := ledger.Filter{Pending: q.Open, After: q.After, Limit: q.Limit}
 	if q.Stream != "" {
@@ -38,7 +38,7 @@ func (svc *Service) LedgerEntries(ctx context.Context, q api.LedgerQuery) (api.L
 	return page, nil
 }
 
-// LedgerEntry implements api.Archive.
+// LedgerEntry implements api.ReadLedgerEntry.
 func (svc *Service) LedgerEntry(ctx context.Context, id string) (api.LedgerEntry, error) {
 	record, err := svc.Store.Records.Ledger.Show(ctx, id)
 	if errors.Is(err, ledger.ErrUnknown) {

@@ -23,7 +23,7 @@ import (
 // messagePageTimeout limits the scan for one page of messages.
 const messagePageTimeout = time.Second
 
-// Messages implements api.MessageService.
+// Messages implements api.ListMessages.
 func (svc *Service) Messages(ctx context.Context, q api.MessageQuery) (api.MessagePage, error) {
 	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
@@ -124,7 +124,7 @@ func preview(e *entry.Entry) api.Message {
 	return m
 }
 
-// PublishMessage implements api.MessageService.
+// PublishMessage handles an api.PublishRequest.
 func (svc *Service) PublishMessage(ctx context.Context, op api.PublishRequest, report api.Report) (api.Outcome, error) {
 	configured := svc.Configured.Logs()
 	at := slices.IndexFunc(configured, func(log configs.Log) bool {
@@ -154,7 +154,7 @@ func (svc *Service) PublishMessage(ctx context.Context, op api.PublishRequest, r
 	return outcome, err
 }
 
-// DropDead implements api.DeadLetterDropper.
+// DropDead handles an api.DropDeadRequest.
 func (svc *Service) DropDead(ctx context.Context, op api.DropDeadRequest, report api.Report) (api.Outcome, error) {
 	id, _ := geo.ParseCommitLog(op.Log) // the request is valid
 	log, isDeadLetters := id.Log.CutDeadLetter()

@@ -13,7 +13,7 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// Purge implements api.Operator.
+// Purge handles an api.PurgeRequest.
 func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.Report) (api.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 
 const publishTimeout = 5 * time.Second
 
-// Republish implements api.Operator. It publishes ledger entries, with their keys, to this region's own log of the
+// Republish handles an api.RepublishRequest. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
 func (svc *Service) Republish(ctx context.Context, op api.RepublishRequest, report api.Report) (api.Outcome, error) {
 	owner := svc.Role.LedgerOwner()

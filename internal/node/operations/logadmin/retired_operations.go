@@ -14,7 +14,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// RetireLog implements api.Retirer. The retirement is stored with the log's streams, where any node that opens them
+// RetireLog handles an api.RetireRequest. The retirement is stored with the log's streams, where any node that opens them
 // finds it, until the log is removed from the configuration.
 func (r *RetiredLogs) RetireLog(ctx context.Context, op api.RetireRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, op.DryRun)

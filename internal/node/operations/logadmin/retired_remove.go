@@ -14,7 +14,7 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// RemoveLog implements api.Retirer.
+// RemoveLog handles an api.RemoveLogRequest.
 func (r *RetiredLogs) RemoveLog(ctx context.Context, req api.RemoveLogRequest, report api.Report) (api.Outcome, error) {
 	s := lifecycle.NewSteps(report, req.DryRun)
 	if err := r.checkTarget(req.Node); err != nil {

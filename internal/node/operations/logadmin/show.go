@@ -27,12 +27,12 @@ func (svc *Service) Find(ctx context.Context, stream string) (logs.Stored, error
 	return log, err
 }
 
-// Digests implements api.Backend.
+// Digests implements api.ReadDigests.
 func (svc *Service) Digests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
 	return svc.digests(ctx, q, logs.EntriesOnDisk, yield)
 }
 
-// CopyDigests implements api.CopyDigester.
+// CopyDigests implements api.ReadCopyDigests.
 func (svc *Service) CopyDigests(ctx context.Context, q api.DigestQuery, yield func(verify.Stretch) error) error {
 	q.Quick = false
 	return svc.digests(ctx, q, logs.EntriesOfOwnCopy, yield)
@@ -159,7 +159,7 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 	return digests, nil
 }
 
-// Entry implements api.Backend.
+// Entry implements api.ReadEntry.
 func (svc *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (api.EntryView, error) {
 	log, err := svc.Find(ctx, stream)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // pollInterval is the interval at which operations check the migration's progress.
 const pollInterval = 50 * time.Millisecond
 
-// TakeLog implements api.Migrator. Once the state is recorded, the migration continues even if the operation is
+// TakeLog handles an api.MigrateRequest. Once the state is recorded, the migration continues even if the operation is
 // cancelled.
 func (m *Migrator) TakeLog(ctx context.Context, op api.MigrateRequest, report api.Report) (api.Outcome, error) {
 	t, s, err := m.find(ctx, op)

@@ -37,7 +37,7 @@ type refusals struct {
 	at   time.Time
 }
 
-// Report implements api.LogReporter.
+// Report implements apiserver.Backend.
 func (a *Availability) Report(ready bool) *serving.Report {
 	c := a.collector
 	if c.withdrawn() != nil || c.fault() != nil || c.Role.Unready() != nil {

@@ -91,7 +91,7 @@ func New(deps Deps) *Collector {
 // Close stops background work. No status may be requested afterwards.
 func (c *Collector) Close() { c.refresher.close() }
 
-// Local implements api.Backend.
+// Local implements apiserver.Backend.
 func (c *Collector) Local() api.Status { return c.unlessStalled(c.collectAll) }
 
 func (c *Collector) collectAll() api.Status {
@@ -103,7 +103,7 @@ func (c *Collector) collectAll() api.Status {
 	return status
 }
 
-// LocalOf implements api.LogShower.
+// LocalOf implements apiserver.Backend.
 func (c *Collector) LocalOf(stream string) api.Status {
 	return c.unlessStalled(func() api.Status { return c.collectLog(stream) })
 }

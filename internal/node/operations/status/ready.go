@@ -80,7 +80,7 @@ func (c *Collector) Open() bool {
 	return true
 }
 
-// Ready implements api.Backend.
+// Ready implements apiserver.Backend.
 func (c *Collector) Ready() error {
 	if err := c.withdrawn(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (c *Collector) Usable() error {
 	return c.Role.Unready()
 }
 
-// Lease implements api.Backend.
+// Lease implements apiserver.Backend.
 func (c *Collector) Lease() (left time.Duration, elected bool) { return c.Role.Lease() }
 
 // ServeFailbackChecks reports to producers whether they may fail back, until ctx is cancelled.

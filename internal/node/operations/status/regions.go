@@ -39,7 +39,7 @@ func (c *Collector) Regions() []api.Region {
 	return regions
 }
 
-// Peers implements api.Backend.
+// Peers implements apiserver.Backend.
 func (c *Collector) Peers() []api.Node {
 	members := c.Gossip.Members
 	if members == nil {

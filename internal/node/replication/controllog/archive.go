@@ -20,11 +20,9 @@ type Archive struct {
 	Recorder Recorder
 }
 
-var _ api.AuditService = Archive{}
-
-// KeepOrder implements api.AuditService. Each operation has its own key, so that interrupted ones remain visible.
+// RecordOperation implements apiserver.Backend. Each operation has its own key, so that interrupted ones remain visible.
 // Region operations are rare and never expire.
-func (a Archive) KeepOrder(r api.OperationRecord) {
+func (a Archive) RecordOperation(r api.OperationRecord) {
 	if r.Verb == (api.BackupDoneRequest{}).Verb() { // a state, which must outlast the retention of operations
 		completed, _ := json.Marshal(r.Began)
 		a.Recorder.Record(control.Record{Kind: control.BackupCompleted, Key: string(control.BackupCompleted), Text: r.Text, Payload: control.Payload(completed)})
@@ -45,15 +43,15 @@ func (a Archive) KeepOrder(r api.OperationRecord) {
 	})
 }
 
-// LastBackup implements api.BackupHistory.
+// LastBackup implements apiserver.Backend.
 func (a Archive) LastBackup() (completed time.Time) {
 	if r, _ := a.Recorder.Writer.Last(string(control.BackupCompleted)); len(r.Payload) > 0 {
-		_ = json.Unmarshal([]byte(r.Payload), &completed) // KeepOrder wrote it
+		_ = json.Unmarshal([]byte(r.Payload), &completed) // RecordOperation wrote it
 	}
 	return completed
 }
 
-// Events implements api.Archive.
+// Events implements api.ListEvents.
 func (a Archive) Events(_ context.Context, after api.EventCursor, limit int) (api.EventPage, error) {
 	found, next, more := a.Recent.After(after, limit)
 	page := api.EventPage{Events: []api.Event{}, Next: next, More: more}

@@ -15,8 +15,9 @@ import (
 // Role is a node's role within its region: its only node, a broker of a cluster, or a master or slave.
 type Role interface {
 	ClientPolicy
-	api.Promoter
 
+	// Promote makes a slave the master. It is refused in a region that elects none.
+	Promote(ctx context.Context, op api.PromoteRequest, report api.Report) (api.Outcome, error)
 	// Run performs the role until ctx is cancelled.
 	Run(ctx context.Context)
 	// Settled reports whether the region's leader is known.

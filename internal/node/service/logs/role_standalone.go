@@ -60,7 +60,7 @@ func (StandaloneRole) Show(*Log, *api.Log) {}
 // Run implements Role.
 func (StandaloneRole) Run(context.Context) {}
 
-// Promote implements api.Promoter.
+// Promote handles an api.PromoteRequest.
 func (StandaloneRole) Promote(_ context.Context, op api.PromoteRequest, _ api.Report) (api.Outcome, error) {
 	return api.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", api.ErrRefused, op.Region)
 }

@@ -39,7 +39,7 @@ type Prober struct {
 	Via map[geo.Region]string
 }
 
-// Reach implements api.ConnectivityChecker.
+// Reach checks the non-empty addresses of to, and returns Own.
 func (p *Prober) Reach(ctx context.Context, to api.Ports) api.Connectivity {
 	return api.Connectivity{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
 }
