@@ -16,6 +16,7 @@ import (
 	"geomq/broker/access/tenants"
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
@@ -25,6 +26,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 )
 
@@ -50,8 +52,7 @@ type Broker struct {
 	blocks  *blocks.Manager
 	memory  *backpressure.Controller
 
-	seals         *storage.SealStreams // set when the first server starts
-	stopMigration func()               // nil unless seals are migrated
+	seals *storage.SealStreams // set when the first server starts
 
 	joined      atomic.Bool           // it has been a member of its cluster with this data directory
 	localSecret []byte                // the secret for connections to this process's own server
@@ -64,11 +65,14 @@ type Broker struct {
 	teams       *tenants.Teams
 	own         *tenants.ClientStreams // clients' streams; set when the first server starts
 
-	virtual     *virtual.Server // set when the first server starts
-	hasVirtual  atomic.Bool     // virtual has been set
-	stopVirtual func()          // nil until the first server runs
+	virtual    *virtual.Server // set when the first server starts
+	hasVirtual atomic.Bool     // virtual has been set
 
 	redirects tenants.Redirects // redirects for broadcast logs
+
+	// See runUntilClose.
+	tasks       sync.WaitGroup
+	cancelTasks []context.CancelFunc
 
 	closing sync.Once
 }
@@ -176,7 +180,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, Versions: b.consumers}
+	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
 	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
@@ -187,6 +191,9 @@ func (b *Broker) start(ctx context.Context) error {
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
 	b.consumers.Start(ctx, b.api)
+	if b.hasNode() {
+		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.ImportConsumers(ctx, b.consumers, b.cfg.Log) })
+	}
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
@@ -203,7 +210,7 @@ func (b *Broker) start(ctx context.Context) error {
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {
 		return fmt.Errorf("%w: serve group members: %w", embedded.ErrStart, err)
 	}
-	b.stopVirtual = runVirtual(ctx, b, b.virtual) // last, because it releases the pull requests for all subscribers
+	b.runUntilClose(ctx, b.virtual.Run) // last, because it releases the pull requests for all subscribers
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
@@ -216,10 +223,25 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
-	if b.cfg.clustered() && b.consumers.Converts() {
-		b.stopMigration = b.seals.StartMigration(ctx)
+	if b.cfg.clustered() && b.hasNode() {
+		b.runUntilClose(ctx, b.consumers.PrepareCluster)
+		b.runUntilClose(ctx, b.seals.Maintain)
+		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.MoveSeals(ctx, b.seals) })
 	}
 	return nil
+}
+
+// hasNode reports whether a node runs the broker. Without one, as during a restore, the broker leaves stored data as it is.
+func (b *Broker) hasNode() bool {
+	_, isNode := b.cfg.Catalog.(cursors.Reasons)
+	return isNode
+}
+
+// runUntilClose starts a task with the values of ctx. Close cancels it, and waits for it. It may be called only by Open.
+func (b *Broker) runUntilClose(ctx context.Context, task func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	b.cancelTasks = append(b.cancelTasks, cancel)
+	b.tasks.Go(func() { task(ctx) })
 }
 
 // applyTeamLimits applies the teams' storage limits. A failure does not keep logs from opening.
@@ -353,12 +375,10 @@ func (b *Broker) leads() *cluster.Leaderships { return cluster.NewLeaderships(b.
 // directory. Readers and Appenders fail. Close is idempotent.
 func (b *Broker) Close() error {
 	b.closing.Do(func() {
-		if b.stopVirtual != nil {
-			b.stopVirtual()
+		for _, cancel := range b.cancelTasks {
+			cancel()
 		}
-		if b.stopMigration != nil {
-			b.stopMigration()
-		}
+		b.tasks.Wait()
 		b.consumers.Close()
 		b.members.Close()
 		b.reports.Close()

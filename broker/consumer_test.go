@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -67,6 +68,11 @@ func offsetsOf(t *testing.T, all []jetstream.Msg) []geo.Offset {
 // errOf returns only the error of a call that returns a Consumer.
 func errOf[T any](_ T, err error) error { return err }
 
+// resetConsumer positions a consumer after all offsets up to floor.
+func resetConsumer(ctx context.Context, log *CommitLog, name string, floor geo.Offset) error {
+	return errOf(log.PositionConsumer(ctx, name, group.UpTo(floor), group.Snapshot{}))
+}
+
 func TestGroupConsumerLifecycle(t *testing.T) {
 	t.Parallel()
 	b, _, replica := region(t)
@@ -87,11 +93,11 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 	if got := member(t, b, foreign, 5); len(got) != 0 {
 		t.Errorf("a paused consumer delivers %d entries", len(got))
 	}
-	if err := replica.ResetConsumer(deadline(t), billing.Name, 11); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := resetConsumer(deadline(t), replica, billing.Name, 11); !errors.Is(err, storage.ErrBeyondEnd) {
 		t.Errorf("a floor beyond the end: %v", err)
 	}
 	steps := []error{
-		replica.ResetConsumer(deadline(t), billing.Name, 3),
+		resetConsumer(deadline(t), replica, billing.Name, 3),
 		replica.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 7, Turn: 2}),
 		errOf(replica.MakeConsumer(deadline(t), billing)), // updates only the settings
 		replica.ResumeConsumer(deadline(t), billing.Name),
@@ -147,7 +153,7 @@ func TestMakeConsumerRejectsForeignConsumer(t *testing.T) {
 	}
 }
 
-// Acked must decode the server's state file correctly for any mix of acks, naks and terminations.
+// Acked must be exact for any mix of acks, naks and terminations.
 func TestAckedMatchesClientAcks(t *testing.T) {
 	b, origin, _ := region(t)
 	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
@@ -162,7 +168,7 @@ func TestAckedMatchesClientAcks(t *testing.T) {
 	}
 	<-js.PublishAsyncComplete()
 	steps := []error{
-		errOf(origin.MakeConsumer(deadline(t), billing)), origin.ResetConsumer(deadline(t), billing.Name, 5),
+		errOf(origin.MakeConsumer(deadline(t), billing)), resetConsumer(deadline(t), origin, billing.Name, 5),
 		origin.ResumeConsumer(deadline(t), billing.Name),
 	}
 	if err := errors.Join(steps...); err != nil {
@@ -202,7 +208,7 @@ func TestAckedMatchesClientAcks(t *testing.T) {
 		t.Errorf("entries were stored since %s, and held at %s", began, acked.Held)
 	}
 	stamp := origin.AckedStamp(billing.Name)
-	if err := origin.ResetConsumer(deadline(t), billing.Name, 100); err != nil {
+	if err := resetConsumer(deadline(t), origin, billing.Name, 100); err != nil {
 		t.Fatal(err)
 	}
 	if acked, err := origin.Acked(billing.Name); err != nil || acked.Last != 100 || len(acked.Open) > 0 || origin.AckedStamp(billing.Name) == stamp {
@@ -491,10 +497,10 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 	}
 }
 
-// A power failure may leave the state file empty, truncated or zeroed.
+// A power failure may leave a JetStream consumer's state file empty, truncated or zeroed.
 func TestCorruptConsumerStateIsReset(t *testing.T) {
 	t.Parallel()
-	cfg := withoutCursors(testConfig(t, "us-east"))
+	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
 	producer := connect(t, b)
@@ -503,9 +509,7 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(errOf(origin.MakeConsumer(deadline(t), billing)), origin.ResumeConsumer(deadline(t), billing.Name)); err != nil {
-		t.Fatal(err)
-	}
+	createJetStreamConsumer(t, b, billing, consumers.Marks{Life: 1})
 	for _, torn := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x02\x05"} {
 		for _, m := range member(t, b, origin.ID(), 5) {
 			if err := m.DoubleAck(deadline(t)); err != nil {
@@ -522,8 +526,8 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 		}
 		b = openBroker(t, cfg)
 		origin = openOrigin(t, b)
-		if acked, err := origin.Acked(billing.Name); err != nil || acked.Last != 0 {
-			t.Errorf("with the file content %q the state is %+v, %v", torn, acked, err)
+		if state, err := b.consumers.JetStream(origin.ID()).Snapshot(deadline(t), billing.Name); err != nil || state.Last != 0 {
+			t.Errorf("with the file content %q the state is %+v, %v", torn, state, err)
 		}
 		if again := offsetsOf(t, member(t, b, origin.ID(), 1)); !slices.Equal(again, []geo.Offset{1}) {
 			t.Errorf("with the file content %q the consumer resumes at %v", torn, again)

@@ -17,8 +17,6 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/consume/consumers"
-	"geomq/broker/consume/consumers/driver"
-	"geomq/broker/consume/consumers/legacy"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/streams"
@@ -29,25 +27,14 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// testNode implements consumers.Node.
+// testNode implements cursors.Reasons.
 type testNode struct {
 	emptyCatalog
-	downgrading atomic.Bool
-	deleted     atomic.Uint64 // the offset that has a reason for being absent
+	deleted atomic.Uint64 // the offset that has a reason for being absent
 }
-
-func (n *testNode) Downgrading() bool { return n.downgrading.Load() }
 
 func (n *testNode) Explained(context.Context, geo.CommitLog) (geo.Ranges, error) {
 	return geo.RangesOf([]geo.Offset{geo.Offset(n.deleted.Load())}), nil
-}
-
-// withoutCursors makes a broker serve groups as a cluster does before its conversion.
-func withoutCursors(cfg Config) Config {
-	node := &testNode{}
-	node.downgrading.Store(true)
-	cfg.Catalog = node
-	return cfg
 }
 
 // groupRegion is a region with the log ORDERS and the running cursor BILLING.
@@ -64,8 +51,9 @@ func openGroupRegion(t *testing.T, clustered bool) *groupRegion {
 	return openGroupRegionOf(t, clustered, node, node)
 }
 
-func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog virtual.Catalog) *groupRegion {
-	r := &groupRegion{t: t, node: node}
+// openLogRegion returns a groupRegion without the cursor.
+func openLogRegion(t *testing.T, clustered bool, catalog virtual.Catalog) *groupRegion {
+	r := &groupRegion{t: t}
 	cfgs := []Config{testConfig(t, "us-east")}
 	if clustered {
 		cfgs = clusterConfigs(t)
@@ -81,10 +69,15 @@ func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog vir
 	}
 	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))
 	must.NoError(r.t, err)
+	return r
+}
+
+func openGroupRegionOf(t *testing.T, clustered bool, node *testNode, catalog virtual.Catalog) *groupRegion {
+	r := openLogRegion(t, clustered, catalog)
+	r.node = node
 	cfg := billing
 	cfg.AckWait = time.Hour
 	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), cfg)) == nil })
-	r.await(func(c consumers.Consumer) bool { return c.Cursor })
 	await(t, func() bool {
 		return errors.Join(r.log.MarkConsumer(deadline(t), cfg.Name, consumers.Marks{Life: 3, Turn: 4}), r.log.ResumeConsumer(deadline(t), cfg.Name)) == nil
 	})
@@ -165,58 +158,6 @@ func (r *groupRegion) checkPending(want group.Pending) {
 	if got := r.onlyPending(); got.Deliveries != want.Deliveries || got.Since.Sub(want.Since).Abs() > time.Millisecond {
 		r.t.Errorf("the pending message is %+v, want %+v", got, want)
 	}
-}
-
-func TestConversionKeepsMembersAndPendingMessages(t *testing.T) {
-	t.Parallel()
-	for name, clustered := range map[string]bool{"one broker": false, "cluster": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := openGroupRegion(t, clustered)
-			messages := r.consume()
-			held, pending := r.leavePending(messages)
-			for i, cursor := range []bool{false, true} {
-				r.node.downgrading.Store(!cursor)
-				r.await(func(c consumers.Consumer) bool {
-					return c.Cursor == cursor && !c.Paused && c.Marks == consumers.Marks{Life: 3, Turn: 4}
-				})
-				r.checkPending(pending)
-				r.publish(uint64(3 + i))
-				must.NoError(r.t, r.expect(messages, uint64(3+i), 1).DoubleAck(deadline(t)))
-			}
-			must.NoError(r.t, held.Nak())
-			r.expect(messages, 1, 3)
-			if _, err := r.brokers[0].consumers.JetStreamInfo(deadline(t), orders, billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
-				t.Errorf("looking up the JetStream consumer: %v", err)
-			}
-		})
-	}
-}
-
-// An interrupted conversion leaves both, and so does an earlier release that has run on the data.
-func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	r.publish(1, 2, 3)
-	must.NoError(r.t, r.log.ResetConsumer(deadline(t), billing.Name, 3))
-	cfg := r.brokers[0].cfg
-	r.brokers[0].Close()
-
-	bare := cfg
-	bare.Catalog = nil
-	b := openBroker(t, bare)
-	old := legacy.New(orders, b.api)
-	must.NoError(r.t, errOf(old.Create(deadline(t), billing)))
-	must.NoError(r.t, old.Mark(deadline(t), billing.Name, consumers.Marks{Life: 9}))
-	b.Close()
-
-	r.log = openOrigin(t, openBroker(t, cfg))
-	r.await(func(c consumers.Consumer) bool {
-		if c.Delivered > 0 {
-			t.Errorf("the stale cursor is in use: %+v", c)
-		}
-		return c.Cursor && c.Marks.Life == 9
-	})
 }
 
 func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
@@ -410,7 +351,7 @@ func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
 	must.NoError(r.t, errOf(replies.NextMsg(testkit.RequestTimeout)))
 	must.NoError(r.t, js.DeleteConsumer(deadline(t), orders.Stream(), "own"))
 	loading.Start(b.api)
-	await(t, func() bool { return errOf(loading.Driver(orders).Consumers(deadline(t))) == nil })
+	await(t, func() bool { return errOf(loading.Client(orders).Consumers(deadline(t))) == nil })
 	sender, err := virtualBroker{b}.Sender()
 	must.NoError(r.t, err)
 	sender.Send("inbox", "", "", nil, []byte("end"))
@@ -426,7 +367,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	for turn := range uint64(changes) {
 		must.NoError(r.t, r.log.MarkConsumer(cursors.BeginPipeline(t.Context()), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
-	must.NoError(r.t, r.brokers[0].consumers.Cursors().Driver(orders).Commit(deadline(t)))
+	must.NoError(r.t, r.brokers[0].consumers.Cursors().Client(orders).Commit(deadline(t)))
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
 	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
@@ -443,7 +384,7 @@ func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	r.publish(1)
 	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name))
 	ctx := cursors.BeginPipeline(deadline(t))
-	must.NoError(r.t, r.log.ResetConsumer(ctx, billing.Name, 1))
+	must.NoError(r.t, resetConsumer(ctx, r.log, billing.Name, 1))
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	if err := r.log.ResumeConsumer(ctx, billing.Name); !errors.Is(err, cursors.ErrPipelineBroken) {
 		t.Errorf("resuming after the restart: %v", err)
@@ -455,18 +396,19 @@ func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	topics := geo.Topics{"orders.0"}
+	sameMessages := geo.Topics{"*.0"} // no cursor has this filter, so the store is searched
 	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), consumers.Config{Name: "SOME", Topics: topics})))
 	const count = 300 // more matches than a cursor remembers
 	for i := range count {
 		must.NoError(r.t, errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))
 	}
 	for _, floor := range []geo.Offset{0, 250, 200} {
-		must.NoError(r.t, r.log.ResetConsumer(deadline(t), "SOME", floor))
+		must.NoError(r.t, resetConsumer(deadline(t), r.log, "SOME", floor))
 		must.NoError(r.t, errOf(r.log.Consumer(deadline(t), "SOME")))
 		for i := range 2 * count {
 			offsets, limit := geo.Range{First: geo.Offset(i/2 + 1), Last: count}, 1+i%2*count
 			got := fmt.Sprint(r.log.Matching(topics, offsets, limit))
-			if want := fmt.Sprint(driver.Matching(r.brokers[0].api, orders, topics, offsets, limit)); got != want {
+			if want := fmt.Sprint(r.log.Matching(sameMessages, offsets, limit)); got != want {
 				t.Fatalf("with the cursor at %d, %d of %v are %s, want %s", floor, limit, offsets, got, want)
 			}
 		}

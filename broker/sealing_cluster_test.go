@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -19,38 +21,48 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// sealCluster is a cluster that migrates seals.
+// sealCluster is a cluster whose brokers have no node, and so move seals only during moveSeals.
 type sealCluster struct {
 	*testing.T
-	node    *testNode
 	brokers []*Broker
 }
 
 func TestClusterSharesOneSealStream(t *testing.T) {
 	t.Parallel()
-	node, cfgs := &testNode{}, clusterConfigs(t)
-	for i := range cfgs {
-		cfgs[i].Catalog = node
+	brokers := openBrokers(t, clusterConfigs(t))
+	for _, b := range brokers {
+		await(t, b.seals.AllReported)
+		b.runUntilClose(t.Context(), b.seals.Maintain)
 	}
-	brokers := openBrokers(t, cfgs)
 	run := func(name string, test func(sealCluster)) {
-		t.Run(name, func(t *testing.T) {
-			c := sealCluster{t, node, brokers}
-			c.setDowngrading(false)
-			test(c)
-		})
+		t.Run(name, func(t *testing.T) { test(sealCluster{t, brokers}) })
 	}
 	run("logs do not affect each other", sealCluster.checkIsolation)
-	run("seals survive a downgrade and an upgrade", sealCluster.checkMigration)
+	run("seals survive their move", sealCluster.checkMove)
 	run("a backup has a stream for each log", sealCluster.checkBackup)
-	run("the stream of an earlier release is authoritative", sealCluster.checkUnpreparedDowngrade)
+	run("a dedicated stream is authoritative", sealCluster.checkStaleSharedSeals)
 }
 
-func (c sealCluster) setDowngrading(on bool) {
-	c.node.downgrading.Store(on)
+// moveSeals runs the move at all brokers until the subtest ends.
+func (c sealCluster) moveSeals() {
+	var moving sync.WaitGroup
+	c.Cleanup(moving.Wait)
 	for _, b := range c.brokers {
-		await(c.T, func() bool { return b.consumers.Upgraded() != on })
+		moving.Go(func() { upgrade.MoveSeals(c.Context(), b.seals) })
 	}
+}
+
+// createDedicated gives a log an empty seal stream of its own, as old data has it.
+func (c sealCluster) createDedicated(l *CommitLog) {
+	ctx := deadline(c.T)
+	shared, err := l.broker.api.StreamInfo(ctx, jsapi.SharedSeals)
+	must.NoError(c, err)
+	cfg := shared.Config
+	cfg.Name = storage.SealStream(l.id)
+	cfg.Subjects = []string{"geomq.seal." + l.broker.token(cfg.Name) + ".>"}
+	cfg.SubjectTransform.Source = cfg.Subjects[0]
+	must.NoError(c, jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
+	c.awaitDedicated(l.id, true)
 }
 
 // open returns a new log with seals for the blocks.
@@ -130,21 +142,17 @@ func (c sealCluster) checkIsolation() {
 	c.expect(b.id, sealOf(0), sealOf(1), sealOf(2), sealOf(5000))
 }
 
-func (c sealCluster) checkMigration() {
-	l := c.open("MOVES", 3, 4, 900)
-	c.setDowngrading(true)
-	await(c.T, func() bool {
-		shared, err := l.broker.seals.OnlyShared(deadline(c.T), l.id)
-		return err == nil && !shared
-	})
-	c.put(l, sealOf(901))
-	// This is how 0.4.0 reads a seal.
-	_, err := l.broker.api.NewestAt(deadline(c.T), "GEOMQ-SEALS-MOVES@eu-west", "geomq.seal.3")
-	must.NoError(c, err)
-	c.expect(l.id, sealOf(3), sealOf(4), sealOf(900), sealOf(901))
-
-	c.setDowngrading(false)
+func (c sealCluster) checkMove() {
+	l := c.open("MOVES")
+	c.createDedicated(l)
 	want := []geo.Seal{sealOf(3), sealOf(4), sealOf(900), sealOf(901)}
+	for _, seal := range want {
+		c.put(l, seal)
+	}
+	must.Get(l.broker.api.NewestAt(deadline(c.T), "GEOMQ-SEALS-MOVES@eu-west", "geomq.seal.3"))(c.T)
+	c.expect(l.id, want...)
+
+	c.moveSeals()
 	await(c.T, func() bool { // seals are added throughout the move
 		want = append(want, sealOf(want[len(want)-1].Block+1))
 		c.put(l, want[len(want)-1])
@@ -190,21 +198,11 @@ func (c sealCluster) checkBackup() {
 	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))
 }
 
-// A broker of 0.4.0 creates an empty stream for a log, and may then seal a block differently, after a recovery.
-func (c sealCluster) checkUnpreparedDowngrade() {
+// The shared stream may have seals from an interrupted move, and a recovery may since have sealed a block differently.
+func (c sealCluster) checkStaleSharedSeals() {
 	ctx := deadline(c.T)
 	l := c.open("OLD", 0, 1)
-	for _, b := range c.brokers {
-		b.stopMigration()
-	}
-	shared, err := l.broker.api.StreamInfo(ctx, jsapi.SharedSeals)
-	must.NoError(c, err)
-	cfg := shared.Config
-	cfg.Name = storage.SealStream(l.id)
-	cfg.Subjects = []string{"geomq.seal." + l.broker.token(cfg.Name) + ".>"}
-	cfg.SubjectTransform.Source = cfg.Subjects[0]
-	must.NoError(c, jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
-	c.awaitDedicated(l.id, true)
+	c.createDedicated(l)
 	c.expect(l.id)
 	if err := l.PutSeal(ctx, sealOf(2)); err == nil {
 		c.Fatal("a writer has continued after the seals that are now missing")
@@ -212,9 +210,7 @@ func (c sealCluster) checkUnpreparedDowngrade() {
 	c.put(l, sealOf(0, 7))
 	c.put(l, sealOf(1))
 
-	for _, b := range c.brokers {
-		b.stopMigration = b.seals.StartMigration(ctx)
-	}
+	c.moveSeals()
 	c.awaitDedicated(l.id, false)
 	c.expect(l.id, sealOf(0, 7), sealOf(1))
 }

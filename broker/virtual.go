@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -36,22 +35,11 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 		Token:      access.Token(b.cfg.Secret, jsapi.CursorsStream),
 		CheckInbox: func(subject string) error { return b.virtual.CheckInbox(subject) },
 	}}
-	cfg.Node, _ = b.cfg.Catalog.(consumers.Node)
+	cfg.Reasons, _ = b.cfg.Catalog.(cursors.Reasons)
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)
-	b.reports.AnnounceCursors(manager)
+	b.reports.AnnounceCursors(manager.Cursors().Counts)
 	return manager
-}
-
-// runVirtual serves the virtual streams until stop is called.
-func runVirtual(ctx context.Context, b *Broker, s *virtual.Server) (stop func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() { s.Run(ctx) })
-	return func() {
-		cancel()
-		running.Wait()
-	}
 }
 
 // shortcutAcks speeds up the acknowledgements of clients at a server that is about to start.

@@ -2,7 +2,6 @@ package dedupe
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"geomq/geo"
@@ -18,37 +17,27 @@ func message(offset geo.Offset, id, subject, body string) *entry.Entry {
 }
 
 func TestCopiesMatchByIDAndContent(t *testing.T) {
-	var copies Copies
-	for _, e := range []*entry.Entry{
-		message(1, "a", "orders.created", "x"), message(2, "b", "orders.created", "x"), message(3, "a", "orders.created", "y"), message(4, "a", "orders.created", "x"),
-	} {
-		if !copies.Want(e) {
-			t.Errorf("%d can't have a copy", e.Offset)
-		}
-	}
-	if copies.Want(message(5, "", "orders.created", "x")) {
-		t.Error("an entry without an id has a copy")
-	}
+	original := message(1, "a", "orders.created", "x")
+	last := message(9, "a", "orders.created", "x")
+	last.Time = int64(CopyWindow)
+	late := message(9, "a", "orders.created", "x")
+	late.Time = int64(CopyWindow) + 1
 	for _, c := range []struct {
-		in   *entry.Entry
-		want []geo.Offset
+		name string
+		a, b *entry.Entry
+		want bool
 	}{
-		{message(9, "", "orders.created", "x"), nil},
-		{message(9, "c", "orders.created", "x"), nil},
-		{message(9, "a", "orders.paid", "x"), nil},
-		{message(9, "a", "orders.created", "z"), nil},
-		{message(9, "a", "orders.created", "x"), []geo.Offset{1, 4}},
-		{message(10, "a", "orders.created", "x"), nil},
-		{message(11, "a", "orders.created", "y"), []geo.Offset{3}},
+		{"other headers", original, message(9, "a", "orders.created", "x"), true},
+		{"another ID", original, message(9, "c", "orders.created", "x"), false},
+		{"one ID", original, message(9, "", "orders.created", "x"), false},
+		{"no IDs", message(1, "", "orders.created", "x"), message(9, "", "orders.created", "x"), false},
+		{"another subject", original, message(9, "a", "orders.paid", "x"), false},
+		{"another body", original, message(9, "a", "orders.created", "z"), false},
+		{"at the end of the window", original, last, true},
+		{"beyond the window", original, late, false},
 	} {
-		if got := copies.Find(c.in); !slices.Equal(got, c.want) {
-			t.Errorf("%s %s: copies of %v, not %v", c.in.Header, c.in.Subject, got, c.want)
+		if AreCopies(c.a, c.b) != c.want || AreCopies(c.b, c.a) != c.want {
+			t.Errorf("%s: the result is not %t in both orders", c.name, c.want)
 		}
-	}
-	if copies.Done() {
-		t.Error("Done is true while b is still wanted")
-	}
-	if copies.Find(message(12, "b", "orders.created", "x")); !copies.Done() {
-		t.Error("Done is false, want true")
 	}
 }

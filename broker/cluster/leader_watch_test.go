@@ -29,9 +29,7 @@ func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
 		want   bool
 	}{
 		{`{"broker":"b","batches":true}`, false}, // c is connected, but has not reported
-		{`{"broker":"c"}`, false},
 		{`{"broker":"c","batches":true}`, true},
-		{`{"broker":"b"}`, false},
 	} {
 		reports.receive([]byte(step.report))
 		reports.updatePeers(&message{}, 2)

@@ -93,11 +93,10 @@ func (m *monitor) tick(s *server.Server) {
 	}
 	report := message{
 		Broker: m.reports.name, Ends: m.api.LedEnds(m.logs), Settled: settled, CatchingUp: m.catchingUp,
-		Delay: m.detector.delay().Truncate(10 * time.Millisecond), Batches: true,
+		Delay: m.detector.delay().Truncate(10 * time.Millisecond), SupportsCursors: true, Batches: true,
 	}
-	if local := m.reports.cursors; local != nil {
-		report.SupportsCursors = local.SupportsCursors()
-		report.Cursors = local.CursorCounts()
+	if m.reports.cursors != nil {
+		report.Cursors = m.reports.cursors()
 	}
 	m.reports.updatePeers(&report, s.NumRemotes())
 	if !report.equal(&m.sent) {

@@ -18,7 +18,7 @@ import (
 
 // Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
 // request. Each broker therefore reports all the logs that it leads in one message, which replaces its previous report.
-// If a report is lost or late, or an older version sends none, callers fall back to the API.
+// If a report is lost or late, callers fall back to the API.
 
 const (
 	// ReportInterval is the time between two reports of a broker.
@@ -46,17 +46,18 @@ func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportInterval }
 type message struct {
 	Broker string                `json:"broker"`
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
-	// Settled means that all of the broker's Raft groups have a live leader. Older versions never set it.
+	// Settled means that all of the broker's Raft groups have a live leader.
 	Settled bool `json:"settled,omitempty"`
 	// CatchingUp means that the broker is fetching or repairing a copy of a stream.
 	CatchingUp bool `json:"catching_up,omitempty"`
 	// Delay is the broker's recent scheduling delay.
 	Delay time.Duration `json:"delay,omitempty"`
-	// SupportsCursors is not set by older versions, or before a downgrade. Cursors counts them on the logs that the broker leads.
-	SupportsCursors bool           `json:"supports_cursors,omitempty"`
-	Cursors         map[string]int `json:"cursors,omitempty"`
-	// Batches means that the broker answers the queries of package leaderinfo. Older versions do not.
-	Batches bool `json:"batches,omitempty"`
+	// Cursors counts the cursors on the logs that the broker leads.
+	Cursors map[string]int `json:"cursors,omitempty"`
+	// These are always set. Without them, a broker of 0.5.0 would convert the cluster's cursors to JetStream
+	// consumers, move its seals out of the shared stream, and stop batching its queries.
+	SupportsCursors bool `json:"supports_cursors"`
+	Batches         bool `json:"batches"`
 
 	id   string // in Raft groups
 	at   time.Time
@@ -65,16 +66,15 @@ type message struct {
 
 // equal reports whether two reports have the same encoding.
 func (m *message) equal(other *message) bool {
-	sameBroker := m.Broker == other.Broker && m.SupportsCursors == other.SupportsCursors && m.Batches == other.Batches
 	sameHealth := m.Settled == other.Settled && m.CatchingUp == other.CatchingUp && m.Delay == other.Delay
-	return sameBroker && sameHealth && maps.Equal(m.Ends, other.Ends) && maps.Equal(m.Cursors, other.Cursors)
+	return m.Broker == other.Broker && sameHealth && maps.Equal(m.Ends, other.Ends) && maps.Equal(m.Cursors, other.Cursors)
 }
 
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
-	id      string       // in Raft groups
-	cursors LocalCursors // set before Exchange
+	id      string                // in Raft groups
+	cursors func() map[string]int // set before Exchange
 	updates sys.Signal
 	leaders leaderWatch
 	stop    func()
@@ -131,6 +131,13 @@ func (r *Reports) latest() []message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.last))
+}
+
+// AllReported reports whether each broker of a cluster of that size has been seen since this one started.
+func (r *Reports) AllReported(brokers int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.last) >= brokers-1
 }
 
 // refresh reports whether a report need not be decoded, because it is this broker's or repeats the sender's last one.

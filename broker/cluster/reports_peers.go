@@ -4,19 +4,14 @@ import "time"
 
 // updatePeers derives the cluster's state from the latest reports. connected is the number of brokers with a route to this one.
 func (r *Reports) updatePeers(own *message, connected int) {
-	answering := 0
-	outdated := false
+	reports := r.latest()
 	catchingUp := own.CatchingUp
-	for _, m := range r.latest() {
-		if m.Batches {
-			answering++
-		}
-		if time.Since(m.at) < stallTimeout {
-			outdated = outdated || !m.Batches
-			catchingUp = catchingUp || m.CatchingUp
+	for _, m := range reports {
+		if m.CatchingUp && time.Since(m.at) < stallTimeout {
+			catchingUp = true
 		}
 	}
-	r.batches.Store(answering >= connected && !outdated)
+	r.batches.Store(len(reports) >= connected)
 	r.catchingUp.Store(catchingUp)
 }
 

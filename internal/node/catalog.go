@@ -20,7 +20,7 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// catalog implements virtual.Catalog, consumers.Node and cursors.Groups. The broker uses it from its start, before the
+// catalog implements virtual.Catalog, cursors.Reasons and cursors.Groups. The broker uses it from its start, before the
 // node's components exist.
 type catalog struct {
 	shared     *service.Shared
@@ -96,8 +96,6 @@ func (c *catalog) Group(name string) *group.Definition {
 	}
 	return nil
 }
-
-func (c *catalog) Downgrading() bool { return false }
 
 func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, error) {
 	if !c.components.ready.Load() {

@@ -16,7 +16,7 @@ import (
 var infrastructure = strings.Fields(`
 	replication replication/controllog replication/natslink replication/recovery replication/recovery/machine
 	availability/failover availability/master availability/placement
-	messaging/broadcast messaging/delayed/machine messaging/groups/legacy messaging/queues messaging/rocketmq
+	messaging/broadcast messaging/delayed/machine messaging/queues messaging/rocketmq
 	messaging/rocketmq/remoting messaging/sequences
 	operations/alerts operations/export operations/migrate`)
 

@@ -43,19 +43,17 @@ const private = "geomq/broker/server/private"
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/broker/server/datadir",           // files of a stopped server
-	"geomq/broker/access",                   // the connection of a rejected client
-	"geomq/broker/server/backpressure",      // the buffers of connections and queues
-	"geomq/broker/log/blocks",               // block files
-	"geomq/broker/cluster",                  // Raft groups
-	"geomq/broker/consume/consumers",        // consumers
-	"geomq/broker/consume/cursors",          // the store from which cursors read
-	"geomq/broker/consume/consumers/driver", // the types that both drivers use
-	"geomq/broker/consume/consumers/legacy", // the JetStream consumers of groups
-	"geomq/broker/server/embedded",          // the server and its accounts
-	"geomq/broker/log/gate",                 // subscriptions, while embedded starts the server
-	"geomq/broker/server/jsapi",             // local answers to requests of the JetStream API
-	"geomq/broker/log/storage",              // the entries of logs
+	"geomq/broker/server/datadir",      // files of a stopped server
+	"geomq/broker/access",              // the connection of a rejected client
+	"geomq/broker/server/backpressure", // the buffers of connections and queues
+	"geomq/broker/log/blocks",          // block files
+	"geomq/broker/cluster",             // Raft groups
+	"geomq/broker/consume/consumers",   // consumers
+	"geomq/broker/consume/cursors",     // the store from which cursors read
+	"geomq/broker/server/embedded",     // the server and its accounts
+	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
+	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API
+	"geomq/broker/log/storage",         // the entries of logs
 }
 
 // foreign lists the layers that may import each third-party library.

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker/consume/consumers/driver"
-
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 
@@ -28,7 +26,7 @@ func (m *Manager) Answer(endpoint string, body []byte) (response []byte, ok bool
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
-	part := m.driversOf(id)
+	p := m.partOf(id)
 	var page server.ApiPagedRequest
 	_ = json.Unmarshal(body, &page) // the body is optional
 	var result any
@@ -37,12 +35,12 @@ func (m *Manager) Answer(endpoint string, body []byte) (response []byte, ok bool
 		info, err := m.Info(ctx, id, name)
 		result = server.JSApiConsumerInfoResponse{ApiResponse: outcome(server.JSApiConsumerInfoResponseType, err), ConsumerInfo: info}
 	case "DELETE":
-		err := part.do(ctx, func(d driver.Driver) error { return d.Remove(ctx, name) })
+		err := p.remove(ctx, name)
 		result = server.JSApiConsumerDeleteResponse{ApiResponse: outcome(server.JSApiConsumerDeleteResponseType, err), Success: err == nil}
 	case "LIST":
-		result = part.listInfos(ctx, page.Offset)
+		result = p.listInfos(ctx, page.Offset)
 	case "NAMES":
-		result = part.listNames(ctx, page.Offset)
+		result = p.listNames(ctx, page.Offset)
 	default:
 		return nil, false
 	}
@@ -58,20 +56,20 @@ func outcome(responseType string, err error) server.ApiResponse {
 	return response
 }
 
-func (d *drivers) cursorInfos(ctx context.Context) (infos []*server.ConsumerInfo, err error) {
-	err = d.queryCursors(ctx, func() (err error) {
-		infos, err = d.cursors.Infos(ctx)
+func (p *part) cursorInfos(ctx context.Context) (infos []*server.ConsumerInfo, err error) {
+	err = whileUndecided(ctx, func() (err error) {
+		infos, err = p.cursors.Infos(ctx)
 		return err
 	})
 	return infos, err
 }
 
 // listInfos lists the part's cursors together with its JetStream consumers.
-func (d *drivers) listInfos(ctx context.Context, offset int) (response server.JSApiConsumerListResponse) {
-	infos, missing, err := d.legacy.Infos(ctx)
+func (p *part) listInfos(ctx context.Context, offset int) (response server.JSApiConsumerListResponse) {
+	infos, missing, err := p.jetStream.infos(ctx)
 	if err == nil {
 		var more []*server.ConsumerInfo
-		more, err = d.cursorInfos(ctx)
+		more, err = p.cursorInfos(ctx)
 		infos = append(infos, more...)
 	}
 	slices.SortFunc(infos, func(a, b *server.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -81,24 +79,24 @@ func (d *drivers) listInfos(ctx context.Context, offset int) (response server.JS
 	return response
 }
 
-func (d *drivers) listNames(ctx context.Context, offset int) (response server.JSApiConsumerNamesResponse) {
-	names, err := d.allNames(ctx)
+func (p *part) listNames(ctx context.Context, offset int) (response server.JSApiConsumerNamesResponse) {
+	names, err := p.allNames(ctx)
 	slices.Sort(names)
 	response.ApiResponse = outcome(server.JSApiConsumerNamesResponseType, err)
 	response.Consumers, response.ApiPaged = paginate(slices.Compact(names), offset, server.JSApiNamesLimit)
 	return response
 }
 
-func (d *drivers) allNames(ctx context.Context) (names []string, err error) {
+func (p *part) allNames(ctx context.Context) (names []string, err error) {
 	for more := true; more; {
 		var page server.JSApiConsumerNamesResponse
-		if err := d.manager.api.Read(ctx, "CONSUMER.NAMES."+d.id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
+		if err := p.manager.api.Read(ctx, "CONSUMER.NAMES."+p.id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
 			return nil, err
 		}
 		names = append(names, page.Consumers...)
 		more = len(page.Consumers) > 0 && len(names) < page.Total
 	}
-	infos, err := d.cursorInfos(ctx)
+	infos, err := p.cursorInfos(ctx)
 	for _, info := range infos {
 		names = append(names, info.Name)
 	}
@@ -125,8 +123,8 @@ func (m *Manager) CursorInfos(ctx context.Context, stream string) ([]*server.Con
 	if err != nil || m.Count(stream) == 0 {
 		return nil, nil
 	}
-	part := m.driversOf(id)
-	return part.cursorInfos(ctx)
+	p := m.partOf(id)
+	return p.cursorInfos(ctx)
 }
 
 // Export returns the cursors of a stream that this broker leads, for a backup.
@@ -135,5 +133,5 @@ func (m *Manager) Export(ctx context.Context, stream string) ([]server.SnapshotC
 	if err != nil || id.Log.Internal() {
 		return nil, nil
 	}
-	return m.service.Driver(id).Export(ctx)
+	return m.service.Client(id).Export(ctx)
 }

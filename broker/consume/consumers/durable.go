@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers/driver"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 )
@@ -53,7 +53,7 @@ func (l *Log) Durable(ctx context.Context, team, name string) (Durable, error) {
 	if team != "" {
 		stored = team + teamSeparator + name
 	}
-	info, err := l.legacy.Info(ctx, stored)
+	info, err := l.jetStream.Info(ctx, stored)
 	if err != nil {
 		return Durable{}, fmt.Errorf("look up the consumer %s of %s: %w", stored, l.id, err)
 	}
@@ -62,7 +62,7 @@ func (l *Log) Durable(ctx context.Context, team, name string) (Durable, error) {
 	}
 	cfg := *info.Config
 	d := Durable{
-		Settings: driver.ConfigOf(&cfg),
+		Settings: cursors.ConfigOf(&cfg),
 		Created:  info.Created, DeliverSubject: cfg.DeliverSubject, Unsupported: unsupported(&cfg), InPlace: team == "" && l.convertible(&cfg),
 		Paused: info.Paused, InFlight: info.NumAckPending, Floor: geo.Offset(info.AckFloor.Stream), deliveries: info.Delivered.Consumer,
 	}
@@ -101,14 +101,14 @@ func (l *Log) convertible(cfg *server.ConsumerConfig) bool {
 // DurableAcked reads the state of d. current is false if the file lags behind d, or is not on this server:
 // a client can ask for memory storage, or for fewer replicas than the log has.
 func (l *Log) DurableAcked(d *Durable) (acked Acked, current bool, err error) {
-	acked, err = l.legacy.Acked(d.Settings.Name)
+	acked, err = l.jetStream.acked(d.Settings.Name)
 	return acked, acked.Deliveries >= d.deliveries && len(acked.Open) <= d.InFlight, err
 }
 
 // ConvertDurable turns a paused Durable with InPlace into a group's consumer in one update. It keeps its state, and
-// its clients stay bound to it.
+// its clients stay bound to it. Package upgrade then imports it as a cursor.
 func (l *Log) ConvertDurable(ctx context.Context, cfg Config, marks Marks) error {
-	if err := l.legacy.Adopt(ctx, cfg, marks); err != nil {
+	if err := l.jetStream.adopt(ctx, cfg, marks); err != nil {
 		return fmt.Errorf("convert the consumer %s of %s: %w", cfg.Name, l.id, err)
 	}
 	return nil

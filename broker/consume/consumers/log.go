@@ -7,37 +7,36 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers/driver"
-	"geomq/broker/consume/consumers/legacy"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/log/gate"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
-// The types of package driver, for the users of a Log.
+// The types of package cursors, for the users of a Log.
 type (
-	Config   = driver.Config
-	Consumer = driver.Consumer
-	Marks    = driver.Marks
-	Stamp    = driver.Stamp
+	Config   = cursors.ConsumerConfig
+	Consumer = cursors.Consumer
+	Marks    = cursors.Marks
+	Stamp    = cursors.Stamp
 )
 
 // ErrNoConsumer is returned if a consumer does not exist or does not belong to a group.
-var ErrNoConsumer = driver.ErrNoConsumer
+var ErrNoConsumer = cursors.ErrNoConsumer
 
 // OfGroup reports whether a consumer belongs to a consumer group.
-func OfGroup(cfg *server.ConsumerConfig) bool { return driver.OfGroup(cfg) }
+func OfGroup(cfg *server.ConsumerConfig) bool { return cursors.OfGroup(cfg) }
 
 // Log manages the group consumers of a CommitLog.
 type Log struct {
-	drivers
+	part
 	members *gate.HeldPulls
 	end     func(context.Context) (geo.Offset, error)
 }
 
 // Log returns the Log for id. members holds back group members, and end returns the log's newest offset.
 func (m *Manager) Log(id geo.CommitLog, members *gate.HeldPulls, end func(context.Context) (geo.Offset, error)) Log {
-	return Log{m.driversOf(id), members, end}
+	return Log{m.partOf(id), members, end}
 }
 
 // wrap adds the operation and its consumer to an error, which may be nil.
@@ -60,7 +59,7 @@ func (l *Log) withHeldPulls(c Consumer) Consumer {
 	return c
 }
 
-// Consumers returns the log's group consumers by name.
+// Consumers returns the log's group consumers by name. It does not wait for an import.
 func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	all, err := l.list(ctx)
 	if err != nil {
@@ -68,7 +67,6 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	}
 	found := make(map[string]Consumer, len(all))
 	for _, c := range all {
-		c.Cursor = c.Cursor || found[c.Name].Cursor // during a conversion, the JetStream consumer has the state
 		found[c.Name] = l.withHeldPulls(c)
 	}
 	return found, nil
@@ -76,11 +74,8 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 
 // Consumer returns the named group consumer, or ErrNoConsumer.
 func (l *Log) Consumer(ctx context.Context, name string) (c Consumer, err error) {
-	err = l.do(ctx, func(d driver.Driver) (err error) {
-		if _, isLegacy := d.(legacy.Driver); isLegacy && l.isConverted() {
-			return ErrNoConsumer
-		}
-		c, err = d.Consumer(ctx, name)
+	err = l.onCursor(ctx, name, func() (err error) {
+		c, err = l.cursors.Consumer(ctx, name)
 		return err
 	})
 	if err != nil {
@@ -91,11 +86,8 @@ func (l *Log) Consumer(ctx context.Context, name string) (c Consumer, err error)
 
 // MakeConsumer creates a paused consumer without marks, or updates the existing one to cfg. It returns ErrConflict if a
 // consumer of that name does not belong to a group.
-func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (c Consumer, err error) {
-	err = l.do(ctx, func(d driver.Driver) (err error) {
-		c, err = d.Update(ctx, cfg)
-		return err
-	})
+func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
+	c, err := l.update(ctx, cfg)
 	switch {
 	case errors.Is(err, ErrNoConsumer):
 		l.members.Shut(l.consumer(cfg.Name))
@@ -109,9 +101,9 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (c Consumer, err err
 	return l.withHeldPulls(c), nil
 }
 
-// RemoveConsumer deletes a consumer, if it exists, and notifies waiting members.
+// RemoveConsumer deletes the consumer of a group or a client, if it exists, and notifies waiting members.
 func (l *Log) RemoveConsumer(ctx context.Context, name string) error {
-	err := l.do(ctx, func(d driver.Driver) error { return d.Remove(ctx, name) })
+	err := l.remove(ctx, name)
 	if err != nil && !errors.Is(err, ErrNoConsumer) {
 		return l.wrap("remove", name, err)
 	}
@@ -120,55 +112,39 @@ func (l *Log) RemoveConsumer(ctx context.Context, name string) error {
 }
 
 // PauseConsumer stops deliveries and holds back the members until ResumeConsumer. Acknowledgements are still accepted.
+// It also pauses a JetStream consumer, which cannot be resumed before its import.
 func (l *Log) PauseConsumer(ctx context.Context, name string) error {
 	l.members.Shut(l.consumer(name))
-	return l.setPaused(ctx, name, true)
+	pauseCursor := func() error { return l.cursors.SetPaused(ctx, name, true) }
+	err := cursorOr(ctx, pauseCursor, func() error { return l.jetStream.Pause(ctx, name) })
+	return l.wrap("pause", name, absentWithStream(err))
 }
 
 // ResumeConsumer resumes deliveries and admits the members.
 func (l *Log) ResumeConsumer(ctx context.Context, name string) error {
-	err := l.setPaused(ctx, name, false)
+	err := l.onCursor(ctx, name, func() error { return l.cursors.SetPaused(ctx, name, false) })
 	if err == nil {
 		l.members.Admit(l.consumer(name))
+	}
+	return l.wrap("resume", name, absentWithStream(err))
+}
+
+// absentWithStream makes the error for a missing stream wrap ErrNoConsumer.
+func absentWithStream(err error) error {
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return fmt.Errorf("%w: %w", ErrNoConsumer, err)
 	}
 	return err
 }
 
-func (l *Log) setPaused(ctx context.Context, name string, paused bool) error {
-	err := l.do(ctx, func(d driver.Driver) error { return d.SetPaused(ctx, name, paused) })
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		err = fmt.Errorf("%w: %w", ErrNoConsumer, err)
-	}
-	return l.wrap("pause or resume", name, err)
-}
-
 // MarkConsumer stores marks in a consumer's metadata.
 func (l *Log) MarkConsumer(ctx context.Context, name string, marks Marks) error {
-	err := l.do(ctx, func(d driver.Driver) error { return d.Mark(ctx, name, marks) })
+	err := l.onCursor(ctx, name, func() error { return l.cursors.Mark(ctx, name, marks) })
 	return l.wrap("mark", name, err)
 }
 
-// LimitConsumer keeps a consumer from delivering messages after an offset, or removes that limit if the offset is 0. Unless the
-// consumer is a cursor, a limit must be renewed at least once a second.
+// LimitConsumer keeps a consumer from delivering messages after an offset, or removes that limit if the offset is 0.
 func (l *Log) LimitConsumer(ctx context.Context, name string, through geo.Offset) error {
-	if through > 0 {
-		l.converting.limits.Store(name, through)
-	} else {
-		l.converting.limits.Delete(name)
-	}
-	err := l.do(ctx, func(d driver.Driver) error { return d.Limit(ctx, name, through) })
+	err := l.onCursor(ctx, name, func() error { return l.cursors.Limit(ctx, name, through) })
 	return l.wrap("limit", name, err)
-}
-
-// Matching returns the first offsets in r whose subjects match topics, at most limit for each topic, and the offset through
-// which it has searched. It reads this server's copy of the log.
-func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
-	found, known := l.cursors.Matching(topics, r)
-	if known && found.Len() < uint64(limit) {
-		return found, r.Last, nil
-	}
-	if known && len(found) > 0 {
-		r.First = found[0].First
-	}
-	return driver.Matching(l.manager.api, l.id, topics, r, limit)
 }

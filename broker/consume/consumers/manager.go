@@ -2,30 +2,21 @@ package consumers
 
 import (
 	"context"
-	"sync"
-
-	"geomq/broker/consume/consumers/driver"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers/legacy"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/sys"
 )
-
-// Node is the node that runs a broker.
-type Node interface {
-	cursors.Reasons
-	// Downgrading reports whether the broker is about to be replaced by a release without cursors.
-	Downgrading() bool
-}
 
 // Cluster reports on the other brokers of a region.
 type Cluster interface {
-	// CursorSupport returns how many of them have announced that they support cursors, and how many that they do not.
-	CursorSupport(others int) (with, without int)
+	// AllReported reports whether each broker of a cluster of that size has been seen since this one started.
+	AllReported(brokers int) bool
 	// Cursors returns the number of cursors on a stream that one of them leads.
 	Cursors(stream string) int
 }
@@ -34,115 +25,77 @@ type Cluster interface {
 type ManagerConfig struct {
 	cursors.Config
 	Cluster Cluster
-	// Node is nil for a broker that runs without a node, as during a restore. Such a broker converts no consumers.
-	Node Node
 }
 
 // Manager runs the consumers of groups at one broker.
 type Manager struct {
-	cfg     ManagerConfig
-	service *cursors.Service
-	api     *jsapi.Client // set by Start
-	locks   sync.Map      // has drivers.converting for each part
+	cfg          ManagerConfig
+	service      *cursors.Service
+	api          *jsapi.Client // set by Start
+	importNeeded sys.Signal
 
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	stop context.CancelFunc
 }
 
 // NewManager returns a Manager, which must be closed. It reports lasting failures through ctx.
 func NewManager(ctx context.Context, cfg ManagerConfig) *Manager {
-	cfg.Reasons = cfg.Node
-	return &Manager{cfg: cfg, service: cursors.NewService(ctx, cfg.Config), stop: func() {}}
+	return &Manager{cfg: cfg, service: cursors.NewService(ctx, cfg.Config), importNeeded: sys.NewSignal(), stop: func() {}}
 }
 
 // Cursors returns the broker's cursors.
 func (m *Manager) Cursors() *cursors.Service { return m.service }
 
-// Start begins to serve and convert consumers.
+// Start begins to serve consumers.
 func (m *Manager) Start(ctx context.Context, api *jsapi.Client) {
 	ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
 	m.api = api
 	m.service.Start(api)
-	if err := legacy.ServeLeader(ctx, api, m.cfg.Name); err != nil {
-		m.cfg.Log.Warn("the consumers that this broker leads lose their delivery counts when their groups are handed over", "error", err)
-	}
-	if m.Converts() {
-		m.running.Go(func() { m.runConversions(ctx) })
+	if err := serveLeader(ctx, api, m.cfg.Name); err != nil {
+		m.cfg.Log.Warn("other brokers cannot import the JetStream consumers that this broker leads; restart it", "error", err)
 	}
 }
 
-// Converts reports whether the broker converts stored data. One without a node, as during a restore, leaves it as it is.
-func (m *Manager) Converts() bool { return m.cfg.Node != nil }
+// PrepareCluster blocks until the stream that stores cursors exists and matches the cluster's size, or until ctx is cancelled.
+// If the first group created that stream, it would have to wait if the cluster had since restarted without one of its brokers.
+func (m *Manager) PrepareCluster(ctx context.Context) {
+	sys.Poll(ctx, time.Second, func() bool { return m.cfg.Cluster.AllReported(m.cfg.Brokers) })
+	task := sys.Task{Name: "prepare the stream for the cursors of consumer groups"}
+	task.Retry(ctx, time.Second, func() error { return m.service.Prepare(ctx) })
+}
 
 // Close stores the cursors, and waits until they have stopped.
 func (m *Manager) Close() {
 	m.stop()
-	m.running.Wait()
 	m.service.Close()
 }
 
-// SupportsCursors reports whether this broker accepts cursors in its region.
-func (m *Manager) SupportsCursors() bool { return m.cfg.Node == nil || !m.cfg.Node.Downgrading() }
+// ImportNeeded returns a channel that is signalled when an operation has to wait for an import. It supports one receiver.
+func (m *Manager) ImportNeeded() <-chan struct{} { return m.importNeeded }
 
-// CursorCounts returns the number of cursors on each stream that this broker leads.
-func (m *Manager) CursorCounts() map[string]int { return m.service.Counts() }
-
-// support is what a broker knows about its region's support for cursors.
-type support int
-
-const (
-	unknown support = iota // a broker has not reported since this one started
-	unanimous
-	refused
-)
-
-func (m *Manager) support() support {
-	others := max(m.cfg.Brokers-1, 0)
-	with, without := m.cfg.Cluster.CursorSupport(others)
-	switch {
-	case without > 0 || !m.SupportsCursors():
-		return refused
-	case with == others:
-		return unanimous
-	}
-	return unknown
-}
-
-// Upgraded implements storage.Versions. The release that added cursors also added the shared seal stream.
-func (m *Manager) Upgraded() bool { return m.support() == unanimous }
-
-// Outdated implements storage.Versions.
-func (m *Manager) Outdated() bool { return m.support() == refused }
-
-// usesCursors reports whether new consumers are cursors. The state stream records that support was unanimous once.
-func (m *Manager) usesCursors() bool {
-	s := m.support()
-	return s == unanimous || (s == unknown && m.service.HasStateStream())
+// requestImport signals ImportNeeded, and returns ErrImporting.
+func (m *Manager) requestImport() error {
+	m.importNeeded.Notify()
+	return cursors.ErrImporting
 }
 
 // Info returns the info of a cursor or a JetStream consumer. If there is neither, the error is JetStream's.
 func (m *Manager) Info(ctx context.Context, id geo.CommitLog, name string) (info *server.ConsumerInfo, err error) {
-	part := m.driversOf(id)
-	err = part.do(ctx, func(d driver.Driver) (err error) {
-		info, err = d.Info(ctx, name)
+	p := m.partOf(id)
+	ofCursor := func() (err error) {
+		info, err = p.cursors.Info(ctx, name)
+		return err
+	}
+	err = cursorOr(ctx, ofCursor, func() (err error) {
+		info, err = p.jetStream.Info(ctx, name)
 		return err
 	})
 	return info, err
 }
 
-// AcknowledgeAtCursor is like Log.Acknowledge, but fails unless the consumer is a cursor.
+// AcknowledgeAtCursor is like Log.Acknowledge, but does not look for a JetStream consumer if there is no cursor.
 func (m *Manager) AcknowledgeAtCursor(ctx context.Context, id geo.CommitLog, name string, acks []group.Ack) error {
-	part := m.driversOf(id)
 	return whileUndecided(ctx, func() error {
-		_, err := part.cursors.Acknowledge(ctx, name, acks)
-		if part.isAbsent(err) {
-			return ErrNoConsumer
-		}
+		_, err := m.service.Client(id).Acknowledge(ctx, name, acks)
 		return err
 	})
-}
-
-// JetStreamInfo is like Info, but ignores cursors.
-func (m *Manager) JetStreamInfo(ctx context.Context, id geo.CommitLog, name string) (*server.ConsumerInfo, error) {
-	return legacy.New(id, m.api).Info(ctx, name)
 }

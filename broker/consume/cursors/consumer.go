@@ -36,14 +36,14 @@ const (
 type consumer struct {
 	part   *part
 	name   string
-	cursor *machine.Cursor // nil only while a JetStream consumer is being converted
+	cursor *machine.Cursor // nil only while a JetStream consumer is being imported
 	reader reader
 	pulls  pullQueue
 	copies copyFilter
 	// load distinguishes the versions of cursor from those of its predecessors.
 	load uint64
 
-	// suspended is set while a JetStream consumer may have the same name. deferred has the inputs of that time.
+	// suspended is set while a JetStream consumer may have the same name (see import.go). deferred has the inputs of that time.
 	suspended bool
 	deferred  []input
 

@@ -1,7 +1,7 @@
 // Package cursors serves consumer groups at the leader of each part. To clients, a cursor is a durable pull consumer with explicit
 // acknowledgements. docs/design/groups.md explains the design.
 //
-// A [Service] follows the leadership of the broker's streams, and runs a part for each log that it leads. A [Driver] operates on
+// A [Service] follows the leadership of the broker's streams, and runs a part for each log that it leads. A [Client] operates on
 // the cursors of a part from any broker. A part consists of these:
 //
 //   - The intake queues the members' pull requests and acknowledgements.

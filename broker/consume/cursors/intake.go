@@ -42,6 +42,9 @@ type input struct {
 
 func (in *input) isPull() bool { return in.delivery.Stream == 0 }
 
+// completes reports whether the input acknowledges or terminates a message.
+func (in *input) completes() bool { return !in.isPull() && isFinal(in.body) }
+
 // isIdempotent reports whether a consumer may receive the input twice.
 func (in *input) isIdempotent() bool {
 	return !in.isPull() && in.body != replyNak && !strings.HasPrefix(in.body, replyNext)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/consume/consumers/driver"
 	"geomq/broker/consume/cursors/machine"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -41,32 +40,39 @@ const (
 )
 
 type request struct {
-	Verb    verb           `json:"verb"`
-	Name    string         `json:"name,omitempty"`
-	Config  *driver.Config `json:"config,omitempty"`
-	Paused  bool           `json:"paused,omitempty"`
-	Marks   driver.Marks   `json:"marks,omitzero"`
-	Through geo.Offset     `json:"through,omitempty"`
-	Target  *driver.Target `json:"target,omitempty"`
-	Acks    []group.Ack    `json:"acks,omitempty"`
+	Verb    verb            `json:"verb"`
+	Name    string          `json:"name,omitempty"`
+	Config  *ConsumerConfig `json:"config,omitempty"`
+	Paused  bool            `json:"paused,omitempty"`
+	Marks   Marks           `json:"marks,omitzero"`
+	Through geo.Offset      `json:"through,omitempty"`
+	Target  *Target         `json:"target,omitempty"`
+	Acks    []group.Ack     `json:"acks,omitempty"`
 
 	pipeline *Pipeline // may be nil
 }
 
 type response struct {
-	State    driver.Consumer        `json:"state,omitzero"`
-	States   []driver.Consumer      `json:"states,omitempty"`
+	State    wireConsumer           `json:"state,omitzero"`
+	States   []wireConsumer         `json:"states,omitempty"`
 	Info     *server.ConsumerInfo   `json:"info,omitempty"`
 	Infos    []*server.ConsumerInfo `json:"infos,omitempty"`
 	Snapshot group.Snapshot         `json:"snapshot,omitzero"`
-	Acked    driver.Acked           `json:"acked,omitzero"`
-	Stamp    driver.Stamp           `json:"stamp,omitzero"`
+	Acked    Acked                  `json:"acked,omitzero"`
+	Stamp    Stamp                  `json:"stamp,omitzero"`
 	Last     geo.Offset             `json:"last,omitempty"`
 	// Error is a key of sentinels, or a description.
 	Error string `json:"error,omitempty"`
 }
 
-var sentinels = map[string]error{"no-consumer": driver.ErrNoConsumer, "no-leader": ErrNoLeader, "converting": ErrConverting}
+// wireConsumer is a Consumer as brokers exchange it.
+type wireConsumer struct {
+	Consumer
+	// Cursor is always set. Without it, a broker of 0.5.0 would take the state for that of a JetStream consumer.
+	Cursor bool
+}
+
+var sentinels = map[string]error{"no-consumer": ErrNoConsumer, "no-leader": ErrNoLeader, "converting": ErrImporting}
 
 // answer serves the request of another broker.
 func (p *part) answer(reply string, body []byte) {
@@ -177,9 +183,9 @@ func (p *part) execute(req *request, result *response) error {
 		c.setCursor(machine.New(settings))
 		c.adviseAction(server.JSAdvisoryConsumerCreatedPre, server.CreateEvent)
 	case c == nil:
-		return driver.ErrNoConsumer
+		return ErrNoConsumer
 	case c.suspended:
-		return ErrConverting
+		return ErrImporting
 	}
 	// An operation that was pipelined or has timed out may still be lost with this leader. The group's worker must not act on its effect yet.
 	unsettled := c.settled != nil && !sys.IsClosed(c.settled)
@@ -294,7 +300,7 @@ func (c *consumer) configure(settings machine.Settings) bool {
 // sampledPending is the number of the newest pending messages that position examines for IDs.
 const sampledPending = 64
 
-func (c *consumer) position(to *driver.Target) {
+func (c *consumer) position(to *Target) {
 	settings := *c.cursor.Settings()
 	state, _ := to.Plan(settings.MaxAckPending, c.reader.undelivered) // undelivered does not fail
 	if state.Last < c.cursor.Last() {

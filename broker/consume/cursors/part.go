@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/consume/consumers/driver"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
@@ -169,7 +168,7 @@ func (p *part) load() error {
 		}
 	}
 	p.source.scanSince(oldest, running)
-	for _, name := range driver.JetStreamGroups(p.copy.Store) {
+	for _, name := range JetStreamGroups(p.copy.Store) {
 		if c := p.consumers[name]; c != nil {
 			c.suspended = true
 		}

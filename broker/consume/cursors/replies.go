@@ -28,6 +28,7 @@ func (c *consumer) receive(in *input, now time.Time) {
 		if len(c.deferred) < maxQueued {
 			c.deferred = append(c.deferred, *in)
 		}
+		c.completeWhileSuspended(in)
 		return
 	}
 	c.schedule()
@@ -47,6 +48,21 @@ func (c *consumer) receive(in *input, now time.Time) {
 	if in.reply != "" && (passed || !isFinal(in.body)) {
 		c.part.out.send(output{inbox: in.reply})
 	}
+}
+
+// completeWhileSuspended stores the effect of an input that completes a message. The JetStream consumer confirms that input, and may
+// then be deleted, so the effect must not depend on Activate. The input is repeated there, which sends its advisory.
+func (c *consumer) completeWhileSuspended(in *input) {
+	if c.cursor == nil || !in.completes() {
+		return
+	}
+	offset := geo.Offset(in.delivery.Stream)
+	if strings.HasPrefix(in.body, replyTerm) {
+		c.cursor.Drop(offset)
+	} else {
+		c.apply(in.delivery, in.body, time.Now())
+	}
+	c.record()
 }
 
 func (c *consumer) addPull(inbox, body string, now time.Time) {

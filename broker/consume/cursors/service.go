@@ -2,6 +2,7 @@ package cursors
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"log/slog"
 	"strings"
@@ -240,7 +241,7 @@ func (s *Service) Counts() map[string]int {
 	return counts
 }
 
-// Prepare creates the state stream, unless it is known to exist.
+// Prepare creates the state stream, or adapts it to the broker's configuration. After a success, it does nothing.
 func (s *Service) Prepare(ctx context.Context) error {
 	if s.state.prepared.Load() {
 		return nil
@@ -248,8 +249,20 @@ func (s *Service) Prepare(ctx context.Context) error {
 	return s.state.prepare(ctx)
 }
 
-// HasStateStream reports whether the state stream is known to exist.
-func (s *Service) HasStateStream() bool {
+// EnsureStateStream creates the state stream if there is none. In a cluster, that fails until enough brokers for all copies have started.
+func (s *Service) EnsureStateStream(ctx context.Context) error {
+	if s.hasStateStream() {
+		return nil
+	}
+	err := s.Prepare(ctx)
+	if err != nil && s.clustered() {
+		return fmt.Errorf("%w; consumer groups wait for that stream, so start all brokers of %s", err, s.api.Cluster)
+	}
+	return err
+}
+
+// hasStateStream reports whether the state stream is known to exist.
+func (s *Service) hasStateStream() bool {
 	_, err := s.api.LocalStore(jsapi.CursorsStream)
 	return err == nil || s.state.seen.Load()
 }
@@ -260,14 +273,14 @@ func (s *Service) Flush(ctx context.Context) {
 	defer cancel()
 	for _, id := range s.Parts() {
 		if n, _ := s.Count(id.Stream()); n > 0 {
-			_ = s.Driver(id).Commit(ctx) // otherwise the last acknowledged messages are redelivered
+			_ = s.Client(id).Commit(ctx) // otherwise the last acknowledged messages are redelivered
 		}
 	}
 }
 
 // Forget removes the stored state of a log that was removed.
 func (s *Service) Forget(ctx context.Context, id geo.CommitLog) {
-	if !s.HasStateStream() {
+	if !s.hasStateStream() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers/driver"
 	"geomq/broker/consume/cursors/machine"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -24,31 +23,31 @@ func (c *consumer) backlog() uint64 {
 	return n
 }
 
-func (c *consumer) state(now time.Time) driver.Consumer {
+func (c *consumer) state(now time.Time) wireConsumer {
 	s := c.cursor.Settings()
-	state := driver.Consumer{
-		Name: c.name, Marks: driver.Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused,
+	state := Consumer{
+		Name: c.name, Marks: Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused,
 		New: c.cursor.Sequence() == 0, Deliveries: c.cursor.Sequence(), Delivered: c.cursor.Last(),
 		Open: c.cursor.Open(), Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
-		Cursor: true, Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
+		Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
 		Unconfirmed: c.part.gate.blocks(c, now),
 	}
 	if c.ackedAt.After(state.Active) {
 		state.Active = c.ackedAt
 	}
-	return state
+	return wireConsumer{Consumer: state, Cursor: true}
 }
 
-func (c *consumer) stamp() driver.Stamp {
-	stamp := driver.Stamp{Load: c.load, Version: c.cursor.Version()}
+func (c *consumer) stamp() Stamp {
+	stamp := Stamp{Load: c.load, Version: c.cursor.Version()}
 	if !c.cursor.Settings().Paused {
 		stamp.Backlog = c.backlog()
 	}
 	return stamp
 }
 
-func (c *consumer) acked(now time.Time) driver.Acked {
-	acked := driver.Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
+func (c *consumer) acked(now time.Time) Acked {
+	acked := Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
 	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
 	if processed := c.cursor.Processed(); len(processed) > 0 {
 		acked.Processed = dedupe.Processed{Topics: c.reader.topics, Offsets: processed}
@@ -60,7 +59,6 @@ func (c *consumer) acked(now time.Time) driver.Acked {
 			continue
 		}
 		acked.Open = append(acked.Open, offset)
-		acked.Redeliveries = max(acked.Redeliveries, max(lease.Deliveries, 1)-1)
 		if lease.Since <= now.UnixNano() {
 			held = max(held, lease.Since)
 		}
@@ -74,8 +72,8 @@ func (c *consumer) acked(now time.Time) driver.Acked {
 }
 
 // withConfig returns s with the settings in cfg. It applies JetStream's defaults and checks.
-func withConfig(s machine.Settings, cfg driver.Config) (machine.Settings, error) {
-	normal := driver.WithConfig(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, cfg)
+func withConfig(s machine.Settings, cfg ConsumerConfig) (machine.Settings, error) {
+	normal := WithConfig(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, cfg)
 	if err := private.NormalizeConsumer(&normal, false); err != nil {
 		return s, err
 	}
@@ -90,12 +88,12 @@ func withConfig(s machine.Settings, cfg driver.Config) (machine.Settings, error)
 
 func (c *consumer) config() *server.ConsumerConfig {
 	s := c.cursor.Settings()
-	cfg := driver.WithMarks(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, driver.Marks{Life: s.Life, Turn: s.Turn})
-	cfg = driver.WithConfig(cfg, driver.Config{
+	cfg := WithMarks(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, Marks{Life: s.Life, Turn: s.Turn})
+	cfg = WithConfig(cfg, ConsumerConfig{
 		Name: c.name, Topics: s.Topics, AckWait: s.AckWait, Backoff: s.Backoff, MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending,
 	})
 	if s.Paused {
-		cfg.PauseUntil = driver.IndefinitePause(s.Created)
+		cfg.PauseUntil = IndefinitePause(s.Created)
 	}
 	return &cfg
 }

@@ -441,7 +441,7 @@ func (s *durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server
 	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
 	err = errors.Join(parallel(len(parts), func(i int) error {
-		if info, err := s.consumers.JetStreamInfo(short, parts[i], cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
+		if info, err := s.consumers.JetStream(parts[i]).Info(short, cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
 			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
 		}
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/consumers"
-	"geomq/broker/consume/consumers/driver"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -79,7 +79,7 @@ func extentOf(state *server.StreamState) geo.Range {
 
 // count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
 func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
-	if found, known := r.consumers.Cursors().Driver(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
+	if found, known := r.consumers.Cursors().Client(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
 		return found.Len(), true
 	}
 	store, err := r.api.LocalStore(part.Stream())
@@ -182,5 +182,5 @@ func (r *partReader) remoteInfo(stream *Stream, g *group.Definition, p Progress)
 // of the same name.
 func (r *partReader) isOutdated(info *server.ConsumerInfo, g *group.Definition, part geo.CommitLog) bool {
 	parts := r.catalog.Parts(part.Log)
-	return len(parts) > 0 && driver.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
+	return len(parts) > 0 && cursors.LifeOf(info.Config) < startOn(g, part, parts[0].Origin).Life
 }

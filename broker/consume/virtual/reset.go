@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers/driver"
+	"geomq/broker/consume/cursors"
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -87,7 +87,7 @@ func (s *durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *grou
 	m := geo.Moment{Floors: map[string]geo.Floor{}}
 	for _, part := range parts {
 		info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
-		if err == nil && driver.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
+		if err == nil && cursors.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
 			m.Floors[part.Stream()] = geo.Floor{Offset: geo.Offset(info.AckFloor.Stream)}
 		}
 	}

@@ -76,7 +76,7 @@ func (r *returner) returnDeliveries(b returnBatch) {
 			return
 		}
 	}
-	// The group allows one delivery, or the consumer's leader runs an earlier release or has failed. The deliveries then
+	// The group allows one delivery, or the consumer's leader has failed. The deliveries then
 	// remain counted, so the group raises its limit for them.
 	conn := r.api.Conn
 	exempt := g != nil && g.DeliveryLimit() > 0

@@ -52,7 +52,8 @@
 // and storing a different seal for a block returns ErrSealed. Seals are removed with their blocks.
 //
 // A log with one copy has a dedicated stream on the same broker. The replicated logs of a cluster share one stream,
-// because each dedicated one would be another Raft group. [SealStreams] migrates between the two.
+// because each dedicated one would be another Raft group. A dedicated stream is authoritative while it exists, and package upgrade
+// moves its seals to the shared one.
 //
 // # Journals
 //

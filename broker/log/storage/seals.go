@@ -21,7 +21,7 @@ var (
 )
 
 // errSealsMissing makes a writer query the newest seal again.
-var errSealsMissing = errors.New("earlier seals are missing, as after a downgrade, and must be stored again")
+var errSealsMissing = errors.New("earlier seals are missing, and must be stored again")
 
 // Seals stores the seals of a CommitLog.
 type Seals struct {
@@ -42,7 +42,7 @@ func SealsOf(id geo.CommitLog, streams *SealStreams, copies int, open func(conte
 //
 // The stream is missing if the seals have just been moved, or if the broker was killed while it created the stream. A
 // restored stream has no ingest subject. In those cases, use opens the stream and tries again, which recovers any seals on disk.
-func (l *Seals) use(ctx context.Context, op func(sealStore) error) error {
+func (l *Seals) use(ctx context.Context, op func(SealStore) error) error {
 	for attempt := 1; ; attempt++ {
 		store, err := l.streams.locate(ctx, l.id, l.single)
 		if err != nil {
@@ -60,12 +60,12 @@ func (l *Seals) use(ctx context.Context, op func(sealStore) error) error {
 }
 
 // withNewest calls op with the log's store and its newest seal, if there is one.
-func (l *Seals) withNewest(ctx context.Context, op func(sealStore, *storedSeal) error) error {
+func (l *Seals) withNewest(ctx context.Context, op func(SealStore, *StoredSeal) error) error {
 	if !SealsExpected(l.streams.API, l.id) {
 		return nil
 	}
-	return l.use(ctx, func(store sealStore) error {
-		newest, err := store.newest(ctx)
+	return l.use(ctx, func(store SealStore) error {
+		newest, err := store.Newest(ctx)
 		if newest == nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (l *Seals) withNewest(ctx context.Context, op func(sealStore, *storedSeal) 
 // has a different seal.
 func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 	defer l.streams.writing.Lock(l.id.Stream())()
-	err := l.use(ctx, func(store sealStore) error {
+	err := l.use(ctx, func(store SealStore) error {
 		if err := l.checkPrevious(ctx, store); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 				return err
 			}
 		}
-		return store.put(ctx, seal.Block, EncodeSeal(seal))
+		return store.Put(ctx, seal.Block, EncodeSeal(seal))
 	})
 	if err != nil {
 		return fmt.Errorf("seal block %d of %s: %w", seal.Block, l.id, err)
@@ -96,8 +96,8 @@ func (l *Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 }
 
 // checkPrevious fails once if the seal that the writer knows as the newest has disappeared. In a cluster that happens when
-// a broker of 0.4.0 creates an empty dedicated stream. Seals ascend, so the gap could not be filled after the next one.
-func (l *Seals) checkPrevious(ctx context.Context, store sealStore) error {
+// another broker creates an empty dedicated stream. Seals ascend, so the gap could not be filled after the next one.
+func (l *Seals) checkPrevious(ctx context.Context, store SealStore) error {
 	previous := l.newest.Load()
 	if previous == nil || l.streams.API.Standalone {
 		return nil
@@ -113,13 +113,13 @@ func (l *Seals) checkPrevious(ctx context.Context, store sealStore) error {
 // ErrSeal.
 func (l *Seals) Seals(ctx context.Context, first, last geo.Block) (seals []geo.Seal, err error) {
 	block := first
-	err = l.withNewest(ctx, func(store sealStore, newest *storedSeal) error {
+	err = l.withNewest(ctx, func(store SealStore, newest *StoredSeal) error {
 		for ; ; block++ {
-			found, err := store.next(ctx, block, min(last, newest.block))
+			found, err := store.next(ctx, block, min(last, newest.Block))
 			if found == nil {
 				return err
 			}
-			block = found.block
+			block = found.Block
 			seal, err := DecodeSeal(found.Data)
 			if err != nil {
 				return err
@@ -138,8 +138,8 @@ func (l *Seals) Seals(ctx context.Context, first, last geo.Block) (seals []geo.S
 
 // SealedTo returns the newest sealed block, and false if there is none.
 func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err error) {
-	err = l.withNewest(ctx, func(_ sealStore, newest *storedSeal) error {
-		block, ok = newest.block, true
+	err = l.withNewest(ctx, func(_ SealStore, newest *StoredSeal) error {
+		block, ok = newest.Block, true
 		return nil
 	})
 	if err != nil {
@@ -158,14 +158,13 @@ func (l *Seals) SealedTo(ctx context.Context) (block geo.Block, ok bool, err err
 func (l *Seals) DropSeals(ctx context.Context, last geo.Offset) error {
 	defer l.streams.writing.Lock(l.id.Stream())()
 	l.newest.Store(nil)
-	l.streams.movingOut.Delete(l.id)
-	l.streams.movingIn.Delete(l.id)
-	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) (err error) {
-		for newest != nil && newest.block.Range().Last > last {
+	l.streams.undropped.Delete(l.id)
+	err := l.withNewest(ctx, func(store SealStore, newest *StoredSeal) (err error) {
+		for newest != nil && newest.Block.Range().Last > last {
 			if err := store.remove(ctx, newest); err != nil {
 				return err
 			}
-			newest, err = store.newest(ctx)
+			newest, err = store.Newest(ctx)
 		}
 		return err
 	})
@@ -180,12 +179,12 @@ func (l *Seals) TrimSeals(ctx context.Context, first geo.Offset) error {
 	if first == 0 {
 		return nil
 	}
-	err := l.withNewest(ctx, func(store sealStore, newest *storedSeal) error {
-		kept, err := store.next(ctx, min(geo.BlockOf(first), newest.block), newest.block)
+	err := l.withNewest(ctx, func(store SealStore, newest *StoredSeal) error {
+		kept, err := store.next(ctx, min(geo.BlockOf(first), newest.Block), newest.Block)
 		if kept == nil { // it may have been dropped meanwhile
 			return err
 		}
-		return store.removeBefore(ctx, kept.Sequence)
+		return store.RemoveBefore(ctx, kept.Sequence)
 	})
 	if err != nil {
 		return fmt.Errorf("trim the seals of %s: %w", l.id, err)

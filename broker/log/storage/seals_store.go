@@ -40,23 +40,23 @@ func blockOf(subject string) (geo.Block, error) {
 	return geo.Block(block), nil
 }
 
-// sealStore is the seals of one log in one stream. Each seal has its own write-once subject, and blocks ascend with the
+// SealStore is the seals of one log in one stream. Each seal has its own write-once subject, and blocks ascend with the
 // stream's sequences.
-type sealStore struct {
+type SealStore struct {
 	api    *jsapi.Client
 	stream string
 	ingest string // the prefix of the published subjects
 	stored string // the prefix of the stored subjects
 }
 
-// storedSeal is the message of a block's seal.
-type storedSeal struct {
+// StoredSeal is the message of a block's seal.
+type StoredSeal struct {
 	*server.StoredMsg
-	block geo.Block
+	Block geo.Block
 }
 
-// equal reports whether two seals are the same, or both nil.
-func (s *storedSeal) equal(other *storedSeal) bool {
+// Equal reports whether two seals are the same, or both nil.
+func (s *StoredSeal) Equal(other *StoredSeal) bool {
 	if s == nil || other == nil {
 		return s == other
 	}
@@ -64,7 +64,7 @@ func (s *storedSeal) equal(other *storedSeal) bool {
 }
 
 // asSeal converts the result of a lookup. It returns nil if there is no such message.
-func asSeal(m *server.StoredMsg, err error) (*storedSeal, error) {
+func asSeal(m *server.StoredMsg, err error) (*StoredSeal, error) {
 	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
 		return nil, nil
 	}
@@ -75,23 +75,23 @@ func asSeal(m *server.StoredMsg, err error) (*storedSeal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &storedSeal{m, block}, nil
+	return &StoredSeal{m, block}, nil
 }
 
-func (s sealStore) shared() bool { return s.stream == jsapi.SharedSeals }
+func (s SealStore) shared() bool { return s.stream == jsapi.SharedSeals }
 
 // get returns a block's seal, or nil.
-func (s sealStore) get(ctx context.Context, block geo.Block) (*storedSeal, error) {
+func (s SealStore) get(ctx context.Context, block geo.Block) (*StoredSeal, error) {
 	return asSeal(s.api.NewestAt(ctx, s.stream, withBlock(s.stored, block)))
 }
 
-// newest returns the last seal, or nil.
-func (s sealStore) newest(ctx context.Context) (*storedSeal, error) {
+// Newest returns the last seal, or nil.
+func (s SealStore) Newest(ctx context.Context) (*StoredSeal, error) {
 	return asSeal(s.api.NewestAt(ctx, s.stream, s.stored+"*"))
 }
 
-// first returns the first seal at or after a sequence, or nil.
-func (s sealStore) first(ctx context.Context, sequence uint64) (*storedSeal, error) {
+// First returns the first seal at or after a sequence, or nil.
+func (s SealStore) First(ctx context.Context, sequence uint64) (*StoredSeal, error) {
 	return asSeal(s.api.NextAt(ctx, s.stream, s.stored+"*", sequence))
 }
 
@@ -99,7 +99,7 @@ func (s sealStore) first(ctx context.Context, sequence uint64) (*storedSeal, err
 const maxProbes = 64
 
 // next returns the first seal of the blocks from first to last, or nil.
-func (s sealStore) next(ctx context.Context, first, last geo.Block) (*storedSeal, error) {
+func (s SealStore) next(ctx context.Context, first, last geo.Block) (*StoredSeal, error) {
 	for block := first; block <= last; block++ {
 		if block-first == maxProbes {
 			return s.search(ctx, block, last)
@@ -112,32 +112,32 @@ func (s sealStore) next(ctx context.Context, first, last geo.Block) (*storedSeal
 }
 
 // search is next by binary search over the stream's sequences.
-func (s sealStore) search(ctx context.Context, first, last geo.Block) (found *storedSeal, err error) {
-	newest, err := s.newest(ctx)
+func (s SealStore) search(ctx context.Context, first, last geo.Block) (found *StoredSeal, err error) {
+	newest, err := s.Newest(ctx)
 	if newest == nil {
 		return nil, err
 	}
 	for low, high := uint64(1), newest.Sequence; low <= high; {
 		middle := low + (high-low)/2
-		seal, err := s.first(ctx, middle)
+		seal, err := s.First(ctx, middle)
 		switch {
 		case err != nil:
 			return nil, err
-		case seal != nil && seal.block < first:
+		case seal != nil && seal.Block < first:
 			low = seal.Sequence + 1
 		default:
 			found = seal
 			high = middle - 1
 		}
 	}
-	if found == nil || found.block > last {
+	if found == nil || found.Block > last {
 		return nil, nil
 	}
 	return found, nil
 }
 
-// put stores an encoded seal. It returns ErrSealed if the block has a different one.
-func (s sealStore) put(ctx context.Context, block geo.Block, payload []byte) error {
+// Put stores an encoded seal. It returns ErrSealed if the block has a different one.
+func (s SealStore) Put(ctx context.Context, block geo.Block, payload []byte) error {
 	refusal := s.publish(ctx, withBlock(s.ingest, block), payload)
 	if !jsapi.HasCode(refusal, jsapi.CodePerSubjectFull) {
 		return refusal
@@ -154,7 +154,7 @@ func (s sealStore) put(ctx context.Context, block geo.Block, payload []byte) err
 	return nil
 }
 
-func (s sealStore) publish(ctx context.Context, subject string, payload []byte) error {
+func (s SealStore) publish(ctx context.Context, subject string, payload []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()
 	answer, err := s.api.Conn.RequestWithContext(ctx, subject, payload)
@@ -172,7 +172,7 @@ func (s sealStore) publish(ctx context.Context, subject string, payload []byte) 
 }
 
 // remove removes one seal.
-func (s sealStore) remove(ctx context.Context, seal *storedSeal) error {
+func (s SealStore) remove(ctx context.Context, seal *StoredSeal) error {
 	return s.api.Call(ctx, "STREAM.MSG.DELETE."+s.stream, server.JSApiMsgDeleteRequest{Seq: seal.Sequence, NoErase: s.shared()}, nil)
 }
 
@@ -180,8 +180,8 @@ func (s sealStore) remove(ctx context.Context, seal *storedSeal) error {
 // reads every file that has any of them, which is too slow for the steady trimming by retention.
 const maxRemovals = 256
 
-// removeBefore removes the seals before a sequence.
-func (s sealStore) removeBefore(ctx context.Context, sequence uint64) error {
+// RemoveBefore removes the seals before a sequence.
+func (s SealStore) RemoveBefore(ctx context.Context, sequence uint64) error {
 	if sequence <= 1 {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (s sealStore) removeBefore(ctx context.Context, sequence uint64) error {
 	if s.shared() {
 		request.Subject = s.stored + "*"
 		for range maxRemovals {
-			oldest, err := s.first(ctx, 1)
+			oldest, err := s.First(ctx, 1)
 			if oldest == nil || oldest.Sequence >= sequence {
 				return err
 			}
@@ -202,10 +202,10 @@ func (s sealStore) removeBefore(ctx context.Context, sequence uint64) error {
 }
 
 // clear removes all seals.
-func (s sealStore) clear(ctx context.Context) error {
-	newest, err := s.newest(ctx)
+func (s SealStore) clear(ctx context.Context) error {
+	newest, err := s.Newest(ctx)
 	if newest == nil {
 		return err
 	}
-	return s.removeBefore(ctx, newest.Sequence+1)
+	return s.RemoveBefore(ctx, newest.Sequence+1)
 }

@@ -8,12 +8,14 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
+	"geomq/internal/sys"
 )
 
 // SealStreams manages the streams in which a broker's region stores seals. It is safe for concurrent use.
@@ -22,24 +24,16 @@ type SealStreams struct {
 	// Token returns the secret part of a stream's ingest subject.
 	Token func(stream string) string
 	// Brokers is the size of the cluster.
-	Brokers  int
-	Versions Versions
+	Brokers int
+	// AllReported reports whether each broker of the cluster has been seen since this one started.
+	AllReported func() bool
 
-	// writing is held for a log while a seal is added or dropped, and while a migration completes.
+	// writing is held for a log while a seal is added or dropped, and by BlockWriters.
 	writing jsapi.Locks
-	// These have the logs whose seals this broker is moving to or from the shared stream. Dropping seals cancels the move,
-	// which could otherwise bring them back.
-	movingIn, movingOut sync.Map
-	// names has the sorted names of all streams, as of the last round of the migration. It is nil if they are unknown.
+	// undropped has the logs that have dropped no seals since WatchDrops.
+	undropped sync.Map
+	// names has the sorted names of all streams, as of the last call of List. It is nil before the first.
 	names atomic.Pointer[[]string]
-}
-
-// Versions reports which releases a cluster's brokers run. While a broker has not reported, both results can be false.
-type Versions interface {
-	// Upgraded reports whether no broker needs the formats of 0.4.0.
-	Upgraded() bool
-	// Outdated reports whether a broker runs 0.4.0 or earlier, or is about to.
-	Outdated() bool
 }
 
 // SealsExpected reports whether a stream for the log's seals should exist. A standalone broker creates it with the first
@@ -52,19 +46,50 @@ func SealsExpected(api *jsapi.Client, id geo.CommitLog) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (s *SealStreams) dedicated(id geo.CommitLog) sealStore {
+func (s *SealStreams) dedicated(id geo.CommitLog) SealStore {
 	stream := SealStream(id)
-	return sealStore{s.API, stream, sealPrefix + s.Token(stream) + ".", sealPrefix}
+	return SealStore{s.API, stream, sealPrefix + s.Token(stream) + ".", sealPrefix}
 }
 
-func (s *SealStreams) shared(id geo.CommitLog) sealStore {
+func (s *SealStreams) shared(id geo.CommitLog) SealStore {
 	log := id.Stream() + "."
-	return sealStore{s.API, jsapi.SharedSeals, sealPrefix + s.Token(jsapi.SharedSeals) + "." + log, sealPrefix + log}
+	return SealStore{s.API, jsapi.SharedSeals, sealPrefix + s.Token(jsapi.SharedSeals) + "." + log, sealPrefix + log}
+}
+
+// Stores returns both places in which a log of a cluster can have seals. The dedicated stream is authoritative while it exists.
+func (s *SealStreams) Stores(id geo.CommitLog) (dedicated, shared SealStore) {
+	return s.dedicated(id), s.shared(id)
+}
+
+// BlockWriters keeps this broker from adding or dropping seals of a log until unblock is called.
+func (s *SealStreams) BlockWriters(id geo.CommitLog) (unblock func()) {
+	return s.writing.Lock(id.Stream())
+}
+
+// WatchDrops returns a function that reports whether this broker has since dropped seals of a log. A log can have one watch at a time.
+func (s *SealStreams) WatchDrops(id geo.CommitLog) (dropped func() bool, stop func()) {
+	s.undropped.Store(id, nil)
+	dropped = func() bool {
+		_, intact := s.undropped.Load(id)
+		return !intact
+	}
+	return dropped, func() { s.undropped.Delete(id) }
+}
+
+// List returns the sorted names of all streams, which must not be modified.
+func (s *SealStreams) List(ctx context.Context) ([]string, error) {
+	names, err := s.API.Names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(names)
+	s.names.Store(&names)
+	return names, nil
 }
 
 // locate returns a log's dedicated store if its stream exists, and otherwise the shared one. Unless verify is set, it sends
 // no request for a stream that is known to be absent.
-func (s *SealStreams) locate(ctx context.Context, id geo.CommitLog, verify bool) (sealStore, error) {
+func (s *SealStreams) locate(ctx context.Context, id geo.CommitLog, verify bool) (SealStore, error) {
 	if s.API.Standalone {
 		return s.dedicated(id), nil
 	}
@@ -84,7 +109,7 @@ func (s *SealStreams) locate(ctx context.Context, id geo.CommitLog, verify bool)
 // absent reports whether the dedicated stream of a replicated log was not in the last listing, and nobody creates it.
 func (s *SealStreams) absent(stream string) bool {
 	names := s.names.Load()
-	if names == nil || s.Versions.Outdated() || s.API.Assigned(stream) {
+	if names == nil || s.API.Assigned(stream) {
 		return false
 	}
 	_, listed := slices.BinarySearch(*names, stream)
@@ -99,8 +124,8 @@ func (s *SealStreams) Open(ctx context.Context, id geo.CommitLog, copies int, at
 }
 
 func (s *SealStreams) open(ctx context.Context, id geo.CommitLog, copies int, at *server.Placement) error {
-	if copies > 1 && s.Versions.Upgraded() && s.absent(SealStream(id)) {
-		return s.openShared(ctx)
+	if copies > 1 && s.AllReported() && s.absent(SealStream(id)) {
+		return s.OpenShared(ctx)
 	}
 	want := s.dedicatedConfig(id, copies)
 	want.Placement = at
@@ -116,7 +141,7 @@ func (s *SealStreams) open(ctx context.Context, id geo.CommitLog, copies int, at
 	case err != nil:
 		return err
 	case shares:
-		return s.openShared(ctx)
+		return s.OpenShared(ctx)
 	}
 	return s.create(ctx, want)
 }
@@ -126,17 +151,18 @@ func (s *SealStreams) shares(ctx context.Context, id geo.CommitLog, copies int) 
 	if s.API.Standalone {
 		return false, nil
 	}
-	newest, err := s.shared(id).newest(ctx)
+	newest, err := s.shared(id).Newest(ctx)
 	switch {
 	case jsapi.HasCode(err, jsapi.CodeStreamNotFound): // it cannot be created before all brokers have been seen
-		return copies > 1 && s.Versions.Upgraded(), nil
+		return copies > 1 && s.AllReported(), nil
 	case newest != nil: // only the log's leader moves seals
 		return true, nil
 	}
-	return copies > 1 && !s.Versions.Outdated(), err
+	return copies > 1, err
 }
 
-func (s *SealStreams) openShared(ctx context.Context) error {
+// OpenShared creates or updates the shared stream.
+func (s *SealStreams) OpenShared(ctx context.Context) error {
 	ingest := sealPrefix + s.Token(jsapi.SharedSeals) + "."
 	want := sealStreamConfig(jsapi.SharedSeals, ingest+">", sealPrefix+">", jsapi.StateReplicas(s.Brokers))
 	info, err := s.API.Seen(ctx, want.Name)
@@ -189,6 +215,46 @@ func (s *SealStreams) update(ctx context.Context, have, want *server.StreamConfi
 		return err
 	}
 	return s.API.SyncConfiguration(next.Name)
+}
+
+// maintenanceInterval is the time between two rounds of Maintain, once one has succeeded with all brokers.
+const maintenanceInterval = 30 * time.Second
+
+// Maintain keeps a clustered broker's list of streams current, and adapts the shared stream to the size of the cluster, until ctx
+// is cancelled. It reports lasting failures through ctx.
+func (s *SealStreams) Maintain(ctx context.Context) {
+	task := sys.Task{Name: "maintain the stream of seals"}
+	for ctx.Err() == nil {
+		complete := s.AllReported()
+		_, err := s.List(ctx)
+		if jsapi.Temporary(err) { // the status reports a cluster without a leader
+			complete = false
+			err = nil
+		}
+		if err == nil && complete {
+			err = s.resizeShared(ctx)
+		}
+		task.Report(ctx, err)
+		if err == nil && complete {
+			sys.Sleep(ctx, maintenanceInterval)
+		} else {
+			sys.Tick(ctx, time.Second)
+		}
+	}
+}
+
+// resizeShared adapts the number of the shared stream's copies after brokers have been added or removed.
+func (s *SealStreams) resizeShared(ctx context.Context) error {
+	if !s.API.Leads(jsapi.SharedSeals) {
+		return nil
+	}
+	info, err := s.API.Current(ctx, jsapi.SharedSeals)
+	if err != nil {
+		return err
+	}
+	want := info.Config
+	want.Replicas = jsapi.StateReplicas(max(s.Brokers, len(s.API.Members())))
+	return s.update(ctx, &info.Config, &want)
 }
 
 // ClearShared removes a log's seals from the shared stream, if there is one.

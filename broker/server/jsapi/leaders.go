@@ -17,7 +17,7 @@ import (
 
 // Peers is what a clustered broker knows about the other brokers.
 type Peers interface {
-	// AnswerBatches reports whether all of them run a leaderinfo.Responder. Older versions do not.
+	// AnswerBatches reports whether all of them run a leaderinfo.Responder. One that is still starting does not.
 	AnswerBatches() bool
 	// Leading reports whether one of them has recently reported that it leads a stream.
 	Leading(stream string) bool

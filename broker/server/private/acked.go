@@ -17,8 +17,8 @@ import (
 // The JetStream API reports how many entries a consumer has unacknowledged, but not which. They are in the consumer's
 // state file, which the server replaces atomically at most ten times a second.
 
-// ErrAcked is returned for a consumer state in an unknown format, as from another nats-server version. Group positions
-// are then not replicated.
+// ErrAcked is returned for a consumer state in an unknown format, as from another nats-server version. The consumer
+// then cannot be adopted.
 var ErrAcked = errors.New("unreadable consumer state")
 
 // Acked is a consumer's acknowledgement state, at most 100 ms old. Every offset up to Last is acknowledged, except
@@ -37,8 +37,6 @@ type Acked struct {
 	GivenUp []geo.Offset
 	// Deliveries counts deliveries, including repeated ones, since the consumer was created or reset.
 	Deliveries uint64
-	// Redeliveries is the highest number of repeated deliveries of an entry in Open.
-	Redeliveries uint64
 	// Stored is the extent of the log at the time of this state. Only a cursor reports it.
 	Stored geo.Range
 	// Processed has the messages that members have acknowledged. Only a cursor reports it, once it has delivered a message with an ID.
@@ -53,21 +51,6 @@ func (a *Acked) Undone() []geo.Offset {
 	undone := slices.Concat(a.Open, a.GivenUp)
 	slices.Sort(undone)
 	return undone
-}
-
-// Stamp is a cheap fingerprint of a consumer's state.
-type Stamp struct {
-	at   time.Time
-	size int64
-}
-
-// AckedStamp returns a value that changes whenever the result of ReadAcked does. dir is the stream's directory.
-func AckedStamp(dir, name string) Stamp {
-	info, err := os.Stat(ackedFile(dir, name))
-	if err != nil {
-		return Stamp{}
-	}
-	return Stamp{info.ModTime(), info.Size()}
 }
 
 // ReadAcked reads a consumer's state. It is empty for an unused consumer, and for one whose file a power failure
@@ -161,20 +144,19 @@ func parseAcked(b []byte) (Acked, error) {
 	if len(b) == 0 || uint64(len(open)) != count {
 		return Acked{}, fmt.Errorf("%w: it is truncated within its %d pending entries", ErrAcked, count)
 	}
-	givenUp, redeliveries := map[uint64]bool{}, uint64(0)
+	givenUp := map[uint64]bool{}
 	for range next() {
 		seq := floor + next() // overflow is intended: the offset may be below the floor
 		if len(b) == 0 {
 			return Acked{}, fmt.Errorf("%w: it is truncated within its redelivered entries", ErrAcked)
 		}
-		if count := next(); open[seq] {
-			redeliveries = max(redeliveries, count)
-		} else {
+		next()
+		if !open[seq] {
 			givenUp[seq] = true
 		}
 	}
 	return Acked{
-		Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries, Redeliveries: redeliveries,
+		Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries,
 	}, nil
 }
 

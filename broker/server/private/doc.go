@@ -38,7 +38,7 @@
 //	the CAs of new routes               routes.go       TestServerFunctionSignatures, chaos.TestSlowCAReplacement
 //	delivering messages to clients      sender.go       TestServerFunctionSignatures
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
-//	the status of a replaced consumer   mask.go         broker.TestConversionKeepsMembersAndPendingMessages
+//	the status of a replaced consumer   mask.go         broker.TestImportKeepsMembersAndPendingMessages
 //	routing acks under one subject      ackroute.go     TestServerFunctionSignatures, TestShortcutAcksBehaveAsRoutedOnes
 //	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
 //	Raft groups and their heartbeats    raft.go         broker.TestCluster
@@ -50,11 +50,10 @@
 //	padding corrupt files               salvage.go      TestSalvageKeepsIntactMessages, TestServerReportsCorruptFileBeforeTruncation
 //	a log's floor and end               tracker.go      TestTrackerFollowsRetention, TestTruncatedStreamReusesNoSequence
 //	holding consumers back              hold.go         TestHeldConsumerWaits
-//	stopping a consumer at an offset    limit.go        TestLimitStopsAtAnExactOffset
 //	the timer of a paused consumer      pause.go        TestDeletedConsumerIsFreedAfterStopPauseTimer
 //	taking deliveries back              return.go       TestServerFunctionSignatures, TestReturnedDeliveryIsNotCounted
 //	stepping down without losses        stepdown.go     TestServerFunctionSignatures, broker.TestHandOverAnswersEveryPublishAndAck
-//	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestConversionKeepsMembersAndPendingMessages
+//	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestImportKeepsMembersAndPendingMessages
 //	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	loading without the cache           fileloader.go   TestFileLoaderMatchesServer

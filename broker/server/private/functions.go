@@ -202,7 +202,7 @@ func checkConsumer(cfg *server.ConsumerConfig, _ *server.JSLimitOpts, stream *se
 func checkConsumerUpdate(account *server.Account, old, next *server.ConsumerConfig) error
 
 // awaitsRedelivery reports whether a message is queued for redelivery. The caller must hold the consumer's lock, as for the
-// next five functions.
+// next three functions.
 //
 //go:linkname awaitsRedelivery github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
 func awaitsRedelivery(consumer unsafe.Pointer, seq uint64) bool
@@ -219,30 +219,3 @@ func resetAckTimer(consumer unsafe.Pointer, delay time.Duration)
 //
 //go:linkname recordDelivery github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
 func recordDelivery(consumer unsafe.Pointer, consumerSeq, seq, count uint64, at int64)
-
-// recordAck stores an acknowledgement, or proposes it in a cluster.
-func recordAck(consumer unsafe.Pointer, consumerSeq, seq uint64) {
-	if oldServer {
-		recordAckOld(consumer, consumerSeq, seq, "")
-	} else {
-		recordAckNew(consumer, consumerSeq, seq, "", false)
-	}
-}
-
-// A function whose signature depends on oldServer has two declarations, with the suffixes Old and New.
-//
-//go:linkname recordAckOld github.com/nats-io/nats-server/v2/server.(*consumer).updateAcks
-func recordAckOld(consumer unsafe.Pointer, consumerSeq, seq uint64, reply string)
-
-//go:linkname recordAckNew github.com/nats-io/nats-server/v2/server.(*consumer).updateAcks
-func recordAckNew(consumer unsafe.Pointer, consumerSeq, seq uint64, reply string, ignoreAckAll bool)
-
-// countUndelivered recomputes a consumer's backlog.
-//
-//go:linkname countUndelivered github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
-func countUndelivered(consumer unsafe.Pointer) (uint64, error)
-
-// processAck handles a message on an ack subject. It takes the consumer's lock.
-//
-//go:linkname processAck github.com/nats-io/nats-server/v2/server.(*consumer).processAck
-func processAck(consumer unsafe.Pointer, subject, reply string, headerSize int, message []byte)

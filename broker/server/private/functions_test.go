@@ -142,13 +142,9 @@ var serverSource = sync.OnceValues(func() (map[string]declaration, error) {
 func linkedFunctions(t *testing.T) map[string]declaration {
 	own, err := parseDeclarations(".")
 	must.NoError(t, err)
-	unused := "Old"
-	if oldServer {
-		unused = "New"
-	}
 	linked := map[string]declaration{}
-	for name, d := range own {
-		if d.function == nil || d.function.Body != nil || strings.HasSuffix(name, unused) {
+	for _, d := range own {
+		if d.function == nil || d.function.Body != nil {
 			continue
 		}
 		comments := d.function.Doc.List

@@ -18,15 +18,14 @@ const holdKey = "held for a repair"
 
 // consumer is a consumer of a running stream.
 type consumer struct {
-	mu          *sync.RWMutex // guards the fields below
-	cfg         *server.ConsumerConfig
-	next        *uint64
-	ackFloor    *uint64
-	pending     *map[uint64]*server.Pending
-	toRedeliver *[]uint64
-	wake        *chan struct{}
-	pauseTimer  **time.Timer
-	resets      reflect.Value
+	mu         *sync.RWMutex // guards the fields below
+	cfg        *server.ConsumerConfig
+	next       *uint64
+	ackFloor   *uint64
+	pending    *map[uint64]*server.Pending
+	wake       *chan struct{}
+	pauseTimer **time.Timer
+	resets     reflect.Value
 }
 
 func consumerOf(v reflect.Value) (*consumer, error) {
@@ -36,7 +35,7 @@ func consumerOf(v reflect.Value) (*consumer, error) {
 		return nil, fmt.Errorf("%w: a consumer has no map rsm", ErrUnsupported)
 	}
 	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "cfg", &c.cfg), fieldPtr(parts, "sseq", &c.next),
-		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending), fieldPtr(parts, "rdq", &c.toRedeliver),
+		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending),
 		fieldPtr(parts, "mch", &c.wake), fieldPtr(parts, "uptmr", &c.pauseTimer))
 }
 
@@ -78,6 +77,21 @@ func (c *consumer) hold(through uint64, exempt string) {
 	mayRedeliver := len(*c.pending) > 0 && *c.ackFloor < through
 	mayRead := through > 0 && (*c.next <= through || mayRedeliver)
 	c.setHold(holdKey, mayRead && c.cfg.Description != exempt)
+}
+
+// setHold adds or removes a reason to hold the consumer back. The caller must hold its lock.
+func (c *consumer) setHold(reason string, held bool) {
+	key := reflect.ValueOf(reason)
+	switch {
+	case held:
+		if c.resets.IsNil() {
+			c.resets.Set(reflect.MakeMap(c.resets.Type()))
+		}
+		c.resets.SetMapIndex(key, reflect.Zero(c.resets.Type().Elem()))
+	case c.resets.MapIndex(key).IsValid():
+		c.resets.SetMapIndex(key, reflect.Value{})
+		c.signal()
+	}
 }
 
 // signal makes the consumer look for messages to deliver.

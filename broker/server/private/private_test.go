@@ -223,7 +223,7 @@ func TestServerConsumerStateFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if acked.Last == 5 && slices.Equal(acked.Open, []geo.Offset{2}) && AckedStamp(dir, "READS") != (Stamp{}) {
+		if acked.Last == 5 && slices.Equal(acked.Open, []geo.Offset{2}) {
 			return
 		}
 		select {

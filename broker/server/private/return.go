@@ -21,15 +21,15 @@ type Delivery struct{ Offset, Count uint64 }
 // corrections maps the address of a consumer to its *returns, while that has offsets.
 var corrections sync.Map
 
-// returns is the state of a consumer that Return and Restore use. All fields but leader and queuedAcks are guarded by the consumer's lock.
+// returns is the state of a consumer that Return and Snapshot use. All fields but leader are guarded by the consumer's lock.
 type returns struct {
 	*consumer
 	at           unsafe.Pointer
 	leader       *atomic.Bool
-	queuedAcks   *int64
 	sequence     *uint64 // the consumer sequence of the next delivery
 	redeliveries *map[uint64]uint64
-	timerEnd     *time.Time // when the consumer next looks for expired ack waits
+	running      *chan struct{} // nil unless the consumer is the leader, and has loaded its state
+	timerEnd     *time.Time     // when the consumer next looks for expired ack waits
 	// offsets are the messages whose first delivery was returned, and that have not been delivered again.
 	offsets map[uint64]bool
 }
@@ -94,7 +94,7 @@ func returnsOf(s Stream, name string) (*returns, error) {
 	r := &returns{consumer: c, at: v.UnsafePointer(), offsets: map[uint64]bool{}}
 	fields := v.Elem()
 	return r, errors.Join(fieldPtr(fields, "leader", &r.leader), fieldPtr(fields, "rdc", &r.redeliveries), fieldPtr(fields, "ptmrEnd", &r.timerEnd),
-		fieldPtr(fields, "awl", &r.queuedAcks), fieldPtr(fields, "dseq", &r.sequence))
+		fieldPtr(fields, "qch", &r.running), fieldPtr(fields, "dseq", &r.sequence))
 }
 
 func (r *returns) takeBack(d Delivery) {
@@ -171,10 +171,9 @@ func (q outboundQueue) correct(m *outbound) (size uint64) {
 	return 0
 }
 
-// correctCount turns the redelivery of a returned message into its first delivery, and enforces a Limit. A consumer
+// correctCount turns the redelivery of a returned message into its first delivery. A consumer
 // holds its lock while it adds a delivery to the outbound queue.
 func correctCount(m *outbound) {
-	enforceLimit(m.Consumer)
 	value, ok := corrections.Load(m.Consumer)
 	if !ok {
 		return

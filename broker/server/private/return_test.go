@@ -1,7 +1,6 @@
 package private
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -80,55 +79,4 @@ func nextDelivery(t *testing.T, c jetstream.Consumer, count uint64) jetstream.Ms
 		t.Fatalf("got the delivery %+v, %v; want number %d", meta, err, count)
 	}
 	return m
-}
-
-func TestLimitStopsAtAnExactOffset(t *testing.T) {
-	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 1})
-	must.NoError(t, err)
-	for range 3 {
-		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		must.NoError(t, err)
-	}
-	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	must.NoError(t, limited.Limit(2))
-	must.NoError(t, nextDelivery(t, c, 1).DoubleAck(t.Context()))
-	_, err = s.js.Conn().Request(nextDelivery(t, c, 1).Reply(), []byte("-NAK"), time.Minute)
-	must.NoError(t, err)
-	must.NoError(t, limited.Limit(2))
-	must.NoError(t, nextDelivery(t, c, 2).DoubleAck(t.Context()))
-	if m, err := c.Next(jetstream.FetchMaxWait(100 * time.Millisecond)); err == nil {
-		t.Fatalf("%s was delivered beyond the limit", m.Reply())
-	}
-	must.NoError(t, limited.Limit(0))
-	nextDelivery(t, c, 1)
-}
-
-func TestLimitAllowsAllRedeliveriesOfAWindow(t *testing.T) {
-	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour, MaxAckPending: 8})
-	must.NoError(t, err)
-	for range 5 {
-		_, err = s.js.Publish(t.Context(), "events.a", nil)
-		must.NoError(t, err)
-	}
-	limited := GroupConsumer{Stream: s.Stream, Name: "c"}
-	must.NoError(t, limited.Limit(3))
-	for range 3 {
-		nextDelivery(t, c, 1)
-	}
-
-	must.NoError(t, limited.Return([]Delivery{{1, 1}, {2, 1}}))
-	must.NoError(t, limited.Limit(3))
-	batch, err := c.Fetch(5, jetstream.FetchMaxWait(time.Second))
-	must.NoError(t, err)
-	var offsets []uint64
-	for m := range batch.Messages() {
-		meta, err := m.Metadata()
-		must.NoError(t, err)
-		offsets = append(offsets, meta.Sequence.Stream)
-	}
-	if want := []uint64{1, 2}; !slices.Equal(offsets, want) {
-		t.Errorf("the offsets %v were delivered, want %v", offsets, want)
-	}
 }

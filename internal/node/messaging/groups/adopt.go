@@ -15,8 +15,12 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// recordTimeout bounds how long the other groups of a log wait while an adopted position is written.
-const recordTimeout = 3 * time.Second
+const (
+	// recordTimeout bounds how long the other groups of a log wait while an adopted position is written.
+	recordTimeout = 3 * time.Second
+	// settleDelay is how long a client's consumer must be paused before its stored state is accurate.
+	settleDelay = 250 * time.Millisecond
+)
 
 // adoptionState tracks the conversion of a client's consumer on one log.
 type adoptionState struct {

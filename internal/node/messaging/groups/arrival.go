@@ -14,8 +14,7 @@ import (
 )
 
 // The replica of a down region's log can grow again, when the region returns or a third region had more of it. Groups
-// that consume it here are paused first, which gives the positions of that region time to arrive. JetStream consumers are
-// then also searched for duplicates.
+// that consume it here are paused first, which gives the positions of that region time to arrive.
 
 const (
 	// arrivalGap is the idle time after which a new entry starts an arrival.

@@ -135,33 +135,22 @@ func otherOrigins(log *groupLog) (parts []geo.CommitLog) {
 	return parts
 }
 
-// prepareSkips is called before a consumer starts at p. ready is false while the local replicas lack messages that the group has
-// processed. A JetStream consumer cannot skip copies by itself, so they are added to p, and found reports that.
-func (w *logWorker) prepareSkips(ctx context.Context, g *group.Definition, state *consumer, p *group.Progress) (found, ready bool, err error) {
+// awaitsOtherOrigins is called before a consumer starts. It reports whether the local replicas still lack messages that the group
+// has processed, and whose copies the consumer must skip.
+func (w *logWorker) awaitsOtherOrigins(ctx context.Context, g *group.Definition, state *consumer) bool {
 	if g.Scope != group.Once {
-		return false, true, nil
+		return false
 	}
-	isCursor := w.consumers[g.Name].Cursor
 	goals := map[geo.CommitLog]geo.Offset{}
 	for _, id := range otherOrigins(w.groupLog) {
-		if isCursor {
-			goals[id] = w.coord.Positions.shareOf(g, id).LastProcessed()
-		} else {
-			goals[id] = completedAfterStart(w.coord.Positions, g, id).Last()
-		}
+		goals[id] = w.coord.Positions.shareOf(g, id).LastProcessed()
 	}
 	if state.awaitedAt.IsZero() {
 		state.awaitedAt = time.Now()
 	}
 	if w.coord.awaitsReplicas(ctx, w.Logger.With("group", g.Name), goals, w.ends, state.awaitedAt) {
-		return false, false, nil
+		return true
 	}
-	ready = true
-	if !isCursor {
-		found, ready, err = w.search.skip(ctx, w, g, p)
-	}
-	if ready {
-		state.awaitedAt = time.Time{}
-	}
-	return found, ready, err
+	state.awaitedAt = time.Time{}
+	return false
 }

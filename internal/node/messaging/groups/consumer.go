@@ -28,10 +28,8 @@ type consumer struct {
 	seen          bool      // this node has seen the consumer since it became leader
 	informed      bool      // other regions had been queried before the latest snapshot
 	superseded    bool      // another node has since used its own consumer
-	needsSkip     bool      // the consumer has yet to skip messages processed in other logs
+	needsSkip     bool      // the consumer has yet to skip the messages that an adopted consumer has processed
 	awaitedAt     time.Time // when it began to wait for the replicas of other origins; zero if it does not
-	probed        time.Time // when it was last probed for messages without deliveries left
-	probeErr      error     // the result of that probe, while one is needed
 	refused       string    // why it cannot be reconciled
 	seekLife      uint64    // the incarnation whose start this node searches for
 	seekBegan     time.Time // when it began to
@@ -71,7 +69,7 @@ func (c *consumer) held(g *group.Definition, active time.Time) bool {
 // also waits for the reports of other logs' workers, which have just taken a step.
 func (c *consumer) inTransition(g *group.Definition) bool {
 	if !g.Ordered {
-		return time.Since(c.steppedAt) < 2*settleDelay
+		return time.Since(c.steppedAt) < shortTransitionTime
 	}
 	return time.Since(c.steppedAt) < transitionTime || time.Since(c.blockedAt) < transitionTime
 }

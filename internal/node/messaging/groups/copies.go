@@ -39,7 +39,7 @@ func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, me
 		if replayed || !c.hasProcessed(ctx, &share, candidate, string(e.Subject)) {
 			continue
 		}
-		if other, err := c.entryAt(ctx, candidate); err != nil || !areCopies(&e, &other) {
+		if other, err := c.entryAt(ctx, candidate); err != nil || !dedupe.AreCopies(&e, &other) {
 			continue
 		}
 		if c.Positions.addSkippedCopy(c.Positions.shareOf(g, message.Part).PositionKey, life, message.Offset) {
@@ -73,14 +73,6 @@ func evidenceOf(acked *consumers.Acked, life uint64) dedupe.Evidence {
 		return dedupe.Evidence{}
 	}
 	return dedupe.EvidenceOf(acked.Processed)
-}
-
-func areCopies(a, b *entry.Entry) bool {
-	if a.When().Sub(b.When()).Abs() > dedupe.CopyWindow {
-		return false
-	}
-	var search dedupe.Copies
-	return search.Want(a) && len(search.Find(b)) > 0
 }
 
 func (c *Coordinator) lookupPart(ctx context.Context, id geo.CommitLog) (logs.Stored, error) {

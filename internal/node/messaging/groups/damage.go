@@ -2,11 +2,13 @@ package groups
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
 	"time"
 
+	"geomq/broker/consume/cursors"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
@@ -58,19 +60,17 @@ func (c *Coordinator) NoteDamage(ctx context.Context, log *logs.Log, offsets geo
 	}
 }
 
-// passedUnchecked returns the last offset that a JetStream consumer of a group may have passed. In the assigned region, that may
-// be ahead of done, the last offset of the group's position.
+// passedUnchecked returns the last offset that a JetStream consumer of a group may have passed. done is the last offset of the
+// group's position.
 func passedUnchecked(ctx context.Context, held logs.Stored, name string, done geo.Offset, assigned bool) geo.Offset {
 	c, err := held.Consumer(ctx, name)
 	switch {
-	case c.Cursor:
+	case err == nil:
 		return c.Inherited
-	case err != nil || !assigned:
-		return done
-	case c.Pending == 0: // it may have skipped entries after its last delivery
+	case assigned && errors.Is(err, cursors.ErrImporting): // it may be ahead of the position
 		return math.MaxInt64
 	}
-	return max(done, c.Delivered)
+	return done
 }
 
 // fromFirstMatch trims each range to begin at its first entry that matches topics. A range that cannot be searched is kept.

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/broker/consume/consumers"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
@@ -32,7 +31,7 @@ func (w *logWorker) storeDeadLetters(ctx context.Context, g *group.Definition, s
 	slices.SortStableFunc(queue, func(a, b geo.Offset) int {
 		return state.storeFailures[a].retryAt.Compare(state.storeFailures[b].retryAt)
 	})
-	var left []geo.Offset // the consumer's stored state lags slightly
+	var left []geo.Offset
 	failed, began := storeFailures{}, time.Now()
 	for _, o := range queue {
 		f := state.storeFailures[o]
@@ -56,23 +55,6 @@ func (w *logWorker) storeDeadLetters(ctx context.Context, g *group.Definition, s
 	}
 	slices.Sort(left)
 	state.acked.GivenUp, state.storeFailures = left, failed
-}
-
-// probeInterval is the interval at which a consumer without members is probed while a message has no deliveries left.
-const probeInterval = time.Second
-
-// probeExhausted lets a consumer without waiting members give up on the messages that have no deliveries left.
-func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c consumers.Consumer) {
-	exhausted := g.DeliveryLimit() > 0 && len(state.acked.Open) > 0 && state.acked.Redeliveries+1 >= uint64(g.DeliveryLimit())
-	if !exhausted || c.Cursor || c.Paused || c.Waiting > 0 {
-		state.probeErr = nil
-		return
-	}
-	if time.Since(state.probed) < probeInterval {
-		return
-	}
-	state.probed = time.Now()
-	state.probeErr = w.held.ProbeConsumer(g.Name)
 }
 
 // refusedRetryInterval is the retry interval for a dead letter that the log refused.
@@ -144,9 +126,6 @@ func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o 
 
 // discard completes an exhausted message that has no dead letter. The group must still receive its copies.
 func (w *logWorker) discard(ctx context.Context, g *group.Definition, o geo.Offset) error {
-	if !w.consumers[g.Name].Cursor {
-		return w.held.AckGivenUp(ctx, g.Name, o)
-	}
 	_, err := w.held.Acknowledge(ctx, g.Name, []group.Ack{unprocessedAck(o)})
 	return err
 }

@@ -61,14 +61,14 @@
 // A cursor calls Coordinator.SkipCopy for a message for which the log's index has candidates. The answer rests on the
 // evidence that is replicated with the positions (dedupe.Evidence), and on a comparison of both entries. Before a consumer
 // starts, its worker waits up to 10 s for the messages that the group has processed in other origins' logs. It waits 2 s if
-// their region is down and no other holder is sending them. Package legacy serves the groups that still have JetStream
-// consumers.
+// their region is down and no other holder is sending them.
 //
 // # Adopting a durable consumer
 //
 // The node that leads a stream pauses the client's consumer, and writes its position to the control log. Only then does
 // it convert the consumer in place, or delete it if JetStream cannot update its settings. Converting is preferred,
-// because a deletion may terminate clients. Adoption is refused while a region is down, because the failover region
+// because a deletion may terminate clients. The broker then imports the converted consumer as a cursor (package upgrade).
+// Adoption is refused while a region is down, because the failover region
 // would process that region's log from the beginning.
 //
 // A new group gets the filter, ack wait, backoff, max deliver and max ack pending of the newest consumer, within the
@@ -82,7 +82,7 @@
 // # Damaged files
 //
 // When a broker restores entries, Coordinator.NoteDamage marks each group that has passed them with a JetStream consumer,
-// before its conversion to a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group
+// before that was imported as a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group
 // is also marked if it received the entries before the damage, from another broker, or just after the repair. It is not
 // rewound automatically, because an old damaged file would make it process most of the log again.
 //

@@ -59,7 +59,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		return e, nil
 	}
 	c := w.consumers[g.Name]
-	extent, err := offsetsSince(ctx, w, c, &state.acked)
+	extent, err := offsetsSince(ctx, w, &state.acked)
 	if err != nil {
 		return e, err
 	}
@@ -76,7 +76,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
 	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
 		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
-		if c.Cursor && c.Pending == 0 {
+		if c.Pending == 0 {
 			ahead.Last = 0
 		}
 		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
@@ -102,8 +102,8 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 }
 
 // offsetsSince returns the log's offsets as of a time that is not before acked.
-func offsetsSince(ctx context.Context, w *logWorker, c consumers.Consumer, acked *consumers.Acked) (geo.Range, error) {
-	if c.Cursor && w.log.known {
+func offsetsSince(ctx context.Context, w *logWorker, acked *consumers.Acked) (geo.Range, error) {
+	if w.log.known {
 		return geo.Range{First: max(acked.Stored.First, w.log.offsets.First), Last: max(acked.Stored.Last, w.log.offsets.Last)}, nil
 	}
 	extent, err := w.held.Extent(ctx)
@@ -140,7 +140,7 @@ func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sampl
 	if !active || s.Removed <= s.Delivered {
 		return nil
 	}
-	// The consumer's file lags: messages beyond its position may have been delivered by now.
+	// Messages beyond the sampled position may have been delivered by now.
 	c, err := w.held.Consumer(ctx, name)
 	if c.Deliveries > s.Deliveries {
 		s.Removed = s.Delivered

@@ -25,13 +25,8 @@ import (
 // sweptCursors is the number of idle cursors that are swept after each listing.
 const sweptCursors = 32
 
-// idleAfter is how long after its last event a JetStream consumer must have been listed to become idle. It covers the delay of the
-// consumer's state file, and the timeouts that follow a pause.
-const idleAfter = finishTimeout
-
 // idleState tracks the events of one consumer.
 type idleState struct {
-	eventAt        time.Time
 	version        uint64 // of the shared state, as of the last round
 	mayHaveChanged bool   // version must be read again; the consumer is in logWorker.changing
 
@@ -44,13 +39,8 @@ type idleState struct {
 	team   *group.Team // as of the last reconciliation; nil for the scope everywhere
 }
 
-// wake records an event.
+// wake makes the rounds reconcile the consumer again.
 func (c *consumer) wake() {
-	c.leaveIdle()
-	c.events.eventAt = time.Now()
-}
-
-func (c *consumer) leaveIdle() {
 	if c.events.idle && c.events.info.Waiting > 0 {
 		c.members = time.Now() // as in each of the skipped rounds
 	}
@@ -118,7 +108,7 @@ func (r reconciler) isAffected(c logChanges) bool {
 	if !c.concern(r.state) {
 		return false
 	}
-	asks := r.state.events.idle && r.state.events.info.Cursor && !c.regions && r.held.CommitLog != nil
+	asks := r.state.events.idle && !c.regions && r.held.CommitLog != nil
 	return !asks || r.held.AckedStamp(r.g.Name) != r.state.stamp
 }
 
@@ -128,7 +118,7 @@ func (r reconciler) isAffected(c logChanges) bool {
 func (r reconciler) keepsAssignment() bool {
 	events := &r.state.events
 	otherInputs := r.g.Ordered || r.log.linkPaused || r.state.hasLeft() // these also depend on the states
-	if !events.idle || !events.info.Cursor || events.team == nil || otherInputs {
+	if !events.idle || events.team == nil || otherInputs {
 		return false
 	}
 	team := *events.team
@@ -213,7 +203,7 @@ func (r reconciler) staysIdle(ctx context.Context, index int) bool {
 		return true
 	}
 	swept := (index+r.listings)%((len(r.on)+sweptCursors-1)/sweptCursors) == 0
-	if swept || !events.info.Cursor || r.held.CommitLog == nil {
+	if swept || r.held.CommitLog == nil {
 		return false
 	}
 	now, err := r.held.Consumer(ctx, r.g.Name)
@@ -237,9 +227,8 @@ func forReconciling(c consumers.Consumer) consumers.Consumer {
 // maybeIdle makes the consumer idle if only an event can give it more work. c and v are the inputs of its latest step.
 func (r reconciler) maybeIdle(c consumers.Consumer, v *group.View) {
 	state := r.state
-	recent := !c.Cursor && r.listed.Sub(state.events.eventAt) < idleAfter
 	starting := r.began.Sub(r.started) <= membershipDelay && v.Progress.Turn.Region != v.Self
-	if recent || starting || !state.atRest(c, v) || state.awaitsTimeout(r.g, c, r.began) {
+	if starting || !state.atRest(c, v) || state.awaitsTimeout(r.g, c, r.began) {
 		return
 	}
 	state.events.idle = true

@@ -26,7 +26,7 @@ type reconciler struct {
 func (r reconciler) update(ctx context.Context) error {
 	r.began = time.Now()
 	r.sweep = r.state.events.idle
-	r.state.leaveIdle()
+	r.state.wake()
 	if r.state.life != r.g.Life {
 		r.state.life = r.g.Life
 		r.state.members = time.Time{} // the members of a deleted group must not attract the work of its successor
@@ -115,10 +115,9 @@ func (r reconciler) observe(ctx context.Context, c consumers.Consumer, exists bo
 	turn := r.share(g).Turn
 	assigned := turn.Region == r.Region && turn.Number == c.Marks.Turn
 	if assigned {
-		r.probeExhausted(g, state, c)
 		exhausted := len(state.acked.GivenUp)
 		r.storeDeadLetters(ctx, g, state)
-		if c.Cursor && len(state.acked.GivenUp) < exhausted { // the position must not reach other regions without its evidence
+		if len(state.acked.GivenUp) < exhausted { // the position must not reach other regions without its evidence
 			state.stamp = consumers.Stamp{}
 			if err := r.read(c, exists); err != nil {
 				return err
@@ -205,7 +204,7 @@ func (r reconciler) completeView(ctx context.Context, share Share, view *group.V
 // consumerInfo returns the broker's state of the consumer.
 func (r reconciler) consumerInfo(ctx context.Context) (c consumers.Consumer, exists bool, err error) {
 	name := r.g.Name
-	if r.state.moved || r.consumers[name].Cursor { // asking a cursor is cheap
+	if _, known := r.consumers[name]; known || r.state.moved {
 		c, err = r.held.Consumer(ctx, name)
 		switch {
 		case err == nil:

@@ -12,15 +12,12 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/internal/sys"
 )
 
 const (
 	// finishTimeout is how long members may finish their messages before a handover that cannot carry them, and
 	// before a drained region may be stopped.
 	finishTimeout = 5 * time.Second
-	// settleDelay is how long a JetStream consumer must be paused before its stored state is accurate.
-	settleDelay = 250 * time.Millisecond
 	// membershipDelay is how long a starting node may need to learn of the membership changes that it has missed.
 	membershipDelay = 3 * time.Second
 )
@@ -96,7 +93,6 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		state.wake()
 		ctx = w.withPipeline(ctx, &p)
 	}
-	settling := !w.consumers[g.Name].Cursor && time.Since(state.paused) < settleDelay
 	switch next {
 	case group.Rest:
 		return p, nil
@@ -109,15 +105,13 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if !state.informed || !w.hasArrived() {
 			return p, nil
 		}
-		found, ready, err := w.prepareSkips(ctx, g, state, &p)
-		state.needsSkip = found
-		if found || !ready {
-			return p, err
+		if w.awaitsOtherOrigins(ctx, g, state) {
+			return p, nil
 		}
 		state.moved = true
 		return p, w.resume(ctx, w.held, g.Name)
 	case group.Serve:
-		if !state.informed || !w.hasArrived() || settling {
+		if !state.informed || !w.hasArrived() {
 			return p, nil
 		}
 		if p.Owes(v.Self) {
@@ -126,24 +120,17 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if waits, err := (pendingMessages{w, g, state}).awaitsReplica(ctx, &p); waits || err != nil {
 			return p, err
 		}
-		found, ready, err := w.prepareSkips(ctx, g, state, &p)
-		if !ready {
-			return p, err
-		}
-		if found && g.Ordered { // at the new position it may have to wait for another log, which the next round decides
+		if w.awaitsOtherOrigins(ctx, g, state) {
 			return p, nil
 		}
 		state.watchdog.stop()
 		p, state.moved = p.Give(v.Own()), true
-		err = w.serve(ctx, g, state, p, &v.Here)
+		err := w.serve(ctx, g, state, p, &v.Here)
 		state.stamp, state.acked = consumers.Stamp{}, consumers.Acked{} // outdated
 		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1   // the consumer's count has changed
 		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
 		return p, err
 	case group.HandOver:
-		if settling {
-			return p, nil
-		}
 		handed, ok := pendingMessages{w, g, state}.handOver(ctx, &v)
 		if !ok {
 			return p, nil
@@ -249,9 +236,6 @@ func (w *logWorker) position(ctx context.Context, g *group.Definition, state *co
 		return 0, nil
 	}
 	extent, err := w.held.Extent(ctx)
-	if err == nil && !isNew && here.Life != p.Life && !w.consumers[g.Name].Cursor {
-		err = w.forget(ctx, g, p)
-	}
 	if err != nil {
 		return 0, err
 	}
@@ -266,12 +250,4 @@ func (w *logWorker) position(ctx context.Context, g *group.Definition, state *co
 	}
 	state.absence.counted = false
 	return w.held.PositionConsumer(ctx, g.Name, done, previous)
-}
-
-// forget discards a JetStream consumer's state from an earlier incarnation. It then waits, because the server may be writing the old
-// state during the reset, which would remain on disk.
-func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
-	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())
-	sys.Sleep(ctx, settleDelay)
-	return err
 }

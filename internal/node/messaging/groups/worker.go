@@ -30,6 +30,8 @@ const (
 	// several steps, and its members receive nothing until the last one.
 	quickInterval  = 60 * time.Millisecond
 	transitionTime = 3 * time.Second
+	// shortTransitionTime replaces transitionTime unless the group is ordered.
+	shortTransitionTime = 500 * time.Millisecond
 	// quietInterval replaces roundInterval while all consumers are idle. A new message or member ends that at once.
 	quietInterval = time.Second
 	// listInterval is the interval between consumer listings. In between, events are sufficient.
@@ -55,7 +57,6 @@ type logWorker struct {
 	activeAt      time.Time // last member activity
 	log           logState  // as of the latest full round
 	watchdog      *ackWatchdog
-	search        roundSearch
 	ends          partEnds // of the other origins' parts
 	acks          *ackRouter
 	consumers     map[string]consumers.Consumer
@@ -203,7 +204,6 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 	if !slices.Equal(definitions, w.all) {
 		w.setDefinitions(definitions)
 	}
-	w.search = roundSearch{}
 	clear(w.ends)
 	w.skips.report(w.Log)
 	before := w.log
@@ -222,7 +222,6 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 	if all {
 		examined = w.states
 	}
-	var probeErr error
 	complete := all
 	for i, state := range examined {
 		if !state.needsRounds() {
@@ -242,14 +241,10 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		if !state.events.idle && state.inTransition(g) {
 			w.noteChange(state)
 		}
-		probeErr = cmp.Or(probeErr, state.probeErr)
 		complete = complete && state.refused == ""
 	}
 	if complete {
 		w.watchdog.postpone()
-	}
-	if all {
-		w.Task("check for messages without deliveries left").Report(ctx, probeErr)
 	}
 	return slices.ContainsFunc(w.states, (*consumer).needsRounds)
 }
@@ -336,8 +331,7 @@ func (w *logWorker) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So consumerInfo
-	// looks up each group's consumer by name.
+	// consumerInfo also looks for the consumers that did not exist so far.
 	for _, state := range w.states {
 		state.moved = true
 	}

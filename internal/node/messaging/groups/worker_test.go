@@ -174,7 +174,7 @@ func TestEventsWakeIdleGroups(t *testing.T) {
 		"message of another topic": func(w testWorker) {
 			w.publish("orders.cancelled")
 			w.awaitIdle()
-			if err := w.held.ResetConsumer(w.t.Context(), "billing", 1); err != nil {
+			if _, err := w.held.PositionConsumer(w.t.Context(), "billing", group.UpTo(1), group.Snapshot{}); err != nil {
 				w.t.Fatal(err)
 			}
 			w.awaitPosition("billing", 1)

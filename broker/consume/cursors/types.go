@@ -1,44 +1,20 @@
-// Package driver defines the operations on the consumer of a group, which packages cursors and legacy implement.
-package driver
+package cursors
 
 import (
-	"context"
 	"errors"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/server/private"
 	"geomq/geo"
-	"geomq/geo/group"
 )
-
-// Driver manages the consumers of groups on one part. consumers.Log documents the methods. Except for Create, they return
-// an error that wraps ErrNoConsumer if the driver does not have the consumer.
-type Driver interface {
-	Create(ctx context.Context, cfg Config) (Consumer, error)
-	Update(ctx context.Context, cfg Config) (Consumer, error)
-	Remove(ctx context.Context, name string) error
-
-	Consumer(ctx context.Context, name string) (Consumer, error)
-	Info(ctx context.Context, name string) (*server.ConsumerInfo, error)
-	Snapshot(ctx context.Context, name string) (group.Snapshot, error)
-
-	SetPaused(ctx context.Context, name string, paused bool) error
-	Mark(ctx context.Context, name string, marks Marks) error
-	Limit(ctx context.Context, name string, through geo.Offset) error
-	// Position returns the offset through which it has applied done.
-	Position(ctx context.Context, name string, to Target) (geo.Offset, error)
-	Acknowledge(ctx context.Context, name string, acks []group.Ack) (last geo.Offset, err error)
-}
 
 // ErrNoConsumer is returned if a consumer does not exist or does not belong to a group. Create it, or list Consumers
 // again.
 var ErrNoConsumer = errors.New("no such group consumer")
 
-// Config describes a group's consumer on a CommitLog. Clients pull from it by
+// ConsumerConfig describes a group's consumer on a CommitLog. Clients pull from it by
 // its name and acknowledge each entry.
-type Config struct {
+type ConsumerConfig struct {
 	Name string
 	// Topic filters the log. It must be within the log's topics, so that clients do not receive geomq's internal
 	// entries.
@@ -79,15 +55,13 @@ type Consumer struct {
 	// Active is the time of the last delivery or acknowledgement, if any.
 	Active time.Time
 
-	// Cursor is set unless the consumer is a JetStream consumer. The other fields apply only to cursors.
-	Cursor bool
 	// Limited is set while the consumer has a limit.
 	Limited bool
 	// Unreadable is the missing or corrupt offset at which the consumer waits, or 0.
 	Unreadable geo.Offset
 	// Unconfirmed is set if the consumer has waited for some time for other regions to confirm its next message.
 	Unconfirmed bool
-	// Inherited is the last offset that its JetStream consumer had passed. That one may have skipped corrupt entries.
+	// Inherited is the last offset that a JetStream consumer had passed before its import. That consumer may have skipped corrupt entries.
 	Inherited geo.Offset
 }
 
@@ -96,6 +70,5 @@ type Acked = private.Acked
 
 // Stamp is a cheap fingerprint of a consumer's state.
 type Stamp struct {
-	File                   private.Stamp
 	Load, Version, Backlog uint64
 }

@@ -1,4 +1,4 @@
-package driver
+package cursors
 
 import (
 	"cmp"
@@ -31,7 +31,7 @@ func LifeOf(cfg *server.ConsumerConfig) uint64 {
 }
 
 // WithConfig returns c with the settings of cfg.
-func WithConfig(c server.ConsumerConfig, cfg Config) server.ConsumerConfig {
+func WithConfig(c server.ConsumerConfig, cfg ConsumerConfig) server.ConsumerConfig {
 	c.Name = cfg.Name
 	c.Durable = cfg.Name
 	c.Description = "geomq group " + cfg.Name
@@ -65,8 +65,8 @@ func WithMarks(c server.ConsumerConfig, marks Marks) server.ConsumerConfig {
 }
 
 // ConfigOf is the inverse of WithConfig.
-func ConfigOf(c *server.ConsumerConfig) Config {
-	return Config{
+func ConfigOf(c *server.ConsumerConfig) ConsumerConfig {
+	return ConsumerConfig{
 		Name: c.Durable, Topics: jsapi.Filters(c), AckWait: c.AckWait, Backoff: c.BackOff, MaxDeliver: c.MaxDeliver, MaxAckPending: c.MaxAckPending,
 	}
 }

@@ -1,4 +1,4 @@
-package legacy
+package consumers
 
 import (
 	"context"
@@ -12,42 +12,33 @@ import (
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/broker/server/rpc"
-	"geomq/geo"
 	"geomq/geo/group"
 )
 
-// Only the broker that leads a consumer has its pending messages in memory. In a cluster, that may be another broker than
+// Only the broker that leads a JetStream consumer has its pending messages in memory. In a cluster, that may be another broker than
 // the leader of the log, so requests are forwarded.
 
 const (
 	verbSnapshot     = "snapshot"
-	verbRestore      = "restore"
-	verbAcknowledge  = "acknowledge"
-	verbLimit        = "limit"
 	verbStopTimer    = "stop-timer"
 	verbMaskDeletion = "mask-deletion"
 )
 
 type request struct {
-	Verb     string         `json:"verb"`
-	Stream   string         `json:"stream"`
-	Consumer string         `json:"consumer"`
-	State    group.Snapshot `json:"state,omitzero"`
-	Acks     []group.Ack    `json:"acks,omitempty"`
-	Through  geo.Offset     `json:"through,omitempty"`
+	Verb     string `json:"verb"`
+	Stream   string `json:"stream"`
+	Consumer string `json:"consumer"`
 }
 
 type response struct {
 	State group.Snapshot `json:"state,omitzero"`
-	// Held is set if the state was not restored, because the log is being repaired.
-	Held  bool   `json:"held,omitempty"`
-	Error string `json:"error,omitempty"`
+	Error string         `json:"error,omitempty"`
 }
 
 func leaderSubject(broker string) string { return "geomq.consumers.at." + private.RaftID(broker) }
 
-// ServeLeader starts to answer the requests of other brokers for the consumers that the named broker leads, until ctx is cancelled.
-func ServeLeader(ctx context.Context, api *jsapi.Client, broker string) error {
+// serveLeader starts to answer the requests of other brokers for the consumers that the named broker leads, until ctx is cancelled.
+func serveLeader(ctx context.Context, api *jsapi.Client, broker string) error {
 	return rpc.Serve(ctx, api.Conn, leaderSubject(broker), rpc.InOrder, func(m *nats.Msg, req request) {
 		result, err := execute(api, req)
 		if err != nil {
@@ -71,12 +62,6 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 	switch req.Verb {
 	case verbSnapshot:
 		result.State, err = consumer.Snapshot()
-	case verbRestore:
-		err = consumer.Restore(req.State)
-	case verbAcknowledge:
-		result.State.Last, err = consumer.Acknowledge(req.Acks)
-	case verbLimit:
-		err = consumer.Limit(req.Through)
 	case verbStopTimer:
 		err = consumer.StopPauseTimer()
 	case verbMaskDeletion:
@@ -84,24 +69,19 @@ func execute(api *jsapi.Client, req request) (result response, err error) {
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
-	if errors.Is(err, private.ErrHeld) {
-		return response{Held: true}, nil
-	}
 	return result, err
 }
 
-// atLeader executes a request at the broker that leads the consumer. It returns rpc.ErrNoResponder if that broker runs an
-// earlier release.
-func atLeader(ctx context.Context, d Driver, req request) (response, error) {
-	req.Stream = d.id.Stream()
-	result, err := execute(d.api, req)
-	if err == nil {
+// atLeader executes a request at the broker that leads the consumer.
+func (j JetStream) atLeader(ctx context.Context, req request) (response, error) {
+	req.Stream = j.id.Stream()
+	result, localErr := execute(j.api, req)
+	if localErr == nil {
 		return result, nil
 	}
-	localErr := err
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()
-	info, err := d.Info(ctx, req.Consumer)
+	info, err := j.Info(ctx, req.Consumer)
 	if err != nil {
 		return response{}, err
 	}
@@ -111,7 +91,7 @@ func atLeader(ctx context.Context, d Driver, req request) (response, error) {
 	if info.Cluster == nil || info.Cluster.Leader == "" {
 		return response{}, private.ErrNotLeader
 	}
-	result, err = rpc.Call[response](ctx, d.api.Conn, leaderSubject(info.Cluster.Leader), req, jsapi.Timeout)
+	result, err = rpc.Call[response](ctx, j.api.Conn, leaderSubject(info.Cluster.Leader), req, jsapi.Timeout)
 	if err != nil {
 		return response{}, err
 	}

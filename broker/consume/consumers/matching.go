@@ -1,4 +1,4 @@
-package driver
+package consumers
 
 import (
 	"errors"
@@ -12,13 +12,22 @@ import (
 
 // Matching returns the first offsets in r whose subjects match topics, at most limit for each topic, and the offset through
 // which it has searched. It reads this server's copy of the log.
-func Matching(api *jsapi.Client, id geo.CommitLog, topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+	found, known := l.cursors.Matching(topics, r)
+	if known && found.Len() < uint64(limit) {
+		return found, r.Last, nil
+	}
+	if known && len(found) > 0 {
+		r.First = found[0].First
+	}
+	found = nil
 	for _, topic := range topics {
-		some, end, err := matching(api, id, topic, r, limit)
+		some, end, err := matching(l.manager.api, l.id, topic, r, limit)
 		if err != nil {
 			return nil, 0, err
 		}
-		found, r.Last = geo.Union(found, some), end
+		found = geo.Union(found, some)
+		r.Last = end
 	}
 	return found.Intersect(r), r.Last, nil
 }
