@@ -3,10 +3,13 @@ package client
 import (
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
 
 	"geomq/geo"
 )
@@ -98,13 +101,7 @@ func (r Received) JSON() ([]byte, error) {
 }
 
 // Thousands writes n with a comma between thousands, e.g. "12,345".
-func Thousands(n uint64) string {
-	digits := strconv.FormatUint(n, 10)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
+func Thousands(n uint64) string { return humanize.BigComma(new(big.Int).SetUint64(n)) }
 
 // Short formats a duration with two significant digits and a space before the unit, e.g. "3.1 ms", "42 s", "5 min", "3
 // h", "2 d".

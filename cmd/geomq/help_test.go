@@ -13,8 +13,6 @@ func TestHelpGroupsCommandsBeforeExitCodes(t *testing.T) {
 	if !regexp.MustCompile(`(?s)\nTry geomq:\n.*\nFail over and back:\n.*\n  version .*\nExit codes:\n`).MatchString(help) {
 		t.Error(help)
 	}
-	a := newCLI(nil).app
-	contains(t, a.page(newRoot(a)), ".SH EXIT STATUS", "usage error")
 }
 
 func TestHelpOmitsBooleanValuesAndEmptyDefaults(t *testing.T) {

@@ -1,12 +1,11 @@
 package main
 
 import (
-	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
+	"regexp"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 )
 
@@ -24,83 +23,26 @@ binary.`,
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
 			}
-			return a.writePages(args[0], cmd.Root())
+			root := cmd.Root()
+			root.Long += "\n\nExit codes:\n" + exitCodesHelp
+			helpToMarkdown(root)
+			// The date of the pages is SOURCE_DATE_EPOCH if that is set, so a release is reproducible.
+			return doc.GenManTree(root, &doc.GenManHeader{Source: "geomq " + a.version}, args[0])
 		},
 	}
 }
 
-// writePages writes the pages of cmd and its subcommands.
-func (a *app) writePages(dir string, cmd *cobra.Command) error {
-	if !cmd.IsAvailableCommand() && cmd.HasParent() {
-		return nil
-	}
-	if err := os.WriteFile(filepath.Join(dir, pageName(cmd)+".1"), []byte(a.page(cmd)), 0o644); err != nil {
-		return err
-	}
+var markdownPunctuation = regexp.MustCompile(`[\\*_<>\[\]&~]`)
+
+// helpToMarkdown rewrites the help of cmd and its subcommands, because package doc reads it as Markdown. It would
+// otherwise drop text such as "<line>", and join the rows of tables.
+func helpToMarkdown(cmd *cobra.Command) {
+	cmd.DisableAutoGenTag = true
+	cmd.Long = "```\n" + cmd.Long + "\n```"
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		f.Usage = markdownPunctuation.ReplaceAllString(f.Usage, `\$0`)
+	})
 	for _, child := range cmd.Commands() {
-		if err := a.writePages(dir, child); err != nil {
-			return err
-		}
+		helpToMarkdown(child)
 	}
-	return nil
-}
-
-func pageName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
-
-// page returns the manual page of cmd in man(7) format. The help text is included preformatted.
-func (a *app) page(cmd *cobra.Command) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %q 1 \"\" \"geomq %s\"\n", strings.ToUpper(pageName(cmd)), a.version)
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(pageName(cmd)), roff(cmd.Short))
-	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(cmd.UseLine()))
-	preformatted(&b, "DESCRIPTION", cmd.Long)
-	if cmd.HasAvailableSubCommands() {
-		b.WriteString(".SH COMMANDS\n")
-		for _, child := range cmd.Commands() {
-			if child.IsAvailableCommand() {
-				fmt.Fprintf(&b, ".TP\n.BR %s (1)\n%s\n", roff(pageName(child)), roff(child.Short))
-			}
-		}
-	}
-	if cmd.HasAvailableLocalFlags() {
-		b.WriteString(".SH OPTIONS\n")
-		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { b.WriteString(option(f)) })
-	}
-	preformatted(&b, "EXAMPLES", cmd.Example)
-	if cmd.HasParent() {
-		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(pageName(cmd.Parent())))
-	} else {
-		preformatted(&b, "EXIT STATUS", exitCodesHelp)
-	}
-	return b.String()
-}
-
-func preformatted(b *strings.Builder, title, text string) {
-	if text != "" {
-		fmt.Fprintf(b, ".SH %s\n.nf\n%s\n.fi\n", title, roff(text))
-	}
-}
-
-func option(f *pflag.Flag) string {
-	if f.Hidden {
-		return ""
-	}
-	value, usage := pflag.UnquoteUsage(f)
-	name := "--" + f.Name
-	if f.Shorthand != "" {
-		name = "-" + f.Shorthand + ", " + name
-	}
-	return fmt.Sprintf(".TP\n.B %s\n%s\n", roff(strings.TrimSpace(name+" "+value)), roff(usage))
-}
-
-// roff escapes backslashes, hyphens, and lines that would be read as requests.
-func roff(text string) string {
-	text = strings.NewReplacer(`\`, `\e`, `-`, `\-`).Replace(text)
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		if strings.HasPrefix(line, ".") || strings.HasPrefix(line, "'") {
-			lines[i] = `\&` + line
-		}
-	}
-	return strings.Join(lines, "\n")
 }

@@ -2,37 +2,33 @@ package scrub
 
 import (
 	"context"
-	"sync"
-	"time"
 
-	"geomq/internal/sys"
+	"golang.org/x/time/rate"
 )
 
-// DefaultRate is the default rate of a RateLimiter in bytes per second.
-const DefaultRate = 8 << 20
+const (
+	// DefaultRate is the default rate of a RateLimiter in bytes per second.
+	DefaultRate = 8 << 20
+	// burst is how many bytes may be read without waiting after a pause.
+	burst = 256 << 10
+)
 
 // RateLimiter limits the combined read rate of the Scrubbers that share it. It is safe for concurrent use.
 type RateLimiter struct {
-	sem chan struct{} // capacity 1: held by the Scrubber that is reading
-
-	mu sync.Mutex // guards budget
-	budget
+	sem   chan struct{} // capacity 1: held by the Scrubber that is reading
+	bytes *rate.Limiter
 }
 
-// NewRateLimiter returns a limiter of rate bytes per second, or of DefaultRate if rate is 0.
-func NewRateLimiter(rate int64) *RateLimiter {
-	if rate <= 0 {
-		rate = DefaultRate
+// NewRateLimiter returns a limiter of perSecond bytes per second, or of DefaultRate if perSecond is 0.
+func NewRateLimiter(perSecond int64) *RateLimiter {
+	if perSecond <= 0 {
+		perSecond = DefaultRate
 	}
-	return &RateLimiter{sem: make(chan struct{}, 1), budget: budget{rate: rate}}
+	return &RateLimiter{sem: make(chan struct{}, 1), bytes: rate.NewLimiter(rate.Limit(perSecond), burst)}
 }
 
 // Limit changes the rate, which must be at least 1. It takes effect with the next read.
-func (l *RateLimiter) Limit(rate int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.rate = rate
-}
+func (l *RateLimiter) Limit(perSecond int64) { l.bytes.SetLimit(rate.Limit(perSecond)) }
 
 // Read calls read, which returns the number of bytes that it has read, within the rate.
 func (l *RateLimiter) Read(ctx context.Context, read func() int) error {
@@ -55,28 +51,12 @@ func (l *RateLimiter) acquire(ctx context.Context) error {
 
 func (l *RateLimiter) release() { <-l.sem }
 
-// spend sleeps for as long as reading that many bytes should have taken. The caller has acquired the limiter.
+// spend blocks until the bytes that have been read are within the rate. The caller has acquired the limiter.
 func (l *RateLimiter) spend(ctx context.Context, bytes int) error {
-	l.mu.Lock()
-	wait := l.take(time.Now(), bytes)
-	l.mu.Unlock()
-	if wait <= 0 || !sys.Sleep(ctx, wait) {
-		return ctx.Err()
+	for ; bytes > 0; bytes -= burst { // WaitN refuses more than the burst
+		if err := l.bytes.WaitN(ctx, min(bytes, burst)); err != nil {
+			return err
+		}
 	}
-	return nil
-}
-
-// budget is the pure core of a RateLimiter.
-type budget struct {
-	rate int64     // bytes per second
-	free time.Time // when the bytes taken so far are within the rate
-}
-
-// take charges bytes at time now and returns how long to wait. Unused budget does not accumulate.
-func (b *budget) take(now time.Time, bytes int) time.Duration {
-	if b.free.Before(now) {
-		b.free = now
-	}
-	b.free = b.free.Add(time.Duration(float64(bytes) / float64(b.rate) * float64(time.Second)))
-	return b.free.Sub(now)
+	return ctx.Err()
 }

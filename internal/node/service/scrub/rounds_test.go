@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/geo"
@@ -101,15 +102,21 @@ func TestRecentLookupIsRetried(t *testing.T) {
 	}
 }
 
-func TestBudgetDoesNotAccumulate(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	b := budget{rate: 1000}
-	for i, want := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second} {
-		if got := b.take(now, 1000); got != want {
-			t.Errorf("taking %d: wait %s, want %s", i, got, want)
+func TestUnusedRateDoesNotAccumulate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewRateLimiter(burst)
+		read := func(bytes int, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if err := l.Read(t.Context(), func() int { return bytes }); err != nil || time.Since(began) != want {
+				t.Errorf("%d bytes take %s, want %s: %v", bytes, time.Since(began), want, err)
+			}
 		}
-	}
-	if got := b.take(now.Add(time.Hour), 500); got != 500*time.Millisecond {
-		t.Errorf("after an hour: wait %s", got)
-	}
+		read(4*burst, 3*time.Second)
+		read(burst/2, 500*time.Millisecond)
+		time.Sleep(time.Hour)
+		read(4*burst, 3*time.Second)
+		l.Limit(2 * burst)
+		read(4*burst, 2*time.Second)
+	})
 }
