@@ -1,10 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
-	"os"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,14 +19,14 @@ func newBenchClients(a *app) *cobra.Command {
 replication, with it, and with a confirmation from the other region. It then
 consumes the messages through a group. Each step runs for up to 2 s.
 
-It alternates with plain NATS servers, as geomq bench mirror --brokers does.`,
+It alternates with plain NATS servers, as geomq bench mirror does.`,
 		Example: `  geomq bench clients
   geomq bench clients --sync --input events.ndjson.gz`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runComparison(cmd, &f, bench.ClientScenario) },
 	}
 	f.add(cmd, "`N` different events")
-	f.addTopology(cmd, 1)
+	f.addTopology(cmd)
 	return cmd
 }
 
@@ -44,16 +42,11 @@ func newBenchNative() *cobra.Command {
 	}
 }
 
-// addTopology registers the flags of a comparison between processes.
-func (f *benchFlags) addTopology(cmd *cobra.Command, brokers int) {
-	cmd.Flags().IntVar(&f.Brokers, "brokers", brokers, "run `N` brokers per region, 1 or 3, as separate processes with TLS (Linux only)")
-	cmd.Flags().IntVar(&f.Logs, "logs", 1, "`N` logs, up to 100; all but one stay idle (brokers run as separate processes)")
-	cmd.Flags().BoolVar(&f.Sync, "sync", false, "fsync messages before acknowledging them (brokers run as separate processes)")
-}
-
-// usesProcesses reports whether a flag is set that only a comparison between processes supports.
-func usesProcesses(cmd *cobra.Command) bool {
-	return slices.ContainsFunc([]string{"brokers", "logs", "sync", "mbit"}, cmd.Flags().Changed)
+// addTopology registers the flags that shape the two regions.
+func (f *benchFlags) addTopology(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&f.Brokers, "brokers", 1, "`N` brokers per region, 1 or 3")
+	cmd.Flags().IntVar(&f.Logs, "logs", 1, "`N` logs, up to 100; all but one stay idle")
+	cmd.Flags().BoolVar(&f.Sync, "sync", false, "fsync messages before acknowledging them")
 }
 
 // bytesPerSecond converts a value of the flag --mbit.
@@ -64,25 +57,11 @@ func bytesPerSecond(mbit int) (int, error) {
 	return mbit * 1e6 / 8, nil
 }
 
-func (a *app) runComparison(cmd *cobra.Command, f *benchFlags, scenario bench.Scenario) (err error) {
-	if f.Profiles != "" {
-		return usagef("--profile is not supported when the brokers are separate processes")
-	}
-	if f.Bandwidth, err = bytesPerSecond(f.mbit); err != nil {
+func (a *app) runComparison(cmd *cobra.Command, f *benchFlags, scenario bench.Scenario) error {
+	if err := f.complete(a); err != nil {
 		return err
 	}
-	if !cmd.Flags().Changed("delay") {
-		f.delay = 0
-	}
-	if !cmd.Flags().Changed("brokers") {
-		f.Brokers = 1
-	}
-	if f.Program, err = os.Executable(); err != nil {
-		return err
-	}
-	f.Delays = []time.Duration{f.delay}
-	f.Progress = func(line string) { a.notice("%s", line) }
-	result, err := bench.Compare(cmd.Context(), f.CompareConfig, scenario)
+	result, err := bench.Compare(cmd.Context(), f.Config, scenario)
 	if err != nil {
 		return benchError(err)
 	}
@@ -119,8 +98,9 @@ func comparisonDocument(name string, f *benchFlags, result *bench.Comparison) ma
 		}
 		metrics = append(metrics, doc)
 	}
+	network := cmp.Or(f.Network, &bench.Network{})
 	return map[string]any{
 		"bench": name, "brokers": f.Brokers, "logs": f.Logs, "sync": f.Sync, "events": f.Events, "mean_bytes": rounded(result.MeanBytes, 1),
-		"delay_seconds": f.delay.Seconds(), "bytes_per_second": f.Bandwidth, "metrics": metrics, "machine": machineDocument(), "command": commandLine(),
+		"delay_seconds": network.RoundTrip.Seconds(), "bytes_per_second": network.Bandwidth, "metrics": metrics, "machine": machineDocument(), "command": commandLine(),
 	}
 }

@@ -1,7 +1,7 @@
-// Package native is the baseline for geomq's benchmarks: two plain NATS servers in separate JetStream domains,
-// connected as hub and leaf node with s2 compression, with a JetStream mirror between them. No geomq code is in the
-// data path.
+// Package native runs plain NATS servers, with no geomq code in their data path. Serve is the baseline of geomq's
+// benchmarks. OpenHub and OpenLeaf start a server in this process, for tests that compare geomq with NATS or attach a
+// leaf node to it.
 //
 // Streams use file storage, one replica and the server's default sync policy, like a log with flush async. A Server is
-// safe for concurrent use and writes no log. To use it, open a hub and a leaf in two temporary directories.
+// safe for concurrent use and writes no log.
 package native

@@ -3,17 +3,13 @@ package native
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/url"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"geomq/internal/sys"
 )
 
 const (
@@ -34,12 +30,9 @@ type Server struct {
 	closing sync.Once
 }
 
-// OpenHub starts the server for the origin, with its store in data, and waits until it accepts connections.
+// OpenHub starts a server with its store in data, and waits until it accepts connections.
 func OpenHub(data string) (*Server, error) {
-	opts := options(data, hubDomain)
-	opts.LeafNode.Host, opts.LeafNode.Port = loopback, server.RANDOM_PORT
-	opts.LeafNode.Compression.Mode = server.CompressionS2Fast
-	return open(opts)
+	return open(options(data, hubDomain))
 }
 
 // OpenLeaf starts a server with a leaf node connection to each host:port in hubs, and waits until it accepts
@@ -109,50 +102,11 @@ func (s *Server) connect() (err error) {
 // URL returns the client URL.
 func (s *Server) URL() string { return s.server.ClientURL() }
 
-// LeafAddr returns the host:port at which a hub accepts leaf nodes.
-func (s *Server) LeafAddr() string {
-	return net.JoinHostPort(loopback, strconv.Itoa(s.opts.LeafNode.Port))
-}
-
 // CreateOrigin creates a file-backed stream that captures subjects.
 func (s *Server) CreateOrigin(ctx context.Context, name string, subjects ...string) error {
 	_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: subjects, Storage: jetstream.FileStorage})
 	if err != nil {
 		return fmt.Errorf("create the origin %s: %w", name, err)
-	}
-	return nil
-}
-
-// hubTimeout limits AwaitHub, and hubRequestTimeout each of its requests.
-const (
-	hubTimeout        = time.Minute
-	hubRequestTimeout = 10 * time.Second
-)
-
-// AwaitHub waits until a leaf can reach its hub's JetStream, so that a mirror would start immediately.
-func (s *Server) AwaitHub(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, hubTimeout)
-	defer cancel()
-	responds := func() bool {
-		attempt, cancel := context.WithTimeout(ctx, hubRequestTimeout)
-		defer cancel()
-		_, err := s.conn.RequestWithContext(attempt, "$JS."+hubDomain+".API.INFO", nil)
-		return err == nil
-	}
-	if !sys.Poll(ctx, 10*time.Millisecond, responds) {
-		return fmt.Errorf("reach the hub: %w", ctx.Err())
-	}
-	return nil
-}
-
-// CreateMirror creates a file-backed mirror of the hub's stream name.
-func (s *Server) CreateMirror(ctx context.Context, name string) error {
-	_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: name, Storage: jetstream.FileStorage,
-		Mirror: &jetstream.StreamSource{Name: name, Domain: hubDomain},
-	})
-	if err != nil {
-		return fmt.Errorf("create the mirror of %s: %w", name, err)
 	}
 	return nil
 }

@@ -4,43 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 )
 
-// CompareConfig configures Compare. Config.Delays has the one round-trip time between the regions, and Config.Profiles is
-// not used.
-type CompareConfig struct {
-	Config
-	// Program is the path of the geomq binary.
-	Program string
-	// Brokers is the number of brokers in each of the two regions: 1 or 3.
-	Brokers int
-	// Logs is the number of logs. All but one stay idle.
-	Logs int
-	// Sync makes the brokers fsync each message before they acknowledge it.
-	Sync bool
-	// Bandwidth limits each connection between the regions, in bytes per second. 0 is unlimited.
-	Bandwidth int
-}
-
-// simulatesNetwork reports whether the regions reach each other through proxies.
-func (c *CompareConfig) simulatesNetwork() bool { return c.Delays[0] > 0 || c.Bandwidth > 0 }
-
-// maxCompareLogs limits CompareConfig.Logs to what six brokers on one machine start within lab.Timeout.
-const maxCompareLogs = 100
-
-func (c *CompareConfig) validate() error {
-	switch {
-	case runtime.GOOS != "linux":
-		return fmt.Errorf("%w: measuring other processes requires Linux", ErrConfig)
-	case c.Brokers != 1 && c.Brokers != 3:
-		return fmt.Errorf("%w: --brokers is %d, must be 1 or 3", ErrConfig, c.Brokers)
-	case c.Logs < 1 || c.Logs > maxCompareLogs:
-		return fmt.Errorf("%w: --logs is %d, must be from 1 to %d", ErrConfig, c.Logs, maxCompareLogs)
-	}
-	return c.Config.validate()
-}
+// The two sides of Compare.
+const (
+	Geomq  = "geomq"
+	Native = "native"
+)
 
 // Comparison is the result of Compare.
 type Comparison struct {
@@ -70,12 +41,26 @@ func (m *Metric) Ratio() (float64, bool) {
 	return median(ratios), len(ratios) > 0
 }
 
-func (c *Comparison) add(side, name, unit string, value float64) {
+// metric returns a metric, and adds it if it is new.
+func (c *Comparison) metric(name, unit string) *Metric {
 	at := slices.IndexFunc(c.Metrics, func(m *Metric) bool { return m.Name == name && m.Unit == unit })
 	if at < 0 {
 		at, c.Metrics = len(c.Metrics), append(c.Metrics, &Metric{name, unit, map[string][]float64{}})
 	}
-	c.Metrics[at].Values[side] = append(c.Metrics[at].Values[side], value)
+	return c.Metrics[at]
+}
+
+// median is 0 for no values.
+func median(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	middle := len(values) / 2
+	if len(values)%2 == 1 {
+		return values[middle]
+	}
+	return (values[middle-1] + values[middle]) / 2
 }
 
 // A Scenario is a sequence of measurements on one deployment.
@@ -84,21 +69,26 @@ type Scenario []func(*trial, context.Context) error
 // The scenarios of Compare.
 var (
 	CatchUpScenario = Scenario{(*trial).idle, (*trial).catchUp, (*trial).peakMemory}
-	PublishScenario = Scenario{(*trial).idle, (*trial).publishReplicated, (*trial).peakMemory, (*trial).latency}
 	ClientScenario  = Scenario{(*trial).produce, (*trial).consume}
 )
 
 // Compare runs a scenario alternately on geomq and on plain NATS with mirrors. Each round starts two new regions, with
-// one process per broker and TLS on all connections.
-func Compare(ctx context.Context, cfg CompareConfig, scenario Scenario) (*Comparison, error) {
+// one process per broker and TLS on all connections. The error is ErrConfig, ErrStuck, ErrIncomplete, ctx's or a
+// server's.
+func Compare(ctx context.Context, cfg Config, scenario Scenario) (*Comparison, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	events, mean, err := loadEvents(&cfg.Config, 0)
+	return alternate(ctx, cfg, []string{Geomq, Native}, scenario)
+}
+
+// alternate runs the rounds of all sides, and reverses their order after each round.
+func alternate(ctx context.Context, cfg Config, sides []string, scenario Scenario) (*Comparison, error) {
+	events, mean, err := loadEvents(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	result, sides := &Comparison{MeanBytes: mean}, []string{Geomq, Native}
+	result := &Comparison{MeanBytes: mean}
 	for round := 1; round <= cfg.Rounds; round++ {
 		for _, side := range sides {
 			cfg.logf("round %d: starting %s", round, side)

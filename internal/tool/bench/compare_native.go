@@ -45,7 +45,7 @@ func (s nativeSystem) start(ctx context.Context) error {
 
 // pathTo returns the address at which a leaf node of the other region reaches hub.
 func (s nativeSystem) pathTo(hub *configs.Config) (string, error) {
-	if !s.t.cfg.simulatesNetwork() {
+	if s.t.cfg.Network == nil {
 		return hub.Listen.Admin, nil
 	}
 	route := lab.Route{Sink: sinkRegion, Source: geo.Region(hub.Node)} // each hub has a proxy, which the deployment closes

@@ -3,11 +3,9 @@ package bench
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/internal/sys"
 )
@@ -19,12 +17,12 @@ const (
 	idleTime = 4 * time.Second
 	// replicaPollInterval is how often a cluster is queried for a replica's last offset.
 	replicaPollInterval = 20 * time.Millisecond
-	// Latency is measured on latencySamples messages, one every latencyInterval.
-	latencySamples  = 2500
-	latencyInterval = time.Millisecond
 )
 
 func (t *trial) idle(ctx context.Context) error {
+	if !hasUsage {
+		return nil
+	}
 	sys.Sleep(ctx, cooldownTime)
 	before, err := t.usage()
 	began := time.Now()
@@ -40,6 +38,9 @@ func (t *trial) idle(ctx context.Context) error {
 }
 
 func (t *trial) peakMemory(ctx context.Context) error {
+	if !hasUsage {
+		return nil
+	}
 	sys.Sleep(ctx, cooldownTime)
 	u, err := t.usage()
 	t.record("peak memory", "MiB", float64(u.PeakMemory)/(1<<20))
@@ -78,70 +79,15 @@ func (t *trial) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.measure("catching up", func() (int, time.Duration, error) {
+	before := t.transferred()
+	err = t.measure(catchingUp, func() (int, time.Duration, error) {
 		resumed := make(chan error, 1)
 		go func() { resumed <- t.system.replicate(ctx, true) }()
 		empty, err := awaitStream(ctx, sink, trialStream, uint64(len(t.events)), replicaPollInterval)
 		return len(t.events), time.Since(empty), errors.Join(err, <-resumed)
 	})
-}
-
-func (t *trial) publishReplicated(ctx context.Context) error {
-	sink, err := t.connectLeader(ctx, sinkRegion)
-	if err != nil {
-		return err
+	if err == nil && t.cfg.Network != nil {
+		t.record(catchingUp, wireBytes, float64(t.transferred()-before)/float64(len(t.events)))
 	}
-	return t.measure("publishing until replicated", func() (int, time.Duration, error) {
-		began, err := t.publishAll(ctx)
-		if err == nil {
-			_, err = awaitStream(ctx, sink, trialStream, uint64(len(t.events)), replicaPollInterval)
-		}
-		return len(t.events), time.Since(began), err
-	})
-}
-
-// latency measures from the call that publishes a message until a consumer in the other region receives it.
-func (t *trial) latency(ctx context.Context) error {
-	source, err := t.connectLeader(ctx, sourceRegion)
-	if err != nil {
-		return err
-	}
-	sink, err := t.connectLeader(ctx, sinkRegion)
-	if err != nil {
-		return err
-	}
-	consumer, err := sink.OrderedConsumer(ctx, trialStream, jetstream.OrderedConsumerConfig{
-		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: uint64(len(t.events)) + 1,
-	})
-	if err != nil {
-		return err
-	}
-	sent, received := make(chan time.Time, latencySamples), make(chan time.Duration, latencySamples)
-	consuming, err := consumer.Consume(func(jetstream.Msg) { received <- time.Since(<-sent) })
-	if err != nil {
-		return err
-	}
-	defer consuming.Stop()
-	began := time.Now()
-	for i := range latencySamples {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * latencyInterval)))
-		e := t.events[i%len(t.events)]
-		sent <- time.Now()
-		if _, err := source.PublishAsync(e.subject, e.body); err != nil {
-			return err
-		}
-	}
-	var all []float64
-	for len(all) < latencySamples {
-		select {
-		case d := <-received:
-			all = append(all, d.Seconds()*1000)
-		case <-time.After(stallTimeout):
-			return fmt.Errorf("%w: %d of %d messages reached %s", ErrStuck, len(all), latencySamples, sinkRegion)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	t.record("median latency at 1,000 msg/s", "ms", median(all))
-	return nil
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,13 @@ const (
 	trialStream             = lab.Log + "@" + string(sourceRegion)
 )
 
+// A name and units of metrics.
+const (
+	catchingUp = "catching up"
+	perSecond  = "msg/s"
+	wireBytes  = "wire B/msg"
+)
+
 // system is what differs between the sides of a comparison.
 type system interface {
 	// start returns once each region replicates the other's logs.
@@ -37,19 +45,23 @@ type system interface {
 // trial is one round of one side.
 type trial struct {
 	*lab.Deployment
-	cfg    *CompareConfig
+	cfg    *Config
 	side   string
 	events []event
 	result *Comparison
 	system system
 	conns  []*nats.Conn
+	paths  []*lab.Path // of the proxies between the regions
 }
 
 func (t *trial) start(ctx context.Context) (err error) {
 	t.Deployment, err = lab.NewDeployment(lab.Options{
 		Topology: lab.Topology{Regions: []geo.Region{sourceRegion, sinkRegion}, Brokers: t.cfg.Brokers},
-		Program:  t.cfg.Program, Dir: t.cfg.Dir, TLS: true, Proxy: t.cfg.simulatesNetwork() && t.side == Geomq,
+		Program:  t.cfg.Program, Dir: t.cfg.Dir, TLS: true, Proxy: t.cfg.Network != nil && t.side != Native,
 		Configure: func(c *configs.Config) {
+			if change := t.cfg.links[t.side]; change != nil {
+				change(&c.Link)
+			}
 			if t.cfg.Sync {
 				c.Logs[0].Flush = configs.FlushSync
 			}
@@ -73,8 +85,16 @@ func (t *trial) start(ctx context.Context) (err error) {
 
 // shape gives a proxy between the regions the configured latency and bandwidth.
 func (t *trial) shape(proxy *lab.Proxy) {
-	proxy.Open(t.cfg.Delays[0])
-	proxy.Rate(t.cfg.Bandwidth)
+	t.paths = append(t.paths, proxy.Open(t.cfg.Network.RoundTrip))
+	proxy.Rate(t.cfg.Network.Bandwidth)
+}
+
+// transferred returns the bytes that have passed the proxies, in both directions.
+func (t *trial) transferred() (bytes uint64) {
+	for _, path := range t.paths {
+		bytes += path.Bytes()
+	}
+	return bytes
 }
 
 func (t *trial) close() error {
@@ -89,7 +109,8 @@ func (t *trial) close() error {
 
 func (t *trial) record(name, unit string, value float64) {
 	t.cfg.logf("  %s: %.2f %s", name, value, unit)
-	t.result.add(t.side, name, unit, value)
+	m := t.result.metric(name, unit)
+	m.Values[t.side] = append(m.Values[t.side], value)
 }
 
 // nodesOf returns the nodes of a region.
@@ -138,8 +159,14 @@ func (t *trial) connectLeader(ctx context.Context, region geo.Region) (jetstream
 	return t.connect(ctx, nodes[leader])
 }
 
-// usage returns the combined resource use of all brokers.
+// hasUsage reports whether the resource use of other processes can be read.
+const hasUsage = runtime.GOOS == "linux"
+
+// usage returns the combined resource use of all brokers, or zero without hasUsage.
 func (t *trial) usage() (sum lab.Usage, err error) {
+	if !hasUsage {
+		return sum, nil
+	}
 	for _, n := range t.Nodes {
 		u, err := n.Process.Usage()
 		if err != nil {
@@ -170,12 +197,14 @@ func (t *trial) measure(name string, work func() (messages int, took time.Durati
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	after, err := t.usage()
-	t.record(name, "msg/s", float64(messages)/took.Seconds())
-	t.record(name, "CPU µs/msg", float64((after.CPU-before.CPU).Microseconds())/float64(messages))
+	t.record(name, perSecond, float64(messages)/took.Seconds())
+	if hasUsage {
+		t.record(name, "CPU µs/msg", float64((after.CPU-before.CPU).Microseconds())/float64(messages))
+	}
 	return err
 }
 
-// geomqSystem runs geomq with default settings.
+// geomqSystem runs geomq.
 type geomqSystem struct{ t *trial }
 
 func (s geomqSystem) start(ctx context.Context) error {

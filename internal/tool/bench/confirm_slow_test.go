@@ -64,11 +64,11 @@ var sites = []geo.Region{sourceRegion, sinkRegion, "ap-south"}
 // -v. The package comment describes the method.
 func BenchmarkConfirmedLog(b *testing.B) {
 	b.Setenv("GOGC", "") // TestMain sets it, which would disable the brokers' heap pacer
-	cfg := &CompareConfig{Program: testkit.Binary(b), Brokers: *confirmBrokers}
+	cfg := &Config{Program: testkit.Binary(b), Brokers: *confirmBrokers}
 	cfg.Events = *confirmEvents
 	cfg.Input = os.Getenv(testkit.EventsVariable)
 	cfg.Progress = func(line string) { b.Log(line) }
-	events, meanBytes, err := loadEvents(&cfg.Config, 0)
+	events, meanBytes, err := loadEvents(cfg)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -194,6 +194,8 @@ func (t *siteTrial) measureNetwork() error {
 	}
 	return t.sampleLatency(send, receive)
 }
+
+const latencyInterval = time.Millisecond
 
 // sampleLatency sends a request every latencyInterval, without waiting for replies, and records their latency. Each
 // call of receive must wait for the oldest outstanding reply.

@@ -5,22 +5,19 @@
 //
 // # Replication
 //
-// Mirror measures how fast an empty replica catches up with a full origin: a geomq region over its link, and a
-// JetStream mirror over a leaf node connection with s2. Publish measures publishing to each origin while its replica
-// copies. All servers run in this process, with the same disk, store settings and proxies.
+// Compare measures geomq and plain NATS servers, which are this binary without any of geomq's settings. CatchUpScenario
+// measures how fast an empty replica catches up with a full origin: a geomq region over its link, and a JetStream mirror
+// over a leaf node connection with s2. ClientScenario measures concurrent producers and a consumer group. Tuning
+// measures catching up with different settings of the link.
 //
-// Both sides hold the same events and alternate within one run, because results of different runs on a shared machine
-// are not comparable. The side that goes first also alternates. Only the replica is emptied between rounds. Each side
-// has one warm-up round, which is reported but not counted.
+// Each round starts two new regions with one process per broker, and TLS on all connections. CPU time and memory are
+// measured only on Linux.
 //
-// A round starts after a garbage collection and ends when the replica's broker shows the origin's last offset, at which
-// point every entry must be present. A link's time includes connecting and the handshake, while the mirror's leaf node
-// connection is established beforehand.
+// All sides hold the same events and alternate within one run, because results of different runs on a shared machine
+// are not comparable. The side that goes first also alternates. Catching up lasts from when the replica was last seen
+// empty until its broker shows the origin's last offset, at which point every entry must be present.
 //
-// For a quick test, run Mirror with a few thousand events and one round.
-//
-// Compare runs the brokers of both sides as separate processes, so that it can also measure clusters, idle cost and
-// memory. Its plain servers are this binary without any of geomq's settings.
+// For a quick test, use a few thousand events and one round.
 //
 // # Scaling
 //
@@ -63,10 +60,8 @@
 // backlogs are read from the page cache. `geomq bench` prints the median of the ratios of its pairs of rounds, which
 // can differ from the ratio of the two medians.
 //
-//   - Catching up with one broker runs in one process, without TLS. In the other comparisons each broker is a process,
-//     and all connections use TLS. With three brokers, both the plain stream and its mirror have three replicas.
-//   - With three brokers, `geomq bench mirror` gives publishing, catching up, peak memory, and the idle costs.
-//     `geomq bench publish` gives the rate until replicated and the latency.
+//   - With three brokers, both the plain stream and its mirror have three replicas.
+//   - `geomq bench mirror` gives publishing, catching up, peak memory, and the idle costs.
 //   - Idle costs are measured for 4 s, beginning 2 s after the deployment is healthy. Memory is the resident set,
 //     including the program's code.
 //   - Before each measurement of separate processes, the benchmark touches and frees some memory. A virtual machine may

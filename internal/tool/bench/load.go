@@ -16,15 +16,12 @@ import (
 const (
 	// inFlight limits unacknowledged publishes.
 	inFlight = 2000
-	// The origins capture topics. Events are published to topic plus their key, as in an import.
-	topics = "orders.>"
-	topic  = "orders.created."
+	// Events are published to topic plus their key, as in an import.
+	topic = "orders.created."
 	// stallTimeout is the longest wait without progress.
 	stallTimeout = 30 * time.Second
 	// infoTimeout limits one query for a replica's position.
 	infoTimeout = time.Second
-	// pollInterval is how often a replica's position is checked.
-	pollInterval = 5 * time.Millisecond
 )
 
 // producer publishes to one origin.
@@ -92,61 +89,26 @@ func (p *producer) settle(ctx context.Context) error {
 	}
 }
 
-// load publishes the same events to the origins of all sides and returns their
-// mean length.
-func load(ctx context.Context, cfg *Config, sides []side) (meanBytes float64, err error) {
-	var producers []*producer
-	for _, s := range sides {
-		url, stream := s.producers()
-		p, err := newProducer(url, stream, inFlight)
-		if err != nil {
-			return 0, fmt.Errorf("%s: %w", s.name(), err)
-		}
-		defer p.conn.Close()
-		producers = append(producers, p)
-	}
-	cfg.logf("publishing %d events to both origins", cfg.Events)
-	var size, sent int
+type event struct {
+	subject string
+	body    []byte
+}
+
+// loadEvents loads cfg.Events events in advance, so that reading them is not measured.
+func loadEvents(cfg *Config) (all []event, meanBytes float64, err error) {
+	var size int
 	for e, err := range lab.LoadEvents(cfg.Input, cfg.Events) {
 		if err != nil {
-			return 0, err
+			return nil, 0, err
 		}
 		size += len(e.Body)
-		sent++
-		for _, p := range producers {
-			if err := p.publish(topic+client.Token(e.Key), e.Body); err != nil {
-				return 0, err
-			}
-		}
+		all = append(all, event{topic + client.Token(e.Key), e.Body})
 	}
-	for _, p := range producers {
-		if err := p.settle(ctx); err != nil {
-			return 0, err
-		}
-		if _, err := await(ctx, p.conn.ConnectedUrl(), p.stream, uint64(sent)); err != nil {
-			return 0, err
-		}
-	}
-	return float64(size) / float64(sent), nil
+	return all, float64(size) / float64(len(all)), nil
 }
 
-// await waits until a stream, which may not exist yet, reaches last, and returns that time. It fails if the stream
-// stalls or is missing any entry.
-func await(ctx context.Context, url, stream string, last uint64) (time.Time, error) {
-	conn, err := nats.Connect(url)
-	if err != nil {
-		return time.Time{}, err
-	}
-	defer conn.Close()
-	js, err := jetstream.New(conn)
-	if err != nil {
-		return time.Time{}, err
-	}
-	_, err = awaitStream(ctx, js, stream, last, pollInterval)
-	return time.Now(), err
-}
-
-// awaitStream is like await, but returns when the stream was last seen empty.
+// awaitStream waits until a stream, which may not exist yet, reaches last, and returns when it was last seen empty. It
+// fails if the stream stalls or is missing any entry.
 func awaitStream(ctx context.Context, js jetstream.JetStream, stream string, last uint64, interval time.Duration) (empty time.Time, err error) {
 	empty = time.Now()
 	ticker := time.NewTicker(interval)

@@ -72,7 +72,7 @@ func (s *scenario) openApps(ctx context.Context) error {
 }
 
 func stream(origin geo.Region) string {
-	return geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: origin}.Stream()
+	return geo.CommitLog{Log: lab.Log, Queue: geo.SoleQueue, Origin: origin}.Stream()
 }
 
 // run runs the applications, the failure and the recovery.

@@ -3,8 +3,8 @@ package bench
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"time"
+	"maps"
+	"slices"
 
 	"geomq/configs"
 )
@@ -13,60 +13,46 @@ import (
 const DefaultVariant = "defaults"
 
 // variants each change one setting of links.
-var variants = []struct {
-	name string
-	set  func(*configs.Link)
-}{
-	{DefaultVariant, func(*configs.Link) {}},
-	{"credit 4MiB", func(l *configs.Link) { l.Credit = 4 << 20 }},
-	{"credit 64MiB", func(l *configs.Link) { l.Credit = 64 << 20 }},
-	{"frame 64KiB", func(l *configs.Link) { l.Frame = 64 << 10 }},
-	{"compression s2", func(l *configs.Link) { l.Compression = configs.CompressionS2 }},
-	{"compression none", func(l *configs.Link) { l.Compression = configs.CompressionNone }},
+var variants = map[string]func(*configs.Link){
+	DefaultVariant:     func(*configs.Link) {},
+	"credit 4MiB":      func(l *configs.Link) { l.Credit = 4 << 20 },
+	"credit 64MiB":     func(l *configs.Link) { l.Credit = 64 << 20 },
+	"frame 64KiB":      func(l *configs.Link) { l.Frame = 64 << 10 },
+	"compression s2":   func(l *configs.Link) { l.Compression = configs.CompressionS2 },
+	"compression none": func(l *configs.Link) { l.Compression = configs.CompressionNone },
 }
 
-// variant is geomq with different link settings.
-type variant struct {
-	*geomqSide
-	of  string
-	set func(*configs.Link)
+// TuningResult is the result of Tuning on one network.
+type TuningResult struct {
+	Network
+	// PerSecond is the median rate of catching up, in entries, by variant.
+	PerSecond map[string]float64
 }
 
-func (v variant) name() string { return v.of }
-
-func (v variant) attach(ctx context.Context, dir string, roundTrip time.Duration) (replica, error) {
-	v.tune = v.set
-	return v.geomqSide.attach(ctx, dir, roundTrip)
-}
-
-// Tuning measures catch-up speed with one link setting changed at a time, for each of cfg.Delays and rates. Rates are
-// in bytes per second, and 0 is unlimited. Errors are as for Mirror.
-func Tuning(ctx context.Context, cfg Config, rates []int) (*Report, error) {
-	open := func(ctx context.Context, dir string) ([]side, error) {
-		g, err := openGeomq(ctx, filepath.Join(dir, Geomq))
-		return []side{g}, err
+// Tuning measures catch-up speed with one link setting changed at a time, on each network. Errors are as for Compare.
+func Tuning(ctx context.Context, cfg Config, networks []Network) ([]TuningResult, error) {
+	for _, network := range networks {
+		cfg.Network = &network
+		if err := cfg.validate(); err != nil {
+			return nil, err
+		}
 	}
-	return measure(ctx, cfg, open, func(r *run) (err error) {
-		if r.report.MeanBytes, err = load(ctx, r.cfg, r.sides); err != nil {
-			return err
+	cfg.links = variants
+	var results []TuningResult
+	for _, network := range networks {
+		cfg.logf("a path of %s, %s", network.RoundTrip, FormatBandwidth(network.Bandwidth))
+		cfg.Network = &network
+		comparison, err := alternate(ctx, cfg, slices.Sorted(maps.Keys(variants)), Scenario{(*trial).catchUp})
+		if err != nil {
+			return nil, err
 		}
-		g := r.sides[0].(*geomqSide)
-		r.sides = nil
-		for _, v := range variants {
-			r.sides = append(r.sides, variant{g, v.name, v.set})
+		result := TuningResult{Network: network, PerSecond: map[string]float64{}}
+		for name := range variants {
+			result.PerSecond[name] = comparison.metric(catchingUp, perSecond).Median(name)
 		}
-		for _, rate := range rates {
-			g.proxy.Rate(rate)
-			for _, delay := range r.cfg.Delays {
-				r.cfg.logf("a path of %s, %s", delay, FormatBandwidth(rate))
-				if err := r.series(delay, func(side side, number int) (Round, error) { return r.round(ctx, side, number, delay) }); err != nil {
-					return err
-				}
-				r.report.Series[len(r.report.Series)-1].Rate = rate
-			}
-		}
-		return nil
-	})
+		results = append(results, result)
+	}
+	return results, nil
 }
 
 // FormatBandwidth formats a rate given in bytes per second.
@@ -77,13 +63,13 @@ func FormatBandwidth(rate int) string {
 	return fmt.Sprintf("%d Mbit/s", rate*8/1e6)
 }
 
-// Best returns the fastest side and the defaults' throughput relative to it.
-func (s *Series) Best() (side string, ratio float64) {
-	best := 0.0
-	for _, v := range variants {
-		if rate := s.PerSecond(v.name); rate > best {
-			side, best = v.name, rate
+// Best returns the fastest variant and the defaults' throughput relative to it.
+func (r *TuningResult) Best() (variant string, ratio float64) {
+	variant = DefaultVariant
+	for name, rate := range r.PerSecond {
+		if rate > r.PerSecond[variant] {
+			variant = name
 		}
 	}
-	return side, s.PerSecond(DefaultVariant) / best
+	return variant, r.PerSecond[DefaultVariant] / r.PerSecond[variant]
 }

@@ -8,8 +8,6 @@ import (
 // Path has the statistics of the connections accepted between two calls to Open.
 type Path struct {
 	bytes atomic.Uint64
-	at    time.Time     // written before used is closed
-	used  chan struct{} // closed under the proxy's lock
 }
 
 // Open starts a new Path with the given round-trip time. Existing connections still count toward their old Path.
@@ -18,7 +16,7 @@ func (p *Proxy) Open(roundTrip time.Duration) *Path {
 	p.change(func(w *conditions) { w.delay, w.ready = roundTrip/2, true })
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.path = &Path{used: make(chan struct{})}
+	p.path = &Path{}
 	return p.path
 }
 
@@ -26,29 +24,12 @@ func (p *Proxy) Open(roundTrip time.Duration) *Path {
 func (p *Proxy) accepted() *Path {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.path != nil && p.path.Began().IsZero() {
-		p.path.at = time.Now()
-		close(p.path.used)
-	}
 	return p.path
 }
 
 func (p *Path) count(n int) {
 	if p != nil {
 		p.bytes.Add(uint64(n))
-	}
-}
-
-// Used returns a channel that is closed when the first connection is accepted.
-func (p *Path) Used() <-chan struct{} { return p.used }
-
-// Began returns when the first connection was accepted, or zero.
-func (p *Path) Began() time.Time {
-	select {
-	case <-p.used:
-		return p.at
-	default:
-		return time.Time{}
 	}
 }
 

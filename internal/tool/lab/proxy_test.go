@@ -264,13 +264,12 @@ func TestConnectionsAreCountedOnTheirPath(t *testing.T) {
 	mustAnswer(t, old, "before")
 	path := p.Open(0)
 	mustAnswer(t, old, "still the old path")
-	if n := path.Bytes(); n != 0 || !path.Began().IsZero() {
-		t.Errorf("%d bytes counted that belong to another path, begun %v", n, path.Began())
+	if n := path.Bytes(); n != 0 {
+		t.Errorf("%d bytes counted that belong to another path", n)
 	}
 	mustAnswer(t, dial(t, p), "four")
-	<-path.Used()
-	if n := path.Bytes(); n != 8 || path.Began().IsZero() {
-		t.Errorf("%d bytes counted, want 8; begun %v", n, path.Began())
+	if n := path.Bytes(); n != 8 {
+		t.Errorf("%d bytes counted, want 8", n)
 	}
 }
 

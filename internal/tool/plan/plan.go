@@ -251,7 +251,7 @@ func (p *Plan) addWarnings(l Load, faster float64) {
 		add("%s", w.Text)
 	}
 	if l.Rate > maxPublishRate {
-		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench publish", l.Rate, maxPublishRate)
+		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench mirror", l.Rate, maxPublishRate)
 	}
 	if limit := configs.Defaults().Broker.MaxPayload; l.Size > limit {
 		add("messages of more than %s need a larger broker.max_payload on all nodes", limit)
