@@ -79,20 +79,6 @@ func TestSlowChartPlatformSettingsReachManifests(t *testing.T) {
 	}
 }
 
-func TestSlowChartRunsNoNewCommandsInOldImages(t *testing.T) {
-	values := parsed(t, "{regions: [a, b], run: {a: {brokers: 1}, b: {brokers: 1}}, users: {secret: users}}")
-	certified(t, values)
-	for tag, want := range map[string]bool{"0.4.0": false, "0.4.0-dev.20261222104400": true, "0.5.0": true} {
-		values["image"] = map[string]any{"tag": tag}
-		all := manifests(t, values)
-		for _, name := range []string{"StatefulSet a", "Job a-check", "Job 2026-hold"} {
-			if got := strings.Contains(all[name], `"kubernetes"`); got != want {
-				t.Errorf("%s with the tag %s runs geomq kubernetes: %v", name, tag, got)
-			}
-		}
-	}
-}
-
 func TestSlowChartRestartsOnlyForChangesThatCannotBeReloaded(t *testing.T) {
 	pods := func(change string) string {
 		values := parsed(t, `

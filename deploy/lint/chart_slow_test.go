@@ -294,6 +294,7 @@ func TestSlowChartRejectsInvalidValues(t *testing.T) {
 		secrets + "regions: [us-east], run: {us-east: {brokers: 2}}":                     "brokers",
 		secrets + "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a, b]}}":  "has 1 brokers and 2 addresses",
 		secrets + "regions: [us-east], run: {us-west: {brokers: 1}}":                     "us-west is neither in regions nor in witnesses",
+		secrets + one + "image: {tag: 0.4.0}":                                            "upgrade to 0.5.0",
 		secrets + "regions: [US East]":                                                   "regions",
 		secrets + one + "logs: [{name: A, topics: [a], confirm: {regions: 1}}]":          "is in only 0 besides each origin",
 		secrets + one + "logs: [{name: A, confirm: {regions: 0, fallback: x}}]":          "fallback",

@@ -27,25 +27,20 @@ geomq/region: {{ .region | quote }}
 
 {{- define "geomq.hasUsers" }}{{ if or (.Values.users).secret (.Values.users).file }}true{{ end }}{{ end }}
 
-{{/* Whether the image is a release that has neither geomq kubernetes nor GEOMQ_NODE_CONFIG. */}}
-{{- define "geomq.oldImage" }}{{ if regexMatch `^v?0\.[0-4]\.\d+(@|$)` (.Values.image.tag | default .Chart.AppVersion) }}true{{ end }}{{ end }}
-
 {{- define "geomq.runsHooks" }}{{ if ne (toString .Values.upgradeJobs) "false" }}true{{ end }}{{ end }}
 
 {{/* Whether jobs restart the release's regions in turn. */}}
 {{- define "geomq.restartsInTurn" }}
-{{- if and (include "geomq.runsHooks" .) (gt (len .Values.run) 1) (not (include "geomq.oldImage" .)) }}true{{ end }}
+{{- if and (include "geomq.runsHooks" .) (gt (len .Values.run) 1) }}true{{ end }}
 {{- end }}
 
 {{/*
 The number of a region's gateway pods, or nothing if it has none. Arguments: root and region.
-Like every value that 0.4.0 lacked, it has its default here too: --reuse-values ignores the new values.yaml.
 */}}
 {{- define "geomq.gateways" }}
 {{- $values := .root.Values }}
 {{- $failsOver := and $values.gateway (dig "gateway" "elsewhere" true $values.config) (not (has .region $values.witnesses)) }}
-{{- $cannotLogIn := and (include "geomq.oldImage" .root) (include "geomq.hasUsers" .root) }}
-{{- if and $failsOver (not $cannotLogIn) }}
+{{- if $failsOver }}
 {{- with dig "replicas" 2 ($values.gateways | default dict) | int }}{{ . }}{{ end }}
 {{- end }}
 {{- end }}

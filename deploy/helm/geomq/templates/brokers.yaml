@@ -2,7 +2,7 @@
 {{- $at := dict "root" $ "region" $region "here" $here }}
 {{- $labels := include "geomq.labels" $at }}
 {{- $gateways := include "geomq.gateways" $at }}
-{{- $drains := and $gateways (eq (int $here.brokers) 1) (gt (len $.Values.regions) 1) (not (include "geomq.oldImage" $)) }}
+{{- $drains := and $gateways (eq (int $here.brokers) 1) (gt (len $.Values.regions) 1) }}
 {{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
 ---
 apiVersion: apps/v1

@@ -10,10 +10,6 @@
 {{- end }}
 {{- if include "geomq.gateways" $at }}
 {{- $_ := set $checks "gateway" (list "gateway" "--check" "-c" (printf "/etc/geomq/%s-gateway.yaml" $region)) }}
-{{- if include "geomq.hasUsers" $ }}
-{{- /* This does nothing, but fails in an older image, whose gateways could not log in. */}}
-{{- $_ := set $checks "image-version" (list "kubernetes" "hold") }}
-{{- end }}
 {{- end }}
 ---
 apiVersion: v1

@@ -77,3 +77,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if regexMatch `^v?0\.[0-4]\.\d+(@|$)` (toString .Values.image.tag) }}
+{{- fail (printf "image.tag is %s, which this chart cannot run: upgrade to 0.5.0 with the chart of that release first" .Values.image.tag) }}
+{{- end }}
