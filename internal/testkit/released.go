@@ -11,6 +11,9 @@ import (
 	"testing"
 )
 
+// PreviousRelease is the commit of 0.5.0, the only release that can run beside this version.
+const PreviousRelease = "e6413840"
+
 // Released returns the binary of a release. It is built once and kept in the user's cache directory.
 // The test's package must be two directories below the repository's root.
 func Released(t testing.TB, commit string) string {

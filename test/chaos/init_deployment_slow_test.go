@@ -261,7 +261,7 @@ func (g *generated) checkHealth() error {
 			errs = append(errs, fmt.Errorf("%s has not joined, or is not up: %s", r.Name, r.Standing))
 		}
 	}
-	if g.binary == testkit.Binary(g.t) && len(st.Gateways) != 2 { // earlier releases do not list them
+	if len(st.Gateways) != 2 {
 		errs = append(errs, fmt.Errorf("status lists the gateways %v", st.Gateways))
 	}
 	if code != 0 || len(st.Problems) > 0 {

@@ -38,7 +38,7 @@ var plannedOperations = []plannedOperation{
 	{name: "add", title: "Add a region", perform: (*generated).addNorth},
 	{name: "remove", title: "Remove a region", prepare: (*generated).addNorth, perform: (*generated).removeNorth},
 	{name: "all", title: "All of these in turn", perform: (*generated).performAll},
-	{name: "upgrade", title: "Upgrade from the previous release", from: releases[len(releases)-1].commit, perform: (*generated).upgrade},
+	{name: "upgrade", title: "Upgrade from the previous release", from: testkit.PreviousRelease, perform: (*generated).upgrade},
 }
 
 // stepTimeout limits each step of an operation.

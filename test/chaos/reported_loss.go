@@ -11,8 +11,8 @@ import (
 )
 
 // reportedLoss matches the event in which an origin reports that messages in the middle of its log are lost in all
-// regions. It also accepts the wording of older releases, which upgrade tests run.
-var reportedLoss = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
+// regions.
+var reportedLoss = regexp.MustCompile(`acknowledged messages of ` + Log + `@(\S+), offsets ([0-9…, ]+), are lost`)
 
 // AllowReportedLoss reads the lost offsets from `geomq events`. Evaluate treats them as holes and counts their
 // acknowledged messages as lost.

@@ -22,16 +22,13 @@ func TestSlowRollingChangeOfServerVersion(t *testing.T) {
 	if version := embeddedServer(t, newer); version == embeddedServer(t, testkit.Binary(t)) {
 		t.Fatalf("both binaries have nats-server %s", version)
 	}
-	startNewer := func(t testing.TB, args ...string) *testkit.Process {
-		return testkit.StartCommand(t, exec.Command(newer, args...))
-	}
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
 			load := StartWorkload(t, r, 300, testkit.Seed(t))
 			work := runningGroup(t, r)
 			var away []outage
-			for _, run := range []program{startNewer, testkit.Start} {
+			for _, run := range []program{programOf(newer), testkit.Start} {
 				for _, s := range r.sites {
 					away = append(away, r.switchBinary(t, load, s, run))
 					checkCommands(t, newer, s.Admin)

@@ -5,73 +5,129 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
+	"geomq/broker/consume/sequence"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
-// A release is a commit of main that counts as released.
-type release struct {
-	commit       string
-	newerOptions []string // options that were added after it, and that its binary rejects
-}
+func TestSlowRollingUpgradeOfSingleBrokers(t *testing.T) { rollingUpgrade(t, 1) }
 
-// releases are ordered from oldest to newest. CI upgrades from the first and the last.
-var releases = []release{
-	{"3ae2784", []string{"status", "own"}},
-	{"c7b992d", []string{"own"}},
-	{"e5fa6fb", nil},
-	{"673c428", nil},
-	{"4e5b894c", nil}, // 0.3.0
-	{"350e47f1", nil}, // 0.4.0
-}
+func TestSlowRollingUpgradeOfMasterAndSlave(t *testing.T) { rollingUpgrade(t, 2) }
 
-func TestSlowUpgradeFromInterimReleases(t *testing.T) {
-	for _, brokers := range []int{1, 3} {
-		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) { upgrades(t, brokers, releases[1:len(releases)-1]...) })
+// Nodes return to the previous release one at a time, and are then upgraded again.
+func TestSlowRollingDowngrade(t *testing.T) {
+	for _, brokers := range []int{1, 2, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
+			previous, current := testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t)
+			replaceBinaries(t, brokers, current, previous, current)
+		})
 	}
 }
 
-func upgrades(t *testing.T, brokers int, from ...release) {
-	for _, release := range from {
-		t.Run(release.commit, func(t *testing.T) { upgrade(t, testkit.Released(t, release.commit), release.newerOptions, brokers) })
-	}
+func rollingUpgrade(t *testing.T, brokers int) {
+	replaceBinaries(t, brokers, testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t))
 }
 
-// upgrade replaces the binary of one node at a time under load. Meanwhile old and new nodes replicate
-// each other's logs, and old and new commands query both.
-func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
-	current := testkit.Binary(t) // built now, and not while the first node is stopped
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: oldProgram(old, newerOptions)})
+// replaceBinaries starts two regions with one binary, and changes one node at a time to each of the next binaries, while
+// producers and a group run. us-east has that many brokers. Meanwhile old and new nodes replicate each other's logs, and
+// the commands of both binaries query both.
+func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: programOf(first)})
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)
+	before := work.awaitCommitted(t, geo.BlockSize) // so that the first binary has stored seals and positions
+
 	var away []outage
-	for _, s := range r.sites {
-		away = append(away, r.switchBinary(t, load, s, testkit.Start))
-		for _, program := range []string{old, current} {
+	for _, binary := range next {
+		for _, s := range r.sites {
+			away = append(away, r.switchBinary(t, load, s, programOf(binary)))
 			for _, asked := range r.sites {
-				checkCommands(t, program, asked.Admin)
+				checkCommands(t, first, asked.Admin)
+				checkCommands(t, next[0], asked.Admin)
 			}
+			// The previous release gives up these features if a node does not announce them.
+			r.awaitSequenceNumbers(t)
+			r.awaitCursors(t, work.group)
 		}
 	}
+
 	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
-	work.check(t, away...)
-	r.awaitCursors(t, work.group)
-	if brokers > 1 {
+	if must.Timed() {
+		work.check(t, away...)
+	} else { // a slow machine lets ack waits expire at any time, and not only during a restart
+		_, _, err := work.account(t.Context(), failbackTimeout)
+		must.NoError(t, err)
+	}
+	work.checkNotRedelivered(t, before)
+	if brokers > 2 {
 		r.awaitSharedSeals(t, "us-east")
 	}
 	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
+	}
+}
+
+// committed has the committed offset of a group on each log at one time.
+type committed struct {
+	offsets map[string]geo.Offset
+	at      time.Time
+}
+
+// awaitCommitted waits until the group has committed at least an offset on every region's log.
+func (l *groupWorkload) awaitCommitted(t *testing.T, least geo.Offset) committed {
+	t.Helper()
+	offsets := map[string]geo.Offset{}
+	for _, region := range l.regions {
+		log := stream(region.Name)
+		testkit.Await(t, time.Minute, func(ctx context.Context) error {
+			p, err := l.part(ctx, log)
+			if err == nil && p.Floor < least {
+				err = fmt.Errorf("the committed offset of %s is %d", log, p.Floor)
+			}
+			offsets[log] = p.Floor
+			return err
+		})
+	}
+	return committed{offsets, time.Now()}
+}
+
+// checkNotRedelivered fails the test if a member has fetched a message after it was committed.
+func (l *groupWorkload) checkNotRedelivered(t *testing.T, c committed) {
+	t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for at, deliveries := range l.done {
+		fetchedLater := slices.ContainsFunc(deliveries, func(d delivery) bool { return d.fetched.After(c.at) })
+		if fetchedLater && geo.Offset(at.offset) <= c.offsets[at.stream] {
+			t.Errorf("I6: %v was redelivered after the offset %d had been committed: %+v", at, c.offsets[at.stream], deliveries)
+			return
+		}
+	}
+}
+
+// awaitSequenceNumbers waits until every region reports the numbers of package sequence for ORDERS, instead of sums of offsets.
+func (r *Regions) awaitSequenceNumbers(t *testing.T) {
+	t.Helper()
+	for _, region := range r.All() {
+		js := connect(t, region)
+		testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+			log, err := js.Stream(ctx, Log)
+			if err == nil && log.CachedInfo().State.LastSeq < sequence.Base {
+				err = fmt.Errorf("%s ends at the sequence %d in %s", Log, log.CachedInfo().State.LastSeq, region.Name)
+			}
+			return err
+		})
+		js.Conn().Close()
 	}
 }
 
@@ -134,12 +190,11 @@ func (r *Regions) switchBinary(t *testing.T, load *Workload, s *site, run progra
 	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
 }
 
-// oldProgram starts nodes with an older binary, without the options that it does not know.
-func oldProgram(old string, newerOptions []string) program {
+// programOf starts nodes with a binary.
+func programOf(binary string) program {
 	return func(t testing.TB, args ...string) *testkit.Process {
 		t.Helper()
-		args[len(args)-1] = without(t, newerOptions, args[len(args)-1])
-		return testkit.StartCommand(t, exec.Command(old, args...))
+		return testkit.StartCommand(t, exec.Command(binary, args...))
 	}
 }
 
@@ -159,32 +214,4 @@ func checkCommands(t *testing.T, program, node string) {
 			return nil
 		})
 	}
-}
-
-// without writes a copy of a configuration without the given options, and returns its path.
-func without(t testing.TB, options []string, config string) string {
-	t.Helper()
-	text, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all map[string]any
-	if err := yaml.Unmarshal(text, &all); err != nil {
-		t.Fatal(err)
-	}
-	for _, option := range options {
-		section, name, nested := strings.Cut(option, ".")
-		if within, ok := all[section].(map[string]any); nested && ok {
-			delete(within, name)
-		} else {
-			delete(all, section)
-		}
-	}
-	if text, err = yaml.Marshal(all); err == nil {
-		err = os.WriteFile(config+".released", text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return config + ".released"
 }

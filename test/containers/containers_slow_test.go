@@ -12,9 +12,6 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-// previousRelease is the commit of 0.4.0.
-const previousRelease = "350e47f1"
-
 func TestMain(m *testing.M) { parallel.Run(m, 1) }
 
 func TestSlowContainerCommandsOfTheManualWork(t *testing.T) { run(t, "image") }
@@ -24,7 +21,7 @@ func TestSlowComposeSurvivesKilledRegion(t *testing.T) { run(t, "compose") }
 func TestSlowChartRefusesUnsafeChanges(t *testing.T) { run(t, "changes") }
 
 func TestSlowChartUpgradesAndSurvivesLostRegion(t *testing.T) {
-	run(t, "upgrade", "OLD_COMMIT="+previousRelease, "OLD_BINARY="+testkit.Released(t, previousRelease))
+	run(t, "upgrade", "OLD_COMMIT="+testkit.PreviousRelease, "OLD_BINARY="+testkit.Released(t, testkit.PreviousRelease))
 }
 
 func TestSlowChartRestoresBackupIntoCluster(t *testing.T) { run(t, "restore") }
