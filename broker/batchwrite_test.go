@@ -30,7 +30,7 @@ func TestVisibleEntriesSurviveKill(t *testing.T) {
 	defer stop()
 	work.Go(func() {
 		for o := geo.Offset(1); ctx.Err() == nil; o += 500 {
-			if err := a.Append(t.Context(), makeEntries(o, o+499), true); err != nil {
+			if err := a.Append(t.Context(), makeEntries(o, o+499)); err != nil {
 				t.Error(err)
 				return
 			}

@@ -41,7 +41,7 @@ func BenchmarkAppend(b *testing.B) {
 			b.ReportAllocs()
 			for len(entries) > 0 {
 				n := min(500, len(entries))
-				if err := a.Append(deadline(b), entries[:n], true); err != nil {
+				if err := a.Append(deadline(b), entries[:n]); err != nil {
 					b.Fatal(err)
 				}
 				entries = entries[n:]

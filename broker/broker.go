@@ -94,7 +94,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	b.joined.Store(datadir.HasStreams(cfg.Data))
 	b.blocks = blocks.New(blocks.Config{
-		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain,
+		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed,
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, Log: cfg.Log, Server: b.server,
 	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
@@ -343,6 +343,9 @@ func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, pro
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
 	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
 }
+
+// Outdated returns the other brokers of the cluster that run a release before 0.5.0.
+func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {

@@ -131,7 +131,7 @@ func appendAll(t testing.TB, l *CommitLog, cfg storage.AppenderConfig, entries [
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), entries, true); err != nil {
+	if err := a.Append(deadline(t), entries); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.Settle(deadline(t)); err != nil {

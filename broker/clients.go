@@ -101,22 +101,6 @@ func (b *Broker) isGroup(stream, name string) bool {
 	return b.gate.IsProtected(name) && b.cfg.IsGroup != nil && b.cfg.IsGroup(stream, name)
 }
 
-// Clients returns the names of the client connections to this broker.
-func (b *Broker) Clients() (names []string) {
-	s := b.server()
-	if s == nil {
-		return nil
-	}
-	connected, err := s.Connz(&server.ConnzOptions{Account: datadir.AppAccount, Limit: s.NumClients() + 1})
-	if err != nil {
-		return nil
-	}
-	for _, c := range connected.Conns {
-		names = append(names, c.Name)
-	}
-	return names
-}
-
 // Connection describes a client's connection. User is nil unless the users file lists the client.
 type Connection struct {
 	*server.ConnInfo

@@ -341,7 +341,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 			t.Fatal(err)
 		}
 		for from := end; from < last && err == nil; from += batch {
-			err = a.Append(deadline(t), all[from:min(from+batch, last)], true)
+			err = a.Append(deadline(t), all[from:min(from+batch, last)])
 			if (from/batch)%7 == 3 && attempts < 3 {
 				stepDown(brokers[0], id)
 			}

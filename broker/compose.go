@@ -55,7 +55,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Standalone: l.role == streams.Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
-		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, PlainFormat: b.cfg.Plain,
+		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers,
 	}
 }
 

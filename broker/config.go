@@ -95,10 +95,6 @@ type Config struct {
 	// Stalled reports whether writes to Data block. The other brokers of a cluster then take over this broker's
 	// leaderships, and treat it as disconnected. It must not block, and may be nil.
 	Stalled func() bool
-	// Plain reports whether all readers of this server's replicas support the plain entry format (entry.Entry.Stored),
-	// which can be republished unchanged. empty is set if the log has no entries yet. A nil function means that they
-	// do.
-	Plain func(empty bool) bool
 	// NoOwn, if not empty, is the reason why clients may not create streams.
 	NoOwn string
 	// Users lists who may connect. If it is nil, anyone may connect, with equal permissions. See Broker.SetUsers.

@@ -17,7 +17,7 @@ func TestSupersededAppenderCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	if err := first.Append(deadline(t), makeEntries(1, 20), true); err != nil {
+	if err := first.Append(deadline(t), makeEntries(1, 20)); err != nil {
 		t.Fatal(err)
 	}
 	if !writesDirectly(l) {
@@ -28,11 +28,11 @@ func TestSupersededAppenderCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	if err := second.Append(deadline(t), makeEntries(21, 21), true); err != nil {
+	if err := second.Append(deadline(t), makeEntries(21, 21)); err != nil {
 		t.Fatal(err)
 	}
 	var end *jsapi.FencedError // would mean that it passed the owner check
-	if err := first.Append(deadline(t), makeEntries(21, 21), true); !errors.Is(err, jsapi.ErrFenced) || errors.As(err, &end) {
+	if err := first.Append(deadline(t), makeEntries(21, 21)); !errors.Is(err, jsapi.ErrFenced) || errors.As(err, &end) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 21 {
@@ -55,7 +55,7 @@ func TestDirectWritesNotifyConsumers(t *testing.T) {
 	defer a.Close()
 	var got []entry.Entry
 	for o := geo.Offset(1); o < 500; o += 100 {
-		if err := a.Append(deadline(t), makeEntries(o, o+99), true); err != nil {
+		if err := a.Append(deadline(t), makeEntries(o, o+99)); err != nil {
 			t.Fatal(err)
 		}
 		for len(got) < int(o)+99 {

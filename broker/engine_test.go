@@ -122,7 +122,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1000), true), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1000)), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	r, err := l.Read(deadline(t), 1001, 1<<20)
@@ -137,7 +137,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 		t.Errorf("the reader ends with %v", err)
 	}
 	<-a.Done()
-	if err := a.Append(deadline(t), makeEntries(1001, 1001), false); err == nil {
+	if err := a.Append(deadline(t), makeEntries(1001, 1001)); err == nil {
 		t.Error("the appender did not fail")
 	}
 	if e := extentOf(t, l); e.Last != 1000 || e.Entries != 1000 {

@@ -38,11 +38,11 @@ func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 		"swapped":  swapped,
 		"repeated": append(makeEntries(1, 2), makeEntries(2, 3)...),
 	} {
-		if err := a.Append(deadline(t), entries, false); !errors.Is(err, storage.ErrSequence) {
+		if err := a.Append(deadline(t), entries); !errors.Is(err, storage.ErrSequence) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if err := a.Append(deadline(t), makeEntries(1, 5), false); err != nil {
+	if err := a.Append(deadline(t), makeEntries(1, 5)); err != nil {
 		t.Fatal("after refusals nothing else should have changed:", err)
 	}
 	if err := a.Settle(deadline(t)); err != nil {
@@ -87,13 +87,13 @@ func TestSecondWriterIsFenced(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer late.Close()
-			err = errors.Join(late.Append(deadline(t), makeEntries(41, 1500), false), late.Settle(deadline(t)))
+			err = errors.Join(late.Append(deadline(t), makeEntries(41, 1500)), late.Settle(deadline(t)))
 			var fenced *jsapi.FencedError
 			if !errors.As(err, &fenced) || fenced.Last != 100 || fenced.Offset != 41 {
 				t.Fatalf("got %v", err)
 			}
 			<-late.Done()
-			if err := late.Append(deadline(t), makeEntries(1501, 1501), false); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, storage.ErrSequence) {
+			if err := late.Append(deadline(t), makeEntries(1501, 1501)); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, storage.ErrSequence) {
 				t.Fatalf("a fenced appender continued: %v", err)
 			}
 			if w == direct { // it checks the end before its first entry
@@ -196,7 +196,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 		}
 		n := min(len(entries), 1+random.IntN(limit))
 		// The error is due to the cut or to the previous Appender's entries in flight. The caller checks Extent.
-		_ = a.Append(deadline(t), entries[:n], random.IntN(2) == 0)
+		_ = a.Append(deadline(t), entries[:n])
 		entries = entries[n:]
 	}
 	_ = a.Settle(deadline(t))
@@ -213,7 +213,7 @@ func TestEntriesAreAppliedWithoutSettle(t *testing.T) {
 	}
 	defer a.Close()
 	for o := geo.Offset(1); o < 20; o += 2 {
-		if err := a.Append(deadline(t), makeEntries(o, o+1), true); err != nil {
+		if err := a.Append(deadline(t), makeEntries(o, o+1)); err != nil {
 			t.Fatal(err)
 		}
 		for got := geo.Offset(0); got < o+1; {

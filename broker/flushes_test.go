@@ -50,13 +50,13 @@ func TestAppenderUsesGroupCommit(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer a.Close()
-			if err := errors.Join(a.Append(deadline(t), makeEntries(1, 2), false), a.Settle(deadline(t))); err != nil {
+			if err := errors.Join(a.Append(deadline(t), makeEntries(1, 2)), a.Settle(deadline(t))); err != nil {
 				t.Fatal(err)
 			}
 			if each.Load() {
 				t.Fatal("the store flushes every message")
 			}
-			if err := errors.Join(a.Append(deadline(t), makeEntries(3, 1000), false), a.Settle(deadline(t))); err != nil {
+			if err := errors.Join(a.Append(deadline(t), makeEntries(3, 1000)), a.Settle(deadline(t))); err != nil {
 				t.Fatal(err)
 			}
 			if err := a.Close(); err != nil || reported.Load() != 1000 || !each.Load() {

@@ -39,14 +39,14 @@ func TestForeignWriteIsRejectedAfterTakeOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), makeEntries(1, 50), true); err != nil {
+	if err := a.Append(deadline(t), makeEntries(1, 50)); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool { return extentOf(t, l).Last == 50 })
 	forged := makeEntries(51, 51)
 	forged[0].Body = []byte("not of this log")
 	writeForeign(t, l, streams.IngestPrefix(l.id, secret), forged)
-	if err := errors.Join(a.Append(deadline(t), makeEntries(51, 200), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(51, 200)), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, l, 1, 200), makeEntries(1, 200))
@@ -57,18 +57,18 @@ func TestLateEntriesOfEarlierAppenderAreRejected(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, second := twoAppenders(t, l)
 	before := strings.TrimSuffix(capturedBy(t, l), ">")
-	if err := second.Append(deadline(t), makeEntries(11, 20), true); err != nil {
+	if err := second.Append(deadline(t), makeEntries(11, 20)); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool { return extentOf(t, l).Last == 20 })
 	late := makeEntries(21, 21)
 	late[0].Body = []byte("of another holder's history")
 	writeForeign(t, l, before, late)
-	if err := errors.Join(second.Append(deadline(t), makeEntries(21, 300), false), second.Settle(deadline(t))); err != nil {
+	if err := errors.Join(second.Append(deadline(t), makeEntries(21, 300)), second.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, l, 1, 300), makeEntries(1, 300))
-	if err := errors.Join(first.Append(deadline(t), makeEntries(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, jsapi.ErrFenced) {
+	if err := errors.Join(first.Append(deadline(t), makeEntries(11, 11)), first.Settle(deadline(t))); !errors.Is(err, jsapi.ErrFenced) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 }
@@ -80,7 +80,7 @@ func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 	for _, last := range []geo.Offset{40, 101} {
 		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
 		if err == nil {
-			err = a.Append(deadline(t), makeEntries(last+1, last+1), false)
+			err = a.Append(deadline(t), makeEntries(last+1, last+1))
 			a.Close()
 		}
 		var fenced *jsapi.FencedError
@@ -101,7 +101,7 @@ func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 	}
 	defer a.Close()
 	again := openReplica(t, b, 1)
-	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 200), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 200)), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, again, 1, 200), makeEntries(1, 200))
@@ -141,7 +141,7 @@ func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer a.Close()
-		return errors.Join(a.Append(deadline(t), entries[last:], false), a.Settle(deadline(t)))
+		return errors.Join(a.Append(deadline(t), entries[last:]), a.Settle(deadline(t)))
 	}
 	for _, last := range []geo.Offset{0, 149} {
 		if err := try(last); !errors.Is(err, jsapi.ErrRefused) || errors.Is(err, jsapi.ErrFenced) {
@@ -161,19 +161,19 @@ func TestIdleAppenderHoldsNoResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(a.Append(deadline(t), nil, false), a.Settle(deadline(t)), a.Skip(deadline(t), 0)); err != nil {
+	if err := errors.Join(a.Append(deadline(t), nil), a.Settle(deadline(t)), a.Skip(deadline(t), 0)); err != nil {
 		t.Fatal(err)
 	}
 	if now := capturedBy(t, l); now != before || b.server().NumClients() != clients {
 		t.Errorf("ingest subject %s, previously %s; %d clients, previously %d", now, before, b.server().NumClients(), clients)
 	}
-	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1), false), a.Settle(deadline(t)), a.Close()); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1)), a.Settle(deadline(t)), a.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if capturedBy(t, l) == before {
 		t.Error("the Appender did not take over a unique subject")
 	}
-	if err := a.Append(deadline(t), makeEntries(2, 2), false); !errors.Is(err, jsapi.ErrClosed) {
+	if err := a.Append(deadline(t), makeEntries(2, 2)); !errors.Is(err, jsapi.ErrClosed) {
 		t.Errorf("a closed Appender returned %v", err)
 	}
 }
@@ -199,7 +199,7 @@ func twoAppenders(t *testing.T, l *CommitLog) (first, second *storage.Appender) 
 		return a
 	}
 	first = open(storage.AppenderConfig{})
-	if err := errors.Join(first.Append(deadline(t), makeEntries(1, 10), false), first.Settle(deadline(t))); err != nil {
+	if err := errors.Join(first.Append(deadline(t), makeEntries(1, 10)), first.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	return first, open(storage.AppenderConfig{Last: 10})

@@ -222,10 +222,10 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), makeEntries(1, 11), false); !errors.Is(err, streams.ErrRole) {
+	if err := a.Append(deadline(t), makeEntries(1, 11)); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
-	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10)), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
@@ -250,7 +250,7 @@ func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
 	if err := l.EndRestore(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1)), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	sameEntries(t, readTo(t, l, 1, 1), makeEntries(1, 1))

@@ -17,6 +17,7 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/log/gate"
 	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -357,5 +358,8 @@ func TestRouterReconnectsAfterRestart(t *testing.T) {
 		await(t, func() bool { _, err := publishWith(c, "orders.x", "Customer", "ann"); return err == nil })
 	}
 	b.gate.Admit([]geo.Topic{"orders.>", "paid.*"})
-	await(t, func() bool { return !slices.Contains(b.Clients(), "geomq router ORDERS") })
+	await(t, func() bool {
+		connected, err := b.server().Connz(&server.ConnzOptions{Account: datadir.AppAccount})
+		return err == nil && !slices.ContainsFunc(connected.Conns, func(c *server.ConnInfo) bool { return c.Name == "geomq router ORDERS" })
+	})
 }

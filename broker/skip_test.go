@@ -63,8 +63,8 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 			}
 			defer a.Close()
 			steps := []error{
-				a.Append(deadline(t), makeEntries(1, 100), true), a.Skip(deadline(t), 10_100), a.Append(deadline(t), makeEntries(10_101, 10_110), false),
-				a.Skip(deadline(t), 10_111), a.Append(deadline(t), makeEntries(10_112, 10_120), true), a.Settle(deadline(t)),
+				a.Append(deadline(t), makeEntries(1, 100)), a.Skip(deadline(t), 10_100), a.Append(deadline(t), makeEntries(10_101, 10_110)),
+				a.Skip(deadline(t), 10_111), a.Append(deadline(t), makeEntries(10_112, 10_120)), a.Settle(deadline(t)),
 			}
 			if err := errors.Join(steps...); err != nil {
 				t.Fatal(err)
@@ -190,7 +190,7 @@ func skipAndHang(data string) {
 			a, err = l.Appender(ctx, storage.AppenderConfig{})
 		}
 		if err == nil {
-			err = errors.Join(a.Append(ctx, makeEntries(1, c.entries), true), skipTwice(ctx, a, name, c.through))
+			err = errors.Join(a.Append(ctx, makeEntries(1, c.entries)), skipTwice(ctx, a, name, c.through))
 		}
 	}
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/certs"
-	"geomq/geo/entry"
 )
 
 const (
@@ -56,7 +55,7 @@ func Login(name, password string) []nats.Option {
 // shows. options override the defaults. The error wraps ErrUnreachable.
 func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 	all := append([]nats.Option{
-		nats.Name(name + entry.PlainReader),
+		nats.Name(name + nameSuffix),
 		nats.Timeout(dialTimeout),
 		nats.PingInterval(pingInterval),
 		nats.MaxPingsOutstanding(maxPingsOut),
@@ -230,3 +229,7 @@ func connectAny(ctx context.Context, url, name string, options []nats.Option) (n
 	}
 	return nil, "", errors.Join(failed...)
 }
+
+// nameSuffix ends the name of each connection. Without it, a broker of 0.5.0 would take a consumer for one that cannot read
+// the header Geomq-Offset, and store new entries without that header.
+const nameSuffix = " (plain)"

@@ -134,7 +134,7 @@ func findLog(ctx context.Context, js jetstream.JetStream, name string, topics []
 			return "", fmt.Errorf("look up the log of %s: %w", topic, err)
 		}
 		if len(streams) == 0 {
-			return "", fmt.Errorf("%w %s: %w stores %s, or the broker is too old to create groups; see geomq log ls", ErrCreateGroup, name, ErrNoLog, topic)
+			return "", fmt.Errorf("%w %s: %w stores %s; see geomq log ls", ErrCreateGroup, name, ErrNoLog, topic)
 		}
 		if streams = slices.DeleteFunc(streams, func(s string) bool { return strings.Contains(s, "@") }); len(streams) == 0 {
 			return "", errCreateUnsupported(name)

@@ -34,7 +34,7 @@ func TestCreateAtAnOlderBrokerNamesTheAlternative(t *testing.T) {
 	r.origin("ORDERS@us-east", "orders.>")
 	r.origin("OWN", "own.>")
 	for topic, want := range map[string]string{
-		"orders.>": "geomq group create", "unknown.>": "too old to create groups", "own.>": "not a geomq log",
+		"orders.>": "geomq group create", "unknown.>": "see geomq log ls", "own.>": "not a geomq log",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), deadline)
 		err := Work(ctx, WorkConfig{URL: b.url(), Group: "BILLING", Create: &GroupConfig{Topics: []string{topic}}}, nil)

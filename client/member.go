@@ -197,7 +197,7 @@ func (m *member) returnUnstarted(all []*delivery) (err error) {
 		if failed == nil && len(answer.Data) == 0 {
 			continue
 		}
-		for _, d := range batch { // the region may run an earlier release
+		for _, d := range batch { // the region could not take them back
 			err = errors.Join(err, m.release(d))
 		}
 	}

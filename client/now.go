@@ -17,7 +17,7 @@ import (
 const nowTimeout = 3 * time.Second
 
 // now returns the moment after everything that has been published to the sources, which must not be empty. Only the
-// broker can ask the origins for their ends. If it does not answer, as an older version, their timestamps decide.
+// broker can ask the origins for their ends. If it does not answer, their timestamps decide.
 func now(ctx context.Context, nc *nats.Conn, sources []source) geo.Moment {
 	m := geo.MomentAt(sources[0].listed.Add(-geo.ClockTolerance))
 	logs := map[geo.LogName]bool{}

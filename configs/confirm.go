@@ -48,7 +48,7 @@ func (c *Confirm) fields() section {
 	}
 }
 
-// fillDefaults leaves a disabled Confirm empty, so that earlier releases can read the output of Marshal.
+// fillDefaults leaves a disabled Confirm empty, so that Marshal omits it.
 func (c *Confirm) fillDefaults() {
 	if c.Enabled() {
 		c.Timeout = cmp.Or(c.Timeout, defaultConfirmTimeout)

@@ -105,7 +105,7 @@ func (f flag) decode(d *decoder, path string, n *yaml.Node) {
 
 func (f flag) encode() *yaml.Node { return scalar("!!bool", strconv.FormatBool(*f.at)) }
 
-// optionalFlag is a flag that is written only when true, so that older versions can read a file that does not use it.
+// optionalFlag is a flag that is written only when true.
 type optionalFlag struct{ flag }
 
 func optionalFlagOf(at *bool) value { return optionalFlag{flag{at}} }
@@ -117,7 +117,7 @@ func (f optionalFlag) encode() *yaml.Node {
 	return f.flag.encode()
 }
 
-// optionalInteger is an integer that is not written if it is zero, for the same reason.
+// optionalInteger is an integer that is not written if it is zero.
 type optionalInteger struct{ integer[int] }
 
 func optionalIntegerOf(at *int) value { return optionalInteger{integer[int]{at}} }
@@ -129,7 +129,7 @@ func (i optionalInteger) encode() *yaml.Node {
 	return i.integer.encode()
 }
 
-// optionalSize is a size that is not written if it is zero, for the same reason.
+// optionalSize is a size that is not written if it is zero.
 type optionalSize struct {
 	value
 	at *Bytes

@@ -48,7 +48,7 @@ type MomentRequest struct {
 	Now bool `json:"geomq_now"`
 }
 
-// MomentResponse answers a MomentRequest. Older versions send the stream's info instead.
+// MomentResponse answers a MomentRequest.
 type MomentResponse struct {
 	Now *Moment `json:"geomq_now"`
 }

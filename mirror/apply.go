@@ -23,7 +23,6 @@ type batch struct {
 	entries  []entry.Entry
 	digests  []entry.Digest // one digest per entry
 	fresh    []entry.Entry  // the entries that the replica does not have yet
-	more     bool
 	err      *Failed
 }
 
@@ -98,7 +97,7 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 	for _, r := range without {
 		at := int(r.First - rest[0].Offset)
 		if at > 0 {
-			if err := appender.Append(ctx, rest[:at], true); err != nil {
+			if err := appender.Append(ctx, rest[:at]); err != nil {
 				return err
 			}
 		}
@@ -110,7 +109,7 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 		}
 	}
 	s.handed = rest[len(rest)-1].Offset
-	return appender.Append(ctx, rest, b.more)
+	return appender.Append(ctx, rest)
 }
 
 // adjustAge sets the retention time of entries so that they have the same age here as at the origin, however late they
@@ -150,7 +149,7 @@ func (s *sinkSession) delete(ctx context.Context, appender Appender, d geo.Delet
 
 func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, recent *dedupe.Recent) {
 	for {
-		work, more, ok := s.work.take()
+		work, ok := s.work.take()
 		if !ok {
 			return
 		}
@@ -164,7 +163,6 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 			*b = batch{unpacker: Unpacker{stream: b.unpacker.stream}}
 		}
 		b.work = work
-		b.more = more
 		b.err = nil
 		switch work := work.(type) {
 		case Apply:
@@ -247,7 +245,7 @@ func conflict(offset geo.Offset) *Failed {
 // check verifies blocks of the replica against the origin's seals and stores the seals that match.
 func (s *sinkSession) check(ctx context.Context) {
 	for {
-		seal, _, ok := s.checks.take()
+		seal, ok := s.checks.take()
 		if !ok || ctx.Err() != nil {
 			return
 		}

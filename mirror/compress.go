@@ -20,12 +20,14 @@ const (
 	Zstd
 )
 
-var codecNames = [...]string{None: "none", S2: "s2", Zstd: "zstd", zstdStream: "zstd-stream", zstdFirst: "zstd-first", zstdNext: "zstd-next", zstdStrong: "zstd-strong",
-	zstdShapes: "zstd-shapes", shapesFirst: "shapes-first", zstdLive: "zstd-live"}
+var codecNames = [...]string{
+	None: "none", S2: "s2", Zstd: "zstd",
+	zstdStream: "zstd-stream", zstdStrong: "zstd-strong", zstdLive: "zstd-live", shapesFirst: "shapes-first", zstdNext: "zstd-next",
+}
 
 // String returns the name used in the configuration and the handshake.
 func (c Codec) String() string {
-	if int(c) < len(codecNames) {
+	if int(c) < len(codecNames) && codecNames[c] != "" {
 		return codecNames[c]
 	}
 	return fmt.Sprintf("codec %d", byte(c))
@@ -33,8 +35,8 @@ func (c Codec) String() string {
 
 // ParseCodec returns the codec with the given configuration or handshake name.
 func ParseCodec(name string) (Codec, bool) {
-	for i, n := range codecNames {
-		if c := Codec(i); n == name && !c.streamed() {
+	for _, c := range []Codec{None, S2, Zstd, zstdLive} {
+		if c.String() == name {
 			return c, true
 		}
 	}

@@ -16,7 +16,7 @@ func TestStrongCompressionWhileNetworkBound(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		out := make(chan *Frame)
-		p := packing{codec: zstdShapes, out: out, packer: Packer{shapes: true}}
+		p := packing{codec: zstdLive, out: out}
 		defer p.packer.Close()
 		for _, c := range []struct {
 			name      string
@@ -52,7 +52,7 @@ func TestStrongCompressionWhileNetworkBound(t *testing.T) {
 
 // The negotiated codec applies however long the source has waited.
 func TestSourceUsesOnlyNegotiatedCodec(t *testing.T) {
-	for _, agreed := range []Codec{None, S2, Zstd, zstdStream} {
+	for _, agreed := range []Codec{None, S2, Zstd} {
 		if p := (packing{codec: agreed, tuner: compressionTuner{strong: true}}); p.choose() != agreed {
 			t.Errorf("%s was agreed on, and %s is chosen", agreed, p.choose())
 		}

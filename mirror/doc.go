@@ -46,11 +46,9 @@
 //	13  receipt    sink    how much has arrived                           21
 //	14  relayed    sink    the end of a replica that pulls from the sink  23 + region
 //
-// A sink sends the last three only if the Welcome allows them. With an older source, it changes the frame size by reconnecting.
-//
 // Frames, holes and deletions share one sequence, and a Beat carries their count, so the loss of even the last one is
-// detected. Credit is cumulative, so the next message replaces a lost one. Both sides use the highest protocol version
-// that they share, and ignore unknown JSON fields. Numbers and names must never be reused.
+// detected. Credit is cumulative, so the next message replaces a lost one. Both sides must support the same protocol
+// version, and ignore unknown JSON fields. Numbers and names must never be reused.
 //
 // # Frames and compression
 //
@@ -67,7 +65,7 @@
 // After 8 consecutive full frames the link has a backlog, and changes to a stream with a large window, which takes
 // about 3 MiB at the sink. The source compresses strongly only while it waits for credit and producers are not busy, so
 // the first 16 MiB of a backlog always use the fast level. A process has at most 8 strong encoders of about 10 MiB, and
-// 16 fast ones of about 5 MiB. An older sink receives only formats that it knows. Package shapes compares the levels.
+// 16 fast ones of about 5 MiB. Package shapes compares the levels.
 // With Tuning.Adaptive, a backlog uses S2 while the CPU is the bottleneck (codec_selector.go).
 //
 // # Credit and admission

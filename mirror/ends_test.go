@@ -17,7 +17,6 @@ type observer struct {
 	*world
 	trip         time.Duration // round-trip time of a query
 	unresponsive bool          // the origin answers no queries
-	old          bool          // the origin's version does not support Query.Ends
 }
 
 // Ask implements Querier.
@@ -32,9 +31,6 @@ func (o *observer) Ask(ctx context.Context, _ geo.Region, request []byte) ([]byt
 		return o.origin.end(), time.Now(), true
 	}
 	answer := sources.Answer(ctx, request)
-	if o.old && string(request[:7]) != `{"log":` || o.old && string(request[:9]) == `{"log":""` {
-		answer = []byte(`{"region": "us-east", "problem": "no such log"}`)
-	}
 	time.Sleep(o.trip / 2)
 	return answer, nil
 }
@@ -125,15 +121,6 @@ func TestLinkWaitsForOriginRecovery(t *testing.T) {
 		})
 		open.Store(true)
 		w.within(200*time.Millisecond, query)
-	})
-}
-
-func TestOlderOriginIsQueriedPerLog(t *testing.T) {
-	o := &observer{trip: 80 * time.Millisecond, old: true}
-	inWorld(t, func(w *world) { o.world = w }, func(w *world) {
-		o.watch(10*time.Second, 40, true)
-		w.net.set(func() { w.net.hole = true })
-		o.watch(20*time.Second, 5, true)
 	})
 }
 

@@ -21,22 +21,9 @@ import (
 var events = flag.String("events", os.Getenv("GEOMQ_EVENTS"), "NDJSON file, gzip, of events with a field page")
 
 // wireGoals are bytes per real event.
-var wireGoals = map[packedAs]float64{{zstdStrong, true}: 54, {zstdStream, true}: 62, {zstdStrong, false}: 61, {zstdStream, false}: 68}
+var wireGoals = map[Codec]float64{zstdStrong: 54, zstdStream: 62}
 
-// packedAs is a way to pack frames.
-type packedAs struct {
-	codec  Codec
-	shapes bool
-}
-
-var allWays = []packedAs{{zstdStrong, true}, {zstdStream, true}, {zstdStrong, false}, {zstdStream, false}, {None, false}, {S2, false}, {Zstd, false}}
-
-func (as packedAs) String() string {
-	if as.shapes {
-		return as.codec.String() + "+shapes"
-	}
-	return as.codec.String()
-}
+var allWays = []Codec{zstdStrong, zstdStream, None, S2, Zstd}
 
 // realEvents returns the file's lines as entries, or nil if there is no file.
 func realEvents(t testing.TB) []entry.Entry {
@@ -100,16 +87,16 @@ func syntheticEvents() []entry.Entry {
 }
 
 // pack builds frames like a source that is catching up.
-func pack(entries []entry.Entry, as packedAs) (frames []*Frame) {
-	p := Packer{shapes: as.shapes}
+func pack(entries []entry.Entry, as Codec) (frames []*Frame) {
+	var p Packer
 	defer p.Close()
 	for i := range entries {
 		if p.Count() > 0 && (p.Count() == MaxEntries || p.Size()+entries[i].Size() > maxFrame) {
-			frames = append(frames, p.PackFull(as.codec))
+			frames = append(frames, p.PackFull(as))
 		}
 		p.Add(&entries[i])
 	}
-	return append(frames, p.Pack(as.codec))
+	return append(frames, p.Pack(as))
 }
 
 func TestRealEventsAreSmallOnTheWire(t *testing.T) {
@@ -133,16 +120,13 @@ func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 func TestSyntheticEventsAreSmallOnTheWire(t *testing.T) {
 	const limit = 72
 	entries := syntheticEvents()
-	for _, as := range []packedAs{{zstdStream, true}, {zstdStream, false}} {
-		each := onTheWire(t, entries, as)
-		if each > limit {
-			t.Errorf("%s: %.1f bytes per event, at most %d are wanted", as, each, limit)
-		}
+	if each := onTheWire(t, entries, zstdStream); each > limit {
+		t.Errorf("%.1f bytes per event, at most %d are wanted", each, limit)
 	}
 }
 
 // onTheWire returns the wire bytes per entry, and checks that the entries round-trip.
-func onTheWire(t *testing.T, entries []entry.Entry, as packedAs) float64 {
+func onTheWire(t *testing.T, entries []entry.Entry, as Codec) float64 {
 	t.Helper()
 	var u Unpacker
 	wire := 0

@@ -18,12 +18,6 @@ type DeletionCounter interface {
 	LastDeletion(ctx context.Context) (uint64, error)
 }
 
-// Placeholder returns a substitute for the expired deletion number, for readers that require consecutive numbers. It
-// repeats one offset of next, the first deletion that has not expired, so it removes nothing else.
-func Placeholder(next geo.Deletion, number uint64) geo.Deletion {
-	return geo.Deletion{Number: number, Block: next.Block, Offsets: next.Offsets[:1], Digests: next.Digests[:1], At: next.At}
-}
-
 // lastDeletion returns the number of the last deletion of log, or 0.
 func lastDeletion(ctx context.Context, log HeldLog) (last uint64, err error) {
 	if counter, ok := innermost(log).(DeletionCounter); ok {

@@ -4,7 +4,7 @@ import (
 	"geomq/geo"
 )
 
-// A sink sends the messages in this file only to a source that has set Welcome.Feedback.
+// With the messages in this file, a sink adapts a running session.
 const (
 	kindResize Kind = KindStreamEnd + 1 + iota
 	kindReceipt

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,27 +45,24 @@ func TestFrameSizeChangesWithinASession(t *testing.T) {
 	})
 }
 
-// An older source would end the session at a message that it does not know.
-func TestSinkSendsNoFeedbackToAnOlderSource(t *testing.T) {
-	for _, feedback := range []bool{false, true} {
-		s := NewSink(SinkConfig{Log: ordersLog, Credit: 16 << 20, Frame: maxFrame, Heartbeat: time.Second, Pace: new(pace), adaptive: true})
-		s.Step(Start{})
-		s.Step(Received{&Welcome{Version: MaxVersion, From: 1, Codec: "none", Epochs: geo.FirstEpochs(), Feedback: feedback}})
-		sent := 0
-		for _, ev := range []Event{
-			Received{&Frame{Number: 1, First: 1, Count: 1, Raw: receiptInterval}},
-			positionsToRelay{"ap-south": {Region: "ap-south"}},
-			frameConfigured(minFrame),
-		} {
-			for _, action := range s.Step(ev) {
-				if send, ok := action.(Send); ok && send.Message.Kind() > KindStreamEnd {
-					sent++
-				}
+func TestSinkSendsFeedback(t *testing.T) {
+	s := NewSink(SinkConfig{Log: ordersLog, Credit: 16 << 20, Frame: maxFrame, Heartbeat: time.Second, Pace: new(pace), adaptive: true})
+	s.Step(Start{})
+	s.Step(Received{&Welcome{Version: Version, From: 1, Codec: "none", Epochs: geo.FirstEpochs(), Feedback: true}})
+	var sent []Kind
+	for _, ev := range []Event{
+		Received{&Frame{Number: 1, First: 1, Count: 1, Raw: receiptInterval}},
+		positionsToRelay{"ap-south": {Region: "ap-south"}},
+		frameConfigured(minFrame),
+	} {
+		for _, action := range s.Step(ev) {
+			if send, ok := action.(Send); ok && send.Message.Kind() > KindStreamEnd {
+				sent = append(sent, send.Message.Kind())
 			}
 		}
-		if sent != 3*count(feedback) {
-			t.Errorf("Feedback is %v, and the sink has sent %d such messages", feedback, sent)
-		}
+	}
+	if want := []Kind{kindReceipt, kindRelayed, kindResize}; !slices.Equal(sent, want) {
+		t.Errorf("the sink has sent %v, want %v", sent, want)
 	}
 }
 
@@ -162,7 +160,7 @@ func TestFetchKeepsToTheRateLimit(t *testing.T) {
 func TestHeartbeatsAloneDoNotMeasureAPath(t *testing.T) {
 	s := NewSink(SinkConfig{Log: ordersLog, Credit: 16 << 20, Frame: maxFrame, Heartbeat: time.Second, Pace: new(pace)})
 	s.Step(Start{})
-	s.Step(Received{&Welcome{Version: MaxVersion, From: 1, Codec: "none", Epochs: geo.FirstEpochs(), Feedback: true}})
+	s.Step(Received{&Welcome{Version: Version, From: 1, Codec: "none", Epochs: geo.FirstEpochs(), Feedback: true}})
 	beat := &Beat{Head: Head{First: 1, Last: 1000}}
 	for second := range 5 {
 		s.Step(Received{beat})

@@ -50,11 +50,10 @@ type Packer struct {
 	raw      []byte
 	packed   []byte // scratch buffer for Pack
 	stream   packStream
-	shapes   bool // streams use the shapes encoding
 }
 
 // releaseBuffers frees the memory of an empty Packer, except that of its stream.
-func (p *Packer) releaseBuffers() { *p = Packer{stream: p.stream, shapes: p.shapes} }
+func (p *Packer) releaseBuffers() { *p = Packer{stream: p.stream} }
 
 // Add appends e, whose offset must be consecutive with the previous entry's.
 func (p *Packer) Add(e *entry.Entry) {
@@ -146,7 +145,7 @@ func (p *Packer) pack(f *Frame) *Frame {
 func (p *Packer) PackFull(codec Codec) *Frame {
 	f := p.gather(codec)
 	if codec.opensStream() && len(p.raw) <= maxStreamed {
-		if first, ok := p.stream.open(codec, p.shapes); ok {
+		if first, ok := p.stream.open(codec); ok {
 			return p.finish(f, p.packStream(f, first))
 		}
 	}
@@ -156,16 +155,9 @@ func (p *Packer) PackFull(codec Codec) *Frame {
 // packStream compresses the gathered columns as part of the stream and sets the codec of f accordingly.
 func (p *Packer) packStream(f *Frame, first bool) []byte {
 	numbers := p.raw[:len(p.raw)-len(p.texts)]
-	switch {
-	case !first:
-		f.Codec = zstdNext
-	case p.shapes:
+	f.Codec = zstdNext
+	if first {
 		f.Codec = shapesFirst
-	default:
-		f.Codec = zstdFirst
-	}
-	if !p.shapes {
-		return p.stream.next(nil, numbers, p.texts)
 	}
 	p.stream.splitter.Begin(numbers)
 	for c := (cursor{columns: p.columns, texts: p.texts}); len(c.columns[columnBodies]) > 0; {

@@ -96,8 +96,8 @@ type Replica interface {
 // Appender appends to a replica.
 type Appender interface {
 	// Append sends consecutive entries to the broker and returns before they are applied. It blocks while too much is
-	// in flight. more indicates that further entries follow immediately. The caller may reuse entries when it returns.
-	Append(ctx context.Context, entries []entry.Entry, more bool) error
+	// in flight. The caller may reuse entries when it returns.
+	Append(ctx context.Context, entries []entry.Entry) error
 	// Skip turns the offsets after the last appended entry, up to through, into holes, and waits until that is done.
 	Skip(ctx context.Context, through geo.Offset) error
 	// Done is closed when the appender has failed; Err returns the reason.

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"geomq/dedupe"
-	"geomq/geo"
 	"geomq/geo/entry"
 )
 
@@ -49,7 +47,7 @@ func (w *world) watchStreams() func() string {
 
 func letterOf(codec Codec) byte {
 	switch codec {
-	case shapesFirst, zstdFirst:
+	case shapesFirst:
 		return 'B'
 	case zstdNext:
 		return 'n'
@@ -206,35 +204,9 @@ func checkLiveFault(w *world, what fault, kind Kind) {
 	}
 }
 
-// olderSink dials like a sink of a release without live streams.
-type olderSink struct{ Dialer }
-
-func (d olderSink) Dial(ctx context.Context, to geo.Region, data []byte) (Conn, error) {
-	m, err := Decode(data)
-	if err != nil {
-		return nil, err
-	}
-	hello := m.(*Hello)
-	hello.Codecs = slices.DeleteFunc(hello.Codecs, func(name string) bool { return name == "zstd-live" })
-	return d.Dialer.Dial(ctx, to, Encode(nil, hello))
-}
-
-func TestLiveStreamRequiresNegotiation(t *testing.T) {
-	inWorld(t, func(w *world) { w.cfg.Dialer = olderSink{w.net} }, func(w *world) {
-		sent := w.watchStreams()
-		w.caughtUp()
-		w.trickle(4)
-		time.Sleep(2 * liveTimeout)
-		if got := sent(); got != "aaaa" {
-			w.t.Errorf("an older sink was sent %q", got)
-		}
-		w.checkIntact()
-	})
-}
-
 // liveFrames packs entries as a live stream, with the given number of entries per frame.
 func liveFrames(entries []entry.Entry, each int) (frames []*Frame) {
-	p := Packer{shapes: true}
+	var p Packer
 	defer p.Close()
 	for some := range slices.Chunk(entries, each) {
 		for i := range some {

@@ -16,7 +16,7 @@ func TestSinkInvariantsUnderRandomEvents(t *testing.T) {
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: credit, Heartbeat: time.Second, Answer: time.Hour})
 		s.Step(Start{ReplicaState{Exists: true, Last: last, Epochs: geo.FirstEpochs()}})
-		s.Step(Received{&Welcome{Session: 7, Version: 1, From: last + 1, Head: Head{First: 1, Last: last + 1<<20}, Codec: "none", Epochs: geo.FirstEpochs()}})
+		s.Step(Received{&Welcome{Session: 7, Version: Version, Feedback: true, From: last + 1, Head: Head{First: 1, Last: last + 1<<20}, Codec: "none", Epochs: geo.FirstEpochs()}})
 		if !s.Streaming() {
 			t.Fatal("not streaming")
 		}
@@ -71,7 +71,7 @@ func TestSourceSendsEachOffsetOnceUnderRandomEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
 		s := NewSource()
-		hello := &Hello{Session: 7, MinVersion: 1, MaxVersion: 1, Log: "ORDERS@us-east", To: "eu-west", From: 1, Epochs: geo.FirstEpochs(), Credit: credit, Heartbeat: time.Second}
+		hello := &Hello{Session: 7, MinVersion: Version, MaxVersion: Version, SkipsExpired: true, Log: "ORDERS@us-east", To: "eu-west", From: 1, Epochs: geo.FirstEpochs(), Credit: credit, Heartbeat: time.Second}
 		s.Step(Opened{hello, Held{Exists: true, Region: "us-east", Extent: geo.Extent{First: 1, Last: 1 << 20, Epochs: geo.FirstEpochs()}}})
 		var packed, sent, applied geo.Offset
 		var number, bytes, freed, granted uint64 = 0, 0, 0, credit

@@ -92,7 +92,7 @@ func TestSourceExplainsEverySkippedOffset(t *testing.T) {
 				held.Deleted.add(o)
 			}
 		}
-		hello := &Hello{Session: 7, MinVersion: 1, MaxVersion: 2, Log: "ORDERS@us-east", To: "eu-west", From: 11, Epochs: l.epochs, Gaps: l.gaps, Credit: 1 << 20, Heartbeat: time.Second}
+		hello := &Hello{Session: 7, MinVersion: Version, MaxVersion: Version, SkipsExpired: true, Log: "ORDERS@us-east", To: "eu-west", From: 11, Epochs: l.epochs, Gaps: l.gaps, Credit: 1 << 20, Heartbeat: time.Second}
 		sent, number, cause := geo.Offset(10), uint64(0), Cause("")
 		var noted []uint64
 		var take func([]Action)
@@ -162,7 +162,7 @@ func checkSinkHoles(t *testing.T) {
 		l := drawLog(t, false)
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: 1 << 20, Heartbeat: time.Second, Answer: time.Hour})
 		s.Step(Start{ReplicaState{Exists: true, Last: 10, Epochs: l.epochs, Gaps: l.gaps}})
-		s.Step(Received{&Welcome{Session: 7, Version: 2, Holder: "us-east", From: 11, Head: Head{First: 1, Last: l.last}, Codec: "none", Epochs: l.epochs}})
+		s.Step(Received{&Welcome{Session: 7, Version: Version, Feedback: true, Holder: "us-east", From: 11, Head: Head{First: 1, Last: l.last}, Codec: "none", Epochs: l.epochs}})
 		for _, d := range l.deletions {
 			s.Step(Received{&DeletionNote{Session: 7, Number: s.nextFrame, Deletion: d}})
 		}

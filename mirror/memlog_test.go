@@ -307,7 +307,7 @@ func (a *memAppender) write(batch []entry.Entry) error {
 	return nil
 }
 
-func (a *memAppender) Append(ctx context.Context, entries []entry.Entry, _ bool) error {
+func (a *memAppender) Append(ctx context.Context, entries []entry.Entry) error {
 	batch := slices.Clone(entries)
 	for i := range batch {
 		batch[i] = batch[i].Clone()

@@ -8,13 +8,11 @@ import (
 	"geomq/geo/entry"
 )
 
-// Versions of the link protocol that this build supports. Version 2 adds holes, deletions and new epochs. Version 3
-// adds no messages; it indicates that a node can read replicas in the plain form (entry.Entry.Stored).
-const (
-	MinVersion   = 1
-	PlainVersion = 3
-	MaxVersion   = 3
-)
+// Version is the version of the link protocol.
+const Version = 3
+
+// upgradeAdvice ends the text of a session that has no common protocol.
+const upgradeAdvice = "upgrade the older node, first to 0.5.0 if it runs an earlier release"
 
 // Session is the random ID of one connection of a link. Every message carries it, and messages of other sessions are
 // rejected.
@@ -82,7 +80,7 @@ type Hello struct {
 	Deletions uint64 `json:"deletions,omitempty"`
 	// DeletionSum is a digest of that deletion. It lets the holder detect that its own deletion of that number differs.
 	DeletionSum *entry.Digest `json:"deletion_sum,omitempty"`
-	// SkipsExpired indicates that the sink supports Welcome.FirstDeletion. Other sinks are sent placeholders.
+	// SkipsExpired is always set. A source of 0.5.0 would otherwise send placeholders for expired deletions.
 	SkipsExpired bool `json:"skips_expired,omitempty"`
 	// Gaps are the first maxGaps ranges at or after From that an operator has accepted as lost for the replica. A fetch
 	// lists the holder's own holes instead.
@@ -109,12 +107,13 @@ type Welcome struct {
 	// Epochs is the holder's epoch table.
 	Epochs geo.Epochs `json:"epochs"`
 	// EpochEnd is the digest of the holder's last entry in the replica's newest epoch, if the replica extends beyond that entry. It
-	// lets the sink detect divergence where Hello.Last cannot. It is nil from older holders.
+	// lets the sink detect divergence where Hello.Last cannot.
 	EpochEnd *entry.Digest `json:"epoch_end,omitempty"`
 	// FirstDeletion is the number of the first deletion that will be sent. Those between Hello.Deletions and it have
-	// expired. It is 0 from older holders, whose records never expire.
+	// expired.
 	FirstDeletion uint64 `json:"first_deletion,omitempty"`
-	// Feedback indicates that the holder accepts changes of the frame size, receipts and relayed positions.
+	// Feedback is set by every holder since 0.5.0, and a sink refuses the others. They would end the session at a change
+	// of the frame size, a receipt or a relayed position.
 	Feedback bool `json:"feedback,omitempty"`
 }
 
@@ -146,7 +145,7 @@ type Refusal struct {
 	Text string `json:"text"`
 	// Missing is the range that the holder cannot serve, for CauseTrimmed and CauseGap.
 	Missing *geo.Range `json:"missing,omitempty"`
-	// Denied indicates that the cause is CauseDenied. Older sinks do not know it, so Cause is set to CauseRefused.
+	// Denied indicates that the cause is CauseDenied, which is sent as CauseRefused.
 	Denied bool `json:"denied,omitempty"`
 }
 
@@ -239,7 +238,7 @@ type Credit struct {
 }
 
 // StreamEnd announces that no frame will continue the current compression stream, so that the sink of an idle log can
-// release its window. Only a sink that has offered live streams receives it.
+// release its window.
 type StreamEnd struct{ Session Session }
 
 // Bye ends a session. The sink sends it, but also accepts it from a source.

@@ -54,7 +54,6 @@ var mutations = []mutant{
 	{"a hole at the log's end is not sent", "mirror/sourceflow.go", "if left.Len() > 0 {\n\t\treturn actions\n\t}\n\treturn s.sendHoles", "if left.Len() < 1<<60 {\n\t\treturn actions\n\t}\n\treturn s.sendHoles", links, "EmptyEpochIsReplicated"},
 	{"deletions are sent after the frames that need them", "mirror/sourceflow.go", "if !s.hasCredit(deletionSize(&s.unsentDeletions[0])) {\n\t\t\treturn actions", "if !s.hasCredit(deletionSize(&s.unsentDeletions[0])) {\n\t\t\tbreak", links, ""},
 	{"only the first page of deletions is sent", "mirror/sourceflow.go", "s.more = len(deletions) >= deletionPageSize", "s.more = false", links, "NewReplicaReceivesEarlierDeletions"},
-	{"an old sink gets holes", "mirror/sourceflow.go", "if s.version < 2 && len(known) > 0 {", "if false {", links, "SourceScripts"},
 	{"a stale relay counts as a contradiction", "mirror/sourceopen.go", "cause = CauseStale", "cause = CauseEpochs", links, "SourceScripts"},
 	{"a source keeps streaming after an epoch change", "mirror/source.go", "if extent.Epochs.String() != s.held.Extent.Epochs.String() {", "if false {", links, "NewEpochIsAdoptedWhileStreaming"},
 	{"a stalled source continues", "mirror/stall.go", "return now-s.since >= stallTimeout", "return false", links, "SourceScripts"},

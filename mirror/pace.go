@@ -98,9 +98,6 @@ func (s *Sink) setFrame(size int) []Action {
 		return nil
 	}
 	s.cfg.Frame = size
-	if !s.feedback {
-		return s.restart("the frame size was changed")
-	}
 	return s.resize()
 }
 
@@ -128,7 +125,7 @@ func (s *Sink) refit() []Action {
 	// Producers wait for a confirmed log that has no backlog, and a handshake through a full queue could fail their publishes.
 	awaited := s.cfg.Confirm == ConfirmPromptly && s.handed >= s.head.Last
 	mayBurst := creditTooLarge && !awaited
-	if s.feedback && !mayBurst && !tooMuchQueued {
+	if !mayBurst && !tooMuchQueued {
 		return s.resize()
 	}
 	carries := fmt.Sprintf("the path from %s is no longer rate limited", s.holder)

@@ -50,7 +50,6 @@ type packing struct {
 }
 
 func (p *packing) run(ctx context.Context) error {
-	p.packer.shapes = p.codec == zstdShapes || p.codec == zstdLive
 	for {
 		entries, err := p.wait(ctx)
 		if err == nil {
@@ -173,7 +172,7 @@ func (p *packing) send(ctx context.Context, frame *Frame) error {
 // choose returns the codec of a frame outside the live stream. Busy producers have priority for the CPU over strong compression.
 func (p *packing) choose() Codec {
 	switch {
-	case p.codec != zstdStrong && p.codec != zstdShapes && p.codec != zstdLive:
+	case p.codec != zstdLive:
 		return p.codec
 	case p.tuner.strong && !sys.ProducersBusy():
 		return zstdStrong

@@ -74,7 +74,7 @@ func answerProvisional(ctx context.Context, log HeldLog, after uint64, state *Ho
 
 // QueryProvisional queries region to, on behalf of region self, for its provisional deletions of log that follow
 // number after. It returns the first batch, and the number of all that the holder has. Errors are as for
-// QueryDeletions. An older holder has none.
+// QueryDeletions.
 func QueryProvisional(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
 	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, ProvisionalAfter: &after})
 	if err != nil {

@@ -25,14 +25,13 @@ type Query struct {
 	To geo.Region `json:"to"`
 	// After, if set, requests the deletions with a higher number.
 	After *uint64 `json:"after,omitempty"`
-	// SkipsExpired omits expired deletions from the reply, which otherwise has placeholders for them.
+	// SkipsExpired is set with After. A holder of 0.5.0 would otherwise reply with placeholders for expired deletions.
 	SkipsExpired bool `json:"skips_expired,omitempty"`
 	// ProvisionalAfter, if set, requests the provisional deletions with a higher number.
 	ProvisionalAfter *uint64 `json:"provisional_after,omitempty"`
 	// Lacking requests the offsets that are missing at the holder.
 	Lacking bool `json:"lacking,omitempty"`
-	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed. Older
-	// holders always reply immediately.
+	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed.
 	Beyond *geo.Offset `json:"beyond,omitempty"`
 	// Behind requests the age of the first entry after this offset.
 	Behind *geo.Offset `json:"behind,omitempty"`
@@ -50,10 +49,10 @@ type HolderState struct {
 	Origin bool `json:"origin"`
 	// Ready reports whether the holder serves the log to links. An origin does once it has recovered the log.
 	Ready bool `json:"ready"`
-	// Deletions is the number of the last deletion that the holder knows. Older versions leave it 0.
+	// Deletions is the number of the last deletion that the holder knows.
 	Deletions uint64 `json:"deletions,omitempty"`
 	// LastDeleted is the highest offset that the holder's deletions name, which may be beyond Extent. It is set only for
-	// the log's origin, and not by older versions.
+	// the log's origin.
 	LastDeleted geo.Offset `json:"last_deleted,omitempty"`
 	// Flushed reports whether the holder's entries are synced to disk.
 	Flushed bool `json:"flushed,omitempty"`
@@ -70,11 +69,11 @@ type HolderState struct {
 	Looked  bool       `json:"looked,omitempty"`
 	Lacking geo.Ranges `json:"lacking,omitempty"`
 	// Heard is the last heartbeat that the holder received from the log's origin. It is nil if there was none since the
-	// holder started, or if the holder runs an older version.
+	// holder started.
 	Heard *geo.LastHeartbeat `json:"heard,omitempty"`
 	// Age answers Query.Behind. It is nil if there is no such entry or its age is unknown.
 	Age *time.Duration `json:"age,omitempty"`
-	// Ends answers Query.Ends in the same order, with nil for unknown logs. Older holders reply with a Problem instead.
+	// Ends answers Query.Ends in the same order, with nil for unknown logs.
 	Ends []*Ended `json:"ends,omitempty"`
 	// Problem is the reason why the query failed. If it is set, only Region is set as well.
 	Problem string `json:"problem,omitempty"`
@@ -139,7 +138,7 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 		}
 	}
 	if a.After != nil {
-		if state.Deleted, err = encodedDeletions(ctx, log, *a.After, a.SkipsExpired); err != nil {
+		if state.Deleted, err = encodedDeletions(ctx, log, *a.After); err != nil {
 			return HolderState{}, err
 		}
 	}
@@ -161,22 +160,19 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 }
 
 // encodedDeletions returns as many of the deletions above number after as fit in a reply.
-func encodedDeletions(ctx context.Context, log HeldLog, after uint64, skipExpired bool) (notes [][]byte, err error) {
+func encodedDeletions(ctx context.Context, log HeldLog, after uint64) (notes [][]byte, err error) {
 	page, err := log.Deletions(ctx, after)
 	if err != nil {
 		return nil, fmt.Errorf("read the deletions after number %d: %w", after, err)
 	}
-	for remaining := maxDeletedBytes; remaining > 0 && len(page) > 0; {
-		d := page[0]
-		if d.Number > after+1 && !skipExpired {
-			d = Placeholder(d, after+1)
-		} else {
-			page = page[1:]
+	remaining := maxDeletedBytes
+	for _, d := range page {
+		if remaining <= 0 {
+			break
 		}
 		note := Encode(nil, &DeletionNote{Deletion: d})
 		notes = append(notes, note)
 		remaining -= len(note)
-		after = d.Number
 	}
 	return notes, nil
 }

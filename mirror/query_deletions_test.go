@@ -44,12 +44,6 @@ func TestQueryDeletionsReturnsAllPages(t *testing.T) {
 	if some, last, err := QueryDeletions(t.Context(), querier, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
 		t.Errorf("after the last: %v, %d, %v", some, last, err)
 	}
-	old := direct{answer: func([]byte) ([]byte, error) {
-		return []byte(`{"region":"us-east","exists":true,"origin":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
-	}}
-	if some, last, err := QueryDeletions(t.Context(), old, "us-east", ordersLog, "eu-west", 0); err != nil || len(some) != 0 || last != 0 {
-		t.Errorf("an older version reports %v, %d: %v", some, last, err)
-	}
 	garbled := direct{answer: func([]byte) ([]byte, error) {
 		return []byte(`{"region":"us-east","exists":true,"origin":true,"deletions":1,"deleted":["AAAA"],"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
 	}}

@@ -24,7 +24,7 @@ const (
 type Ended struct {
 	Last geo.Offset    `json:"last"`
 	Ago  time.Duration `json:"ago,omitempty"`
-	// Shut reports that the origin is still recovering the log. Only the origin sets it, and older versions never do.
+	// Shut reports that the origin is still recovering the log. Only the origin sets it.
 	Shut bool `json:"shut,omitempty"`
 	// Starved is the fraction of the last few seconds in which the source had data ready but no credit from the
 	// requesting link. It is absent if that link does not pull from this holder.
@@ -92,8 +92,8 @@ func ageOf(e *entry.Entry) *time.Duration {
 }
 
 // QueryEnds queries region to for the origin's last offset of all the links' logs in batches, and updates the links:
-// LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. An origin that does not support
-// the batched query is queried log by log. QueryEnds returns the error of the first query that fails.
+// LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. QueryEnds returns
+// the error of the first query that fails.
 func QueryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
 	for chunk := range slices.Chunk(links, maxEndsPerQuery) {
 		if err := queryEnds(ctx, a, to, chunk); err != nil {
@@ -130,7 +130,7 @@ func queryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) err
 			links[i].setOriginReady(ended != nil && !ended.Shut)
 		}
 	}
-	links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l.cfg.Holders[0] != to || !l.needsAgeQuery(s.Ends == nil) })
+	links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l.cfg.Holders[0] != to || !l.needsAgeQuery() })
 	inParallel(len(links), func(i int) { links[i].queryAge(ctx, a, to) })
 	return nil
 }
@@ -212,12 +212,12 @@ func (l *Link) ended(e endSample) {
 	l.ends = l.ends.add(e, l.status.Applied)
 }
 
-// needsAgeQuery reports whether the origin must be queried for this log individually. always is set if the origin does
-// not support batched queries. The result is false until the replica's last offset is known.
-func (l *Link) needsAgeQuery(always bool) bool {
+// needsAgeQuery reports whether the origin must be queried for this log individually. The result is false until the
+// replica's last offset is known.
+func (l *Link) needsAgeQuery() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hasPosition && (always || l.ends.imprecise(l.status.Applied))
+	return l.hasPosition && l.ends.imprecise(l.status.Applied)
 }
 
 // Ended returns the most recent sample of the origin's last offset and its time. ok is false if there is none.

@@ -23,22 +23,21 @@ func (q *queue[T]) put(item T) {
 	q.ready.Signal()
 }
 
-// take blocks until an item is available. more reports whether further items are queued. ok is false once the queue is
-// closed; remaining items are dropped.
-func (q *queue[T]) take() (item T, more, ok bool) {
+// take blocks until an item is available. ok is false once the queue is closed; remaining items are dropped.
+func (q *queue[T]) take() (item T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.items) == 0 && !q.closed {
 		q.ready.Wait()
 	}
 	if q.closed {
-		return item, false, false
+		return item, false
 	}
 	item = q.items[0]
 	var zero T
 	q.items[0] = zero
 	q.items = q.items[1:]
-	return item, len(q.items) > 0, true
+	return item, true
 }
 
 func (q *queue[T]) close() {

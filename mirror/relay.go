@@ -54,7 +54,7 @@ type positionsToRelay map[geo.Region]Progress
 func (positionsToRelay) event() {}
 
 func (s *Sink) relay(positions positionsToRelay) (actions []Action) {
-	if s.state != sinkStreaming || !s.feedback {
+	if s.state != sinkStreaming {
 		return nil
 	}
 	for _, p := range positions {

@@ -64,8 +64,8 @@ func (w words) message() Message {
 	head := Head{First: w.Offset("first", 1), Last: w.Offset("last", 0)}
 	switch w.At(0) {
 	case "welcome":
-		return &Welcome{Session: session, Version: int(w.Number("version", 2)), Holder: geo.Region(w.Text("holder", "us-east")), From: w.Offset("from", 1), Head: head,
-			Codec: w.Text("codec", "zstd"), Epochs: w.Epochs("epochs")}
+		return &Welcome{Session: session, Version: int(w.Number("version", Version)), Holder: geo.Region(w.Text("holder", "us-east")), From: w.Offset("from", 1), Head: head,
+			Codec: w.Text("codec", "zstd"), Epochs: w.Epochs("epochs"), Feedback: w.Text("feedback", "yes") == "yes"}
 	case "refusal":
 		return &Refusal{Session: session, Cause: Cause(w.At(1)), Text: w.From(2), Denied: w.Text("denied", "") != ""}
 	case "frame":
@@ -134,9 +134,10 @@ func (w words) deleted() (offsets Offsets, number uint64) {
 }
 
 func (w words) hello(session Session) *Hello {
-	h := &Hello{Session: session, MinVersion: int(w.Number("min", 1)), MaxVersion: int(w.Number("max", 2)), Log: w.Text("log", "ORDERS@us-east"), To: "eu-west",
+	h := &Hello{Session: session, MinVersion: int(w.Number("min", Version)), MaxVersion: int(w.Number("max", Version)), Log: w.Text("log", "ORDERS@us-east"), To: "eu-west",
 		From: w.Offset("from", 0), Last: w.digest("digest"), Unsealed: geo.Block(w.Number("unsealed", 0)), Credit: w.Number("credit", 1000), MaxEntry: int64(w.Number("max_entry", 0)),
-		Frame: int(w.Number("frame", 65536)), Codecs: strings.Split(w.Text("codecs", "zstd"), ","), Heartbeat: w.Duration("heartbeat", "1s"), Deletions: w.Number("deletions", 0), Gaps: w.Ranges("gaps")}
+		Frame: int(w.Number("frame", 65536)), Codecs: strings.Split(w.Text("codecs", "zstd"), ","), Heartbeat: w.Duration("heartbeat", "1s"), Deletions: w.Number("deletions", 0), Gaps: w.Ranges("gaps"),
+		SkipsExpired: w.Text("skips_expired", "yes") == "yes"}
 	if h.From > 0 {
 		h.Epochs = w.Epochs("epochs")
 	}
@@ -319,6 +320,8 @@ func describeMessage(m Message) string {
 		return fmt.Sprintf("beat frames=%d sealed=%d first=%d last=%d", m.Frames, m.Sealed, m.Head.First, m.Head.Last)
 	case *Credit:
 		return fmt.Sprintf("credit granted=%d applied=%d", m.Granted, m.Applied)
+	case *resize:
+		return fmt.Sprintf("resize credit=%d frame=%d", m.credit, m.frame)
 	case *Bye:
 		return fmt.Sprintf("bye %s", m.Cause)
 	}

@@ -40,12 +40,10 @@ type SinkConfig struct {
 
 // Sink is the receiving side of one session, as a pure state machine. It is not safe for concurrent use.
 type Sink struct {
-	cfg      SinkConfig
-	state    sinkState
-	initial  ReplicaState
-	version  int
-	holder   geo.Region
-	feedback bool // Welcome.Feedback
+	cfg     SinkConfig
+	state   sinkState
+	initial ReplicaState
+	holder  geo.Region
 
 	now, lastSeen, lastSent time.Duration // relative to the start of the session
 	wireBytes               uint64        // wire bytes received, including incomplete messages
@@ -203,13 +201,9 @@ func (s *Sink) stream(m Message) []Action {
 	case *StreamEnd:
 		return []Action{ReleaseWindow{}}
 	case *Hole:
-		if s.version > 1 {
-			return s.hole(m)
-		}
+		return s.hole(m)
 	case *DeletionNote:
-		if s.version > 1 {
-			return s.deletion(m)
-		}
+		return s.deletion(m)
 	}
 	return s.unexpected(m)
 }

@@ -32,7 +32,7 @@ func (s *Sink) frame(f *Frame) []Action {
 
 // maybeSendReceipt lets the source measure the path's queue. Under a rate limit, bytes are scarcer than CPU time.
 func (s *Sink) maybeSendReceipt(actions []Action) []Action {
-	if !s.feedback || !s.cfg.adaptive || s.allowed.PerSec > 0 || s.received-s.receipted < receiptInterval {
+	if !s.cfg.adaptive || s.allowed.PerSec > 0 || s.received-s.receipted < receiptInterval {
 		return actions
 	}
 	s.receipted = s.received

@@ -10,7 +10,7 @@ import (
 func (s *Sink) start(initial ReplicaState) []Action {
 	s.state, s.initial = sinkConnecting, initial
 	hello := &Hello{
-		Session: s.cfg.Session, MinVersion: MinVersion, MaxVersion: MaxVersion,
+		Session: s.cfg.Session, MinVersion: Version, MaxVersion: Version,
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
 		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
 		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum, SkipsExpired: true, Flushed: s.cfg.Flushed, Standby: s.cfg.Confirm == ConfirmStandby,
@@ -29,8 +29,7 @@ func (s *Sink) start(initial ReplicaState) []Action {
 }
 
 func (s *Sink) welcome(m *Welcome) []Action {
-	s.version, s.holder = m.Version, m.Holder
-	s.feedback = m.Feedback
+	s.holder = m.Holder
 	if cause, text := s.validate(m); cause != "" {
 		return s.end(cause, text)
 	}
@@ -57,8 +56,11 @@ func (s *Sink) welcome(m *Welcome) []Action {
 
 // validate returns the reason to reject the Welcome, if any.
 func (s *Sink) validate(m *Welcome) (Cause, string) {
-	if m.Version < MinVersion || m.Version > MaxVersion {
-		return CauseVersion, fmt.Sprintf("%s replied with protocol version %d, but this node supports %d to %d", m.Holder, m.Version, MinVersion, MaxVersion)
+	if m.Version != Version {
+		return CauseVersion, fmt.Sprintf("%s replied with link protocol %d, but this node supports %d: %s", m.Holder, m.Version, Version, upgradeAdvice)
+	}
+	if !m.Feedback {
+		return CauseVersion, outdated(m.Holder)
 	}
 	if m.Codec != None.String() && !slices.Contains(offered(s.cfg.Codecs), m.Codec) {
 		return CauseProtocol, fmt.Sprintf("%s chose the unsupported codec %q", m.Holder, m.Codec)
@@ -72,9 +74,8 @@ func (s *Sink) validate(m *Welcome) (Cause, string) {
 		}
 	}
 	// An existing replica may resume before the holder's first offset, because the offsets in between may be holes.
-	// Since version 2 the source sends these holes, and they are verified as they arrive.
-	holesAllowed := m.Version >= 2 && s.initial.Exists
-	tooEarly := m.From < m.Head.First && !holesAllowed
+	// The source sends these holes, and they are verified as they arrive.
+	tooEarly := m.From < m.Head.First && !s.initial.Exists
 	if m.From == 0 || tooEarly {
 		return CauseProtocol, fmt.Sprintf("%s would start at offset %d, but its log starts at %d", m.Holder, m.From, m.Head.First)
 	}

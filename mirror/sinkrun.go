@@ -35,8 +35,6 @@ type sinkSession struct {
 	in       chan received
 	failures chan Failed
 	applied  applied
-	// expires indicates that the origin expires deletion records. An older one could not recover from a replica that does.
-	expires  atomic.Bool
 	recorded atomic.Uint64  // number of the last deletion in the replica
 	advanced sys.Signal     // makes run read the newest applied and recorded
 	work     *queue[Action] // each an Apply, Leave, Delete, ReleaseWindow or releaseBatch
@@ -184,7 +182,6 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 		case <-s.trims: // superseded by the newer one
 		default:
 		}
-		s.expires.Store(s.machine.firstDeletion > 0)
 		s.trims <- a.First
 	case End:
 		s.end = &a
@@ -244,7 +241,7 @@ func (s *sinkSession) trimAll(ctx context.Context) {
 		select {
 		case first := <-s.trims:
 			err := s.replica.Trim(ctx, first)
-			if records, ok := innermost(s.replica).(DeletionExpirer); ok && err == nil && s.expires.Load() {
+			if records, ok := innermost(s.replica).(DeletionExpirer); ok && err == nil {
 				err = records.ExpireDeletions(ctx, first)
 			}
 			if err != nil && ctx.Err() == nil {

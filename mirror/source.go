@@ -19,10 +19,9 @@ const (
 
 // Source is the sending side of one session, as a pure state machine. It is not safe for concurrent use.
 type Source struct {
-	hello   *Hello
-	held    Held
-	state   sourceState
-	version int
+	hello *Hello
+	held  Held
+	state sourceState
 
 	now, lastSeen time.Duration // relative to the start of the session
 

@@ -39,14 +39,9 @@ func (s *Source) addDeletions(deletions []geo.Deletion) {
 			continue // already found by an overlapping Look
 		}
 		s.known.add(&deletions[i])
-		if s.version > 1 {
-			// If records expire during the session, a sink that skips them reconnects for a new Welcome.
-			for n := s.lastDeletion + 1; n < deletions[i].Number && !s.hello.SkipsExpired; n++ {
-				s.unsentDeletions = append(s.unsentDeletions, Placeholder(deletions[i], n))
-			}
-			s.unsentDeletions = append(s.unsentDeletions, deletions[i])
-			s.more = len(deletions) >= deletionPageSize
-		}
+		// If records expire during the session, the sink notices the skipped numbers and reconnects for a new Welcome.
+		s.unsentDeletions = append(s.unsentDeletions, deletions[i])
+		s.more = len(deletions) >= deletionPageSize
 		s.lastDeletion = deletions[i].Number
 	}
 }
@@ -128,9 +123,6 @@ func (s *Source) refuseMissing(actions []Action, missing geo.Range) []Action {
 
 // sendHoles sends consecutive holes that start at s.sent+1.
 func (s *Source) sendHoles(actions []Action, known []Hole) []Action {
-	if s.version < 2 && len(known) > 0 {
-		return s.refuse(actions, CauseVersion, s.outdated(fmt.Sprintf("no entries at offsets %s", known[0].Range())))
-	}
 	for _, hole := range known {
 		s.number++
 		s.sent = hole.Last

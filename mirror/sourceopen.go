@@ -10,10 +10,12 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	id, err := geo.ParseCommitLog(hello.Log)
 	held.Exists = held.Exists && err == nil
 	s.hello, s.held = hello, held
-	s.version = min(hello.MaxVersion, MaxVersion)
-	if s.version < max(hello.MinVersion, MinVersion) {
-		return s.refuse(nil, CauseVersion, fmt.Sprintf("%s supports link protocol %d to %d, %s supports %d to %d: upgrade the older one",
-			hello.To, hello.MinVersion, hello.MaxVersion, held.Region, MinVersion, MaxVersion))
+	if hello.MinVersion > Version || hello.MaxVersion < Version {
+		return s.refuse(nil, CauseVersion, fmt.Sprintf("%s supports link protocol %d to %d, %s supports %d: %s",
+			hello.To, hello.MinVersion, hello.MaxVersion, held.Region, Version, upgradeAdvice))
+	}
+	if !hello.SkipsExpired {
+		return s.refuse(nil, CauseVersion, outdated(hello.To))
 	}
 	s.known = holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped(), deleted: held.Deleted, gaps: hello.Gaps}
 	if cause, text := s.validate(id); cause != "" {
@@ -35,14 +37,12 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	s.skipTrimmedSeals(held.Extent)
 	codec := s.codec()
 	welcome := &Welcome{
-		Session: hello.Session, Version: s.version, Holder: held.Region, From: from,
+		Session: hello.Session, Version: Version, Holder: held.Region, From: from,
 		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs, EpochEnd: held.epochEnd, Feedback: true,
+		FirstDeletion: hello.Deletions + 1,
 	}
-	if hello.SkipsExpired {
-		welcome.FirstDeletion = hello.Deletions + 1
-		if len(held.Deletions) > 0 {
-			welcome.FirstDeletion = held.Deletions[0].Number
-		}
+	if len(held.Deletions) > 0 {
+		welcome.FirstDeletion = held.Deletions[0].Number
 	}
 	actions := []Action{Send{welcome}, Read{From: from, Codec: codec, Frame: min(max(hello.Frame, minFrame), maxFrame)}}
 	s.addDeletions(held.Deletions)
@@ -93,8 +93,6 @@ func (s *Source) validateEpochs(id geo.CommitLog) (Cause, string) {
 		return cause, fmt.Sprintf("%s has the epochs %s of %s, %s has %s", s.held.Region, ours, h.Log, h.To, h.Epochs)
 	case len(ours) == len(h.Epochs):
 		return "", ""
-	case s.version < 2:
-		return CauseVersion, s.outdated(fmt.Sprintf("the epochs %s", ours))
 	case h.From > ours[len(h.Epochs)].First:
 		return CauseEpochs, beyondEpoch(id, h.To, h.From-1, ours[len(h.Epochs)])
 	}
@@ -108,9 +106,9 @@ func beyondEpoch(id geo.CommitLog, to geo.Region, last geo.Offset, e geo.Epoch) 
 		e.Number, id, e.First, to, last, id, to)
 }
 
-// outdated returns the error text for a sink whose protocol version cannot express what.
-func (s *Source) outdated(what string) string {
-	return fmt.Sprintf("%s has %s of %s, which link protocol %d cannot convey to %s: upgrade %s", s.held.Region, what, s.hello.Log, s.version, s.hello.To, s.hello.To)
+// outdated returns the text of a session with a region whose release is too old.
+func outdated(region geo.Region) string {
+	return fmt.Sprintf("%s runs a release before 0.5.0: upgrade it to 0.5.0 first", region)
 }
 
 // validateExtent compares the first and last offsets of the two copies.

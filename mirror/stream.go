@@ -22,26 +22,22 @@ import (
 // format with a small window, and with encoders from a separate pool. A standalone frame or a StreamEnd ends any stream,
 // so an idle link holds no window on either side.
 
-// A sink that offers Zstd also offers these, in reverse order, and a source chooses the first that it supports. Each
-// includes the capabilities of those before it.
+// These codecs request a stream from a Packer. A sink that offers Zstd prefers zstdLive, which permits all three.
 const (
-	zstdStream Codec = 3 // fast streams
+	zstdStream Codec = 3 // a fast stream
 	zstdStrong Codec = 6 // strong compression where it pays (see compressionTuner)
-	zstdShapes Codec = 7 // all streams use the shapes encoding (package shapes)
-	zstdLive   Codec = 9 // live streams, and the message StreamEnd
+	zstdLive   Codec = 9 // a live stream
 )
 
-// The frames of a stream use these codecs. A standalone frame uses Zstd.
+// The frames of a stream use these codecs, and a standalone frame uses Zstd. A stream is in the encoding of package shapes,
+// and each part is prefixed with its length after zstd decompression (uvarint). The numbers 4 and 7 must not be reused.
 const (
-	zstdFirst Codec = 4 // begins a stream
-	zstdNext  Codec = 5 // continues the previous frame's stream
-	// shapesFirst starts a stream in the shapes encoding. Each part is prefixed with its length after zstd
-	// decompression (uvarint).
-	shapesFirst Codec = 8
+	shapesFirst Codec = 8 // begins a stream
+	zstdNext    Codec = 5 // continues the previous frame's stream
 )
 
 // streamed reports whether a frame with codec c is part of a stream.
-func (c Codec) streamed() bool { return c == zstdFirst || c == zstdNext || c == shapesFirst }
+func (c Codec) streamed() bool { return c == shapesFirst || c == zstdNext }
 
 // opensStream reports whether c requests a stream from a Packer.
 func (c Codec) opensStream() bool { return c == zstdLive || c == zstdStream || c == zstdStrong }
@@ -68,7 +64,7 @@ func offered(codecs []string) []string {
 	if at < 0 {
 		return codecs
 	}
-	return slices.Insert(slices.Clone(codecs), at, zstdLive.String(), zstdShapes.String(), zstdStrong.String(), zstdStream.String())
+	return slices.Insert(slices.Clone(codecs), at, zstdLive.String())
 }
 
 // encoderPool is a bounded pool of stream encoders with the same settings.
@@ -81,7 +77,6 @@ type encoderPool struct {
 var (
 	liveEncoders   = newEncoderPool(zstd.SpeedFastest, liveWindow, maxLive)
 	fastEncoders   = newEncoderPool(zstd.SpeedFastest, fastWindow, maxFast)
-	legacyEncoders = newEncoderPool(zstd.SpeedDefault, fastWindow, maxFast) // fast encoders for older sinks
 	strongEncoders = newEncoderPool(zstd.SpeedBetterCompression, strongWindow, maxStrong)
 )
 
@@ -131,14 +126,14 @@ type packStream struct {
 
 // open continues the stream, or starts a new one if the requested codec has changed. ok is false if no stream is open
 // and no encoder is available.
-func (s *packStream) open(requested Codec, shaped bool) (first, ok bool) {
+func (s *packStream) open(requested Codec) (first, ok bool) {
 	if requested != s.codec {
 		s.end()
 	}
 	if s.encoder != nil {
 		return false, true
 	}
-	return true, s.begin(requested, shaped)
+	return true, s.begin(requested)
 }
 
 // next returns head unchanged, followed by the numbers and texts buffers compressed as the next part of the open stream. The result
@@ -165,7 +160,7 @@ func (s *packStream) write(raw []byte, flush bool) {
 func (s *packStream) live() bool { return s.encoder != nil && s.codec == zstdLive }
 
 // begin falls back to a fast encoder if no strong one is available.
-func (s *packStream) begin(requested Codec, shaped bool) bool {
+func (s *packStream) begin(requested Codec) bool {
 	s.codec = requested
 	switch requested {
 	case zstdLive:
@@ -174,11 +169,7 @@ func (s *packStream) begin(requested Codec, shaped bool) bool {
 		s.from, s.encoder = strongEncoders, strongEncoders.take()
 	}
 	if s.encoder == nil && requested != zstdLive {
-		s.from = fastEncoders
-		if !shaped {
-			s.from = legacyEncoders
-		}
-		s.encoder = s.from.take()
+		s.from, s.encoder = fastEncoders, fastEncoders.take()
 	}
 	if s.encoder == nil {
 		return false
@@ -199,7 +190,6 @@ func (s *packStream) end() {
 type unpackStream struct {
 	decoder *zstd.Decoder
 	in      bytes.Reader
-	shapes  bool   // the stream uses the shapes encoding
 	shaped  []byte // scratch
 }
 
@@ -225,14 +215,10 @@ func (s *unpackStream) decompress(codec Codec, dst, packed []byte, raw int) ([]b
 	}
 	if codec != zstdNext {
 		s.end() // a reused decoder would keep the window of catching up for as long as the live stream lasts
-		s.shapes = codec == shapesFirst
 		s.decoder = newStreamDecoder()
 		if err := s.decoder.Reset(onlyReader{&s.in}); err != nil {
 			return nil, err
 		}
-	}
-	if !s.shapes {
-		return s.read(dst, packed, raw)
 	}
 	length, packed, ok := uvarint(packed)
 	if !ok || length > uint64(shapes.MaxLen(raw)) {

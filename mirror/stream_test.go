@@ -2,20 +2,17 @@ package mirror
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"testing"
-	"time"
 
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
 // filled packs the entries of a busy log into n full frames.
-func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
-	p := Packer{shapes: shapes}
+func filled(n int, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
+	var p Packer
 	defer p.Close()
 	var some []entry.Entry
 	for o := geo.Offset(1); len(frames) < n; o++ {
@@ -31,13 +28,8 @@ func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]en
 
 // A stream continues until the source changes the codec.
 func TestConsecutiveFullFramesShareStream(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { areOneStream(t, zstdFirst) })
-	t.Run("by shapes", func(t *testing.T) { areOneStream(t, shapesFirst) })
-}
-
-func areOneStream(t *testing.T, first Codec) {
-	q, s := zstdStream, zstdStrong
-	frames, entries := filled(7, first == shapesFirst, q, q, s, s, s, q, s)
+	const first, q, s = shapesFirst, zstdStream, zstdStrong
+	frames, entries := filled(7, q, q, s, s, s, q, s)
 	shared := new(unpackStream)
 	turns := [2]Unpacker{{stream: shared}, {stream: shared}}
 	for i, f := range frames {
@@ -60,12 +52,7 @@ func areOneStream(t *testing.T, first Codec) {
 }
 
 func TestCorruptStreamIsRejected(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { checkCorruptStream(t, false) })
-	t.Run("by shapes", func(t *testing.T) { checkCorruptStream(t, true) })
-}
-
-func checkCorruptStream(t *testing.T, shapes bool) {
-	frames, _ := filled(3, shapes, zstdStrong)
+	frames, _ := filled(3, zstdStrong)
 	cut := *frames[1]
 	cut.Payload = cut.Payload[:len(cut.Payload)/2]
 	longer := *frames[1]
@@ -105,7 +92,7 @@ func TestCaughtUpLinkReleasesWindow(t *testing.T) {
 			t.Fatalf("frame %d: %v", i, err)
 		}
 	}
-	if p.stream.encoder != nil || u.stream.decoder != nil || legacyEncoders.busy.Load() != 0 {
+	if p.stream.encoder != nil || u.stream.decoder != nil || fastEncoders.busy.Load() != 0 {
 		t.Error("a window is kept")
 	}
 }
@@ -117,7 +104,7 @@ func TestConcurrentStreamsAreLimited(t *testing.T) {
 		p := &packers[i]
 		defer p.Close()
 		p.Add(&entry.Entry{Offset: 1, Subject: []byte("s"), Body: make([]byte, 1000)})
-		want := zstdFirst
+		want := shapesFirst
 		if i == maxStrong+maxFast {
 			want = Zstd
 		}
@@ -125,52 +112,25 @@ func TestConcurrentStreamsAreLimited(t *testing.T) {
 			t.Fatalf("stream %d: its frame has %s, not %s", i, f.Codec, want)
 		}
 	}
-	if got := [...]int32{strongEncoders.busy.Load(), legacyEncoders.busy.Load()}; got != [...]int32{maxStrong, maxFast} {
+	if got := [...]int32{strongEncoders.busy.Load(), fastEncoders.busy.Load()}; got != [...]int32{maxStrong, maxFast} {
 		t.Errorf("of all streams %d are strong and %d quick", got[0], got[1])
 	}
 	packers[0].Close()
 	last := &packers[maxStrong+maxFast]
 	last.Add(&entry.Entry{Offset: 2, Subject: []byte("s"), Body: make([]byte, 1000)})
-	if f := last.PackFull(zstdStrong); f.Codec != zstdFirst {
+	if f := last.PackFull(zstdStrong); f.Codec != shapesFirst {
 		t.Errorf("a slot is free, and the frame has %s", f.Codec)
 	}
 }
 
-// A sink of an older release would treat the frame as corrupt.
-func TestShapesRequireNegotiation(t *testing.T) {
-	for agreed, want := range map[Codec]Codec{zstdLive: shapesFirst, zstdShapes: shapesFirst, zstdStrong: zstdFirst, zstdStream: zstdFirst} {
-		out := make(chan *Frame, 1)
-		_, entries := filled(1, false, None)
-		p := packing{reader: &readOnce{entries[0]}, next: 1, codec: agreed, out: out, sent: time.Now().Add(time.Hour)}
-		p.size.Store(48 << 10)
-		if err := p.run(t.Context()); err != io.EOF {
-			t.Fatal(err)
-		}
-		if p.packer.Close(); (<-out).Codec != want {
-			t.Errorf("%s was agreed on, and the first frame is not of %s", agreed, want)
-		}
-	}
-}
-
-type readOnce struct{ entries []entry.Entry }
-
-func (r *readOnce) Next(context.Context) (entries []entry.Entry, err error) {
-	if entries, r.entries = r.entries, nil; entries == nil {
-		err = io.EOF
-	}
-	return entries, err
-}
-
-func (*readOnce) Close() error { return nil }
-
-// An older source finds a codec that it knows, and nothing is offered that the sink cannot decompress.
+// Nothing is offered that the sink cannot decompress.
 func TestOfferedCodecs(t *testing.T) {
 	for _, c := range []struct {
 		sink []string
 		want string
 	}{
-		{[]string{"zstd"}, "[zstd-live zstd-shapes zstd-strong zstd-stream zstd]"},
-		{[]string{"s2", "zstd"}, "[s2 zstd-live zstd-shapes zstd-strong zstd-stream zstd]"},
+		{[]string{"zstd"}, "[zstd-live zstd]"},
+		{[]string{"s2", "zstd"}, "[s2 zstd-live zstd]"},
 		{[]string{"s2"}, "[s2]"},
 		{nil, "[]"},
 	} {
@@ -178,7 +138,7 @@ func TestOfferedCodecs(t *testing.T) {
 			t.Errorf("of %v %s are offered, want %s", c.sink, got, c.want)
 		}
 	}
-	for name := range map[string]bool{"zstd-first": true, "zstd-next": true, "shapes-first": true} {
+	for name := range map[string]bool{"": true, "zstd-stream": true, "zstd-strong": true, "zstd-next": true, "shapes-first": true} {
 		if _, known := ParseCodec(name); known {
 			t.Errorf("%s is a codec to choose", name)
 		}
@@ -187,22 +147,16 @@ func TestOfferedCodecs(t *testing.T) {
 
 // FuzzUnpackStream unpacks two consecutive frames of one stream.
 func FuzzUnpackStream(f *testing.F) {
-	for _, shapes := range []bool{false, true} {
-		frames, _ := filled(2, shapes, zstdStrong)
-		f.Add(shapes, frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload)
-		f.Add(shapes, frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, uint32(MaxRaw), frames[1].Payload)
-		f.Add(shapes, frames[0].Count, frames[0].Raw-1, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload[:10])
-	}
-	f.Add(false, uint32(1), uint32(10), []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x58}, uint32(1), uint32(1), []byte{1, 0, 0})
-	f.Fuzz(func(t *testing.T, shapes bool, count1, raw1 uint32, payload1 []byte, count2, raw2 uint32, payload2 []byte) {
+	frames, _ := filled(2, zstdStrong)
+	f.Add(frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload)
+	f.Add(frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, uint32(MaxRaw), frames[1].Payload)
+	f.Add(frames[0].Count, frames[0].Raw-1, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload[:10])
+	f.Add(uint32(1), uint32(10), []byte{10, 0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x58}, uint32(1), uint32(1), []byte{1, 0, 0})
+	f.Fuzz(func(t *testing.T, count1, raw1 uint32, payload1 []byte, count2, raw2 uint32, payload2 []byte) {
 		var u Unpacker
 		defer func() { u.stream.end() }()
-		first := zstdFirst
-		if shapes {
-			first = shapesFirst
-		}
 		for _, frame := range []*Frame{
-			{First: 1, Count: count1, Raw: raw1, Codec: first, Payload: payload1},
+			{First: 1, Count: count1, Raw: raw1, Codec: shapesFirst, Payload: payload1},
 			{First: 1, Count: count2, Raw: raw2, Codec: zstdNext, Payload: payload2},
 		} {
 			var got []entry.Entry

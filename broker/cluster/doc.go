@@ -26,7 +26,7 @@
 // election begins after a random delay of up to 0.8 s, and is retried with backoff.
 //
 // A broker sends the heartbeats of all its groups together, every 0.75 s. It sends them every 0.3 s while another
-// broker is down, has a group without a leader, or runs an older version.
+// broker is down or has a group without a leader.
 //
 // Brokers ping each other every 2 s, and close a route after two unanswered pings. A frozen broker thus leaves all
 // queue groups within 6 s. Until then its share of the requests times out and must be retried.

@@ -19,7 +19,7 @@ const (
 	// heartbeatInterval is less than the second after which a group sends its own heartbeat.
 	heartbeatInterval = 5 * ReportInterval
 	// fastHeartbeatInterval applies unless all brokers report that they are settled. A starting broker then finds the
-	// leaders before it calls elections, and so does an older version, whose election timeout is one second.
+	// leaders before it calls elections.
 	fastHeartbeatInterval = 2 * ReportInterval
 )
 

@@ -55,7 +55,7 @@ type message struct {
 	// Cursors counts the cursors on the logs that the broker leads.
 	Cursors map[string]int `json:"cursors,omitempty"`
 	// These are always set. Without them, a broker of 0.5.0 would convert the cluster's cursors to JetStream
-	// consumers, move its seals out of the shared stream, and stop batching its queries.
+	// consumers, move its seals out of the shared stream, and stop batching its queries. Earlier releases omit them.
 	SupportsCursors bool `json:"supports_cursors"`
 	Batches         bool `json:"batches"`
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,21 @@ func TestStallEndsOnlyWithALaterReport(t *testing.T) {
 		r.receive(report)
 		if r.Stalled("b") {
 			t.Error("the stall continues although the broker reports without announcing it")
+		}
+	})
+}
+
+func TestBrokerBeforeTheSupportedReleaseIsOutdatedWhileItRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewReports("a")
+		r.receive([]byte(`{"broker":"b","settled":true}`))
+		r.receive([]byte(`{"broker":"c","settled":true,"supports_cursors":true,"batches":true}`))
+		if got := r.Outdated(); !slices.Equal(got, []string{"b"}) {
+			t.Errorf("the outdated brokers are %v", got)
+		}
+		time.Sleep(stallTimeout)
+		if got := r.Outdated(); len(got) > 0 {
+			t.Errorf("%v are outdated after they have stopped", got)
 		}
 	})
 }

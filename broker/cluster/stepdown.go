@@ -133,7 +133,7 @@ func (l *Leaderships) flushRoutes(ctx context.Context, raft server.RaftNode, del
 			return err
 		}
 		requests.Go(func() {
-			err := echo() // the member may be down, or run an earlier release
+			err := echo() // the member may be down
 			sys.Sleep(ctx, delay)
 			if err == nil {
 				_ = echo()

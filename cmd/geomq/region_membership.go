@@ -109,8 +109,8 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 	return cmd
 }
 
-// changeMembership executes an operation that adds or removes a region. A node of an older version restarts to apply it.
-// If the connection is lost, the operation is therefore sent again to finish it. build makes the operation from that node's status.
+// changeMembership executes an operation that adds or removes a region. If the connection is lost, the
+// operation is sent again to finish it. build makes the operation from that node's status.
 func (a *app) changeMembership(ctx context.Context, f *operationFlags, build func(*api.Status) api.Operation) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// ownLines are the headers that start a stored entry's header block, in the order that FromStored expects. The legacy
-// form has the first, the current form the second.
+// ownLines are the headers that start a stored entry's header block, in the order that FromStored expects. The form of
+// Expecting has the first, that of Stored the second.
 var ownLines = []string{"Nats-Expected-Last-Sequence", "Geomq-Offset", "Geomq-Time", "Geomq-Form"}
 
 // sizeLine is added by the broker in headers-only delivery.

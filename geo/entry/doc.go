@@ -13,7 +13,7 @@
 //     third header, Geomq-Form, indicates this.
 //
 // When an entry has to be written by publishing, its first header is Nats-Expected-Last-Sequence instead, so that the
-// server accepts only the next offset (see Entry.Expecting). Older versions wrote all replicas in this form.
+// server accepts only the next offset (see Entry.Expecting). A replica may have entries in both forms.
 //
 // Header blocks are handled as raw bytes to preserve the producer's order and spelling.
 //

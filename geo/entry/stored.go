@@ -33,7 +33,7 @@ func (e *Entry) Stored(dst []byte) (subject, header, body []byte) {
 	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+ownOffset...), uint64(e.Offset), 10))
 }
 
-// Expecting is like Stored, but returns the legacy form, which the server accepts only at e's offset. Republishing such
+// Expecting is like Stored, but returns the form that the server accepts only at e's offset. Republishing such
 // a message with its headers fails.
 func (e *Entry) Expecting(dst []byte) (subject, header, body []byte) {
 	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+expectedSeq...), uint64(e.Offset)-1, 10))
@@ -121,13 +121,6 @@ func MayBeStored(header []byte, offset geo.Offset) bool {
 	_, ok := cutOffset(header, offset)
 	return ok
 }
-
-// PlainReader is the connection name suffix of clients that understand both stored forms. Older Go clients treat an
-// entry in the plain form as corrupt, and do not find its ID.
-const PlainReader = " (plain)"
-
-// IsPlain reports whether a replica's header block was written by Stored rather than Expecting.
-func IsPlain(header []byte) bool { return bytes.HasPrefix(header, []byte(HeaderStart+ownOffset)) }
 
 // cutOffset consumes the first header line, and reports whether it matches offset in either form.
 func cutOffset(header []byte, offset geo.Offset) (rest []byte, ok bool) {

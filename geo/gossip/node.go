@@ -30,14 +30,13 @@ type Node struct {
 	Admin string
 	// RocketMQ is the host:port that RocketMQ clients dial, or empty if the node has no such listener.
 	RocketMQ string
-	// Protocol is the link protocol's version.
+	// Protocol is the link protocol's version. Nodes of 0.5.0 choose the form of their replicas' entries by it.
 	Protocol int
 	// Version is the software version.
 	Version string
 	// Epoch is the highest epoch in which the node has opened one of its region's logs, or 0 if none is open.
 	Epoch uint64
-	// Changes is the number of additions and removals of regions that were in force when the node started. Older versions
-	// leave it 0.
+	// Changes is the number of additions and removals of regions that were in force when the node started.
 	Changes uint64
 }
 

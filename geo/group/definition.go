@@ -35,8 +35,7 @@ const (
 // Definition holds a group's current settings.
 type Definition struct {
 	Name string `json:"name"`
-	// Topic is empty if the group has several Topics, so that older versions reject the definition
-	// instead of skipping the other topics' messages. Use Filter to read them.
+	// Topic is empty if the group has several Topics. Use Filter to read them.
 	Topic  geo.Topic  `json:"topic"`
 	Topics geo.Topics `json:"topics,omitempty"`
 	Scope  Scope      `json:"scope"`
@@ -47,7 +46,7 @@ type Definition struct {
 	// MaxDeliver limits the deliveries of a message. Zero means unlimited.
 	MaxDeliver int `json:"max_deliver,omitempty"`
 	// DropAfter replaces MaxDeliver in a group without dead letters: a message counts as processed after that many
-	// deliveries. Older versions ignore it, and redeliver without a limit.
+	// deliveries.
 	DropAfter int `json:"drop_after,omitempty"`
 	// GaveUp lists the logs whose messages the group may have dead-lettered under earlier settings.
 	GaveUp []geo.LogName `json:"gave_up,omitempty"`
@@ -56,9 +55,8 @@ type Definition struct {
 	// Ordered processes messages with the same key in order; see Lines.
 	Ordered bool `json:"ordered,omitempty"`
 	// Window replaces the MaxAckPending of an ordered group whose members keep a queue's messages in order themselves.
-	// Older versions ignore it.
 	Window int `json:"window,omitempty"`
-	// PausedUntil is the end of the group's last pause, or zero. Older versions ignore it.
+	// PausedUntil is the end of the group's last pause, or zero.
 	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// Client is set if an application has created the group, or receives it by push.
 	Client *Client `json:"client,omitempty"`
@@ -68,7 +66,7 @@ type Definition struct {
 	// Life is the group's incarnation. It increases each time the name is reused.
 	Life uint64 `json:"life"`
 	// Starts holds the start positions of parts that did not start at the beginning. AllParts and the keys from PartsOf
-	// cover the parts that were unknown when the start was requested; older versions ignore them.
+	// cover the parts that were unknown when the start was requested.
 	Starts map[Part]Start `json:"starts,omitempty"`
 	// Deleted marks a tombstone.
 	Deleted bool `json:"deleted,omitempty"`
@@ -83,7 +81,7 @@ type Start struct {
 	Life uint64 `json:"life"`
 	// Floor is the initial committed offset.
 	Floor geo.Offset `json:"floor"`
-	// Since is set if the start may be later than Floor; see geo.Floor. Older versions ignore it, and deliver older messages.
+	// Since is set if the start may be later than Floor; see geo.Floor.
 	Since int64 `json:"since,omitempty"`
 	// Again is the offset through which messages after Floor are reprocessed on an operator's request, even if their
 	// key was already processed elsewhere.
@@ -127,7 +125,7 @@ func (d *Definition) Newer(e *Definition) bool {
 	if order != 0 {
 		return order > 0
 	}
-	// An older version of geomq saves a definition without Client. Of two copies of a revision, the complete one wins.
+	// An earlier release may have stored a definition without Client. Of two copies of a revision, the complete one wins.
 	return d.Client != nil && e.Client == nil
 }
 

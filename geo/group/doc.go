@@ -30,15 +30,13 @@
 // that all have read, and the groups that any of them listed. A record at or below these offsets is expired unless the
 // Horizon lists its group. Nodes drop such records, and remove the group's consumers.
 //
-//   - If a region is down or runs an earlier release, it does not report, and nothing expires. Time alone expires
-//     nothing.
+//   - If a region is down, it does not report, and nothing expires. Time alone expires nothing.
 //   - If a node returns with an old disk or a backup, it reads the Horizon from any control log and drops the deleted
 //     groups. A group that is changed there before that counts as created again.
 //   - If one region has lost the record of a group, the others still list the group, so it stays.
 //   - If a control log is created again and reuses offsets, its records are later than the time in the Horizon, so they
 //     are not expired.
-//   - A node may be downgraded to a release that ignores the Horizon. Before a region reports, it therefore copies a
-//     tombstone into its own control log if that still defines the group.
+//   - Before a region reports, it copies a tombstone into its own control log if that still defines the group.
 //   - If a name is used again, the new group starts above the Horizon's revision, so no old position applies to it.
 //   - One tombstone stays for each dead-letter log, because nodes derive that log from the definitions.
 //

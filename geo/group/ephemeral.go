@@ -18,7 +18,7 @@ func EphemeralName(stream, consumer string) string {
 }
 
 // Ephemeral reports whether an application created the group for a consumer without a durable name. That follows from
-// the names, because an older version drops unknown fields when it saves or deletes a definition.
+// the names, which every stored copy of a definition has.
 func (d *Definition) Ephemeral() bool {
 	if d.Client == nil || !strings.HasPrefix(d.Name, EphemeralPrefix) {
 		return false

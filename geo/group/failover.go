@@ -115,16 +115,3 @@ func (l Lines) ends(line *Line, f Failover, self geo.Region, producers Failback)
 	late := !line.away() && producers == Overdue
 	return line.Progress.Turn.Region == self && (gone || late)
 }
-
-// Ahead returns the latest failover of an origin's line in the form that earlier releases read, or nil.
-func (l Lines) Ahead(origin geo.Region) *Ahead {
-	line := l.Of(origin)
-	if line == nil || line.away() || len(line.Progress.Failovers) == 0 {
-		return nil
-	}
-	f := line.Progress.Failovers[len(line.Progress.Failovers)-1]
-	if standIn := l.Of(f.StandIn); standIn != nil && !f.Ended {
-		f.Through = standIn.Last
-	}
-	return &Ahead{Origin: f.StandIn, Through: f.Through, From: f.From}
-}

@@ -13,7 +13,8 @@ import (
 // meanwhile, and then those published after failback.
 
 // Ahead is the ordering constraint of a part after failback: its messages after From must wait until the log of Origin,
-// the failover region, is processed through the offset Through. Earlier releases have it instead of Failovers.
+// the failover region, is processed through the offset Through. Positions that earlier releases stored have it
+// instead of Failovers.
 type Ahead struct {
 	Origin  geo.Region `json:"origin"`
 	Through geo.Offset `json:"through"`

@@ -103,9 +103,6 @@ func (d *orderedDeployment) round(region, origin geo.Region) {
 	team := Team{Self: region, Origin: origin, Regions: simulatedRegions, Holder: p.known.Turn.Region, Members: d.servedMembers(), States: d.table}
 	if worker, _ := team.Worker(); team.Holder == region && worker != region {
 		p.known = p.known.HandOver(worker, p.known.Done)
-		if ahead := lines.Ahead(origin); ahead != nil {
-			p.known.Ahead = ahead
-		}
 	}
 	p.running = p.known.Turn.Region == region && lines.First(origin) == ""
 	p.limit = lines.Limit(origin)

@@ -8,7 +8,7 @@ import (
 
 // Each NATS message has a fixed cost in the broker and in its client. A member that adds "geomq_packed": true to a pull
 // request for a log's stream name may therefore receive several deliveries in one message, a pack, and acknowledge several
-// in one message. It must still accept ordinary deliveries: the broker decides, and earlier releases ignore the option.
+// in one message. It must still accept ordinary deliveries, because the broker decides.
 
 // packPrefix begins the reply subject of a pack. Clients cannot forge a pack, because only the server may use such a reply subject.
 const packPrefix = "$JS.ACK.packed."

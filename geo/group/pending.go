@@ -95,7 +95,7 @@ type Carried struct {
 func (c *Carried) Active() bool { return c != nil && !c.Restored }
 
 // knows reports whether merging d, which belongs to the same assignment, would change nothing. An earlier release
-// relays an assignment without its Carried.
+// may have stored the assignment without its Carried.
 func (c *Carried) knows(d *Carried) bool {
 	if c == nil || d == nil {
 		return d == nil

@@ -52,7 +52,7 @@ func TestCarriedMessagesLastUntilRestored(t *testing.T) {
 		p    Progress
 		want bool
 	}{
-		"an earlier release relays the assignment": {carried.Merge(relayed), true},
+		"an earlier release stored the assignment": {carried.Merge(relayed), true},
 		"its relay arrives first":                  {relayed.Merge(carried), true},
 		"the next region hands over at once":       {carried.HandOver("c", nil), true},
 		"it has restored them":                     {carried.Merge(carried.Restored()), false},

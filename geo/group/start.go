@@ -94,7 +94,7 @@ func (s Seek) merge(t Seek) Seek {
 // through it without processing them, and must not deliver anything until it is exact.
 func (p Progress) Began(s Start) geo.Floor {
 	seek := p.Seek
-	if s.Life >= p.Life { // progress that has passed through an older version has no Seek
+	if s.Life >= p.Life { // progress that an earlier release has stored has no Seek
 		seek = seek.merge(Seek{Since: s.Since, Floor: s.Floor})
 	}
 	if seek.Found {

@@ -89,8 +89,7 @@ type Position struct {
 	Note string `json:"note,omitempty"`
 }
 
-// NoteLog is the Log of a Position that holds a note. It is not a valid log name, so versions without notes reject such a
-// record or request instead of dropping the note.
+// NoteLog is the Log of a Position that holds a note. It is not a valid log name, so it cannot collide with one.
 const NoteLog = "*"
 
 // Override is an operator's decision to proceed without unreachable voters.

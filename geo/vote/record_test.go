@@ -100,9 +100,7 @@ func TestLargestRecordFits(t *testing.T) {
 	}
 }
 
-// TestOlderVersionsRefuseNotes checks that NoteLog is an invalid log name. Older versions do not know Position.Note, and
-// must reject it rather than drop it.
-func TestOlderVersionsRefuseNotes(t *testing.T) {
+func TestNoteLogIsNotALogName(t *testing.T) {
 	if validName(NoteLog) {
 		t.Errorf("%s can be a log's name", NoteLog)
 	}

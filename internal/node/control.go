@@ -68,8 +68,6 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 	case control.OffsetsCommitted:
 		d.components.commits.Read(r)
 		return false
-	case control.NodeStarted:
-		d.metadata.sequences.Read(r)
 	case control.LogConfirmation, control.LogAdmitted:
 		d.components.confirmations.Read(r)
 	case control.RegionState:

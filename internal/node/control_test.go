@@ -218,7 +218,7 @@ func (w *deployment) forge(log *broker.CommitLog, forged []entry.Entry) {
 		w.t.Fatal(err)
 	}
 	defer a.Close()
-	if err := errors.Join(a.Append(w.t.Context(), forged, false), a.Settle(w.t.Context())); err != nil {
+	if err := errors.Join(a.Append(w.t.Context(), forged), a.Settle(w.t.Context())); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -245,7 +245,7 @@ func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	defer a.Close()
 	last := record(t, testRecord("b", "last"))
 	last.Offset = holes + 2
-	if err := errors.Join(a.Skip(t.Context(), holes+1), a.Append(t.Context(), []entry.Entry{last}, false), a.Settle(t.Context())); err != nil {
+	if err := errors.Join(a.Skip(t.Context(), holes+1), a.Append(t.Context(), []entry.Entry{last}), a.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()

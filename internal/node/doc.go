@@ -36,8 +36,8 @@
 // Applications may create and delete consumers, messages and connections without end. A node keeps this much of them:
 //
 //   - Applications can create 1,000 groups. A group's consumers and metric labels are removed with it.
-//   - About 100 deleted groups stay in memory, in groups.json and in the control logs, and more while a region is down
-//     or runs an earlier release. groups.journal grows to the size of groups.json, or to 64 KiB.
+//   - About 100 deleted groups stay in memory, in groups.json and in the control logs, and more while a region is down.
+//     groups.journal grows to the size of groups.json, or to 64 KiB.
 //   - A broker has up to 1,000 local consumers, and keeps 2,000 cursors for 15 minutes. It holds 10,000 waiting pull
 //     requests for virtual streams, and 10,000 for paused groups.
 //   - Memory holds the pending delayed messages, and the IDs of about 200,000 finished ones per region. Package delayed

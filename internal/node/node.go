@@ -161,7 +161,6 @@ func (n *Node) initParts(membership *failover.Registry) {
 	n.planner = &planner{shared: &n.shared, components: c, workers: n.workers, latency: n.latency}
 	n.metadata = newMetadata(&n.shared, membership, sequences.NewRegistry(&n.shared, sequenceNode{n.planner}))
 	n.planner.metadata = n.metadata
-	n.workers.sequences = n.metadata.sequences
 	n.shared.Configured = n.metadata.logs
 
 	c.control.Transient = n.metadata.isTransient

@@ -109,7 +109,6 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	}
 	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
 	cfg.Catalog = n.catalog
-	cfg.Plain = func(empty bool) bool { return c.replicas.Plain(empty) }
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }
 	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
@@ -265,7 +264,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	n.shared.Gossip.Members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
 			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.shared.Boot, Started: n.shared.Started,
-			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
+			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.Version, Version: n.opts.Version,
 			Changes: n.metadata.membership.Changes().Count(),
 		},
 		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,

@@ -96,7 +96,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 		Addresses: func(geo.Region) []string { return []string{east.NATS()} },
 	}
 	const wrongRegion = "is issued for a node of us-east, not of eu-west"
-	hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.MinVersion, MaxVersion: mirror.MaxVersion, Log: "ORDERS@us-east", To: "eu-west", Credit: 1 << 20, Heartbeat: time.Second})
+	hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.Version, MaxVersion: mirror.Version, SkipsExpired: true, Log: "ORDERS@us-east", To: "eu-west", Credit: 1 << 20, Heartbeat: time.Second})
 	conn, err := dialer.Dial(t.Context(), "us-east", hello)
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestSlaveCertificateIsCheckedAgainstItsRegion(t *testing.T) {
 			TLS:       identityOf(t, issue(t, caDir, "sink", c.certified, certs.MaxLifetime)).Client(),
 			Addresses: func(geo.Region) []string { return []string{west.NATS()} },
 		}
-		hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.MinVersion, MaxVersion: mirror.MaxVersion, Log: c.log, To: c.to, Credit: 1 << 20, Heartbeat: time.Second})
+		hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.Version, MaxVersion: mirror.Version, SkipsExpired: true, Log: c.log, To: c.to, Credit: 1 << 20, Heartbeat: time.Second})
 		conn := must.Get(dialer.Dial(t.Context(), "eu-west", hello))(t)
 		answer := must.Get(conn.Receive(t.Context()))(t)
 		conn.Close()

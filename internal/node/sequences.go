@@ -5,9 +5,7 @@ import (
 	"slices"
 
 	"geomq/configs"
-	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/gossip"
 	"geomq/internal/node/replication/controllog"
 )
 
@@ -20,11 +18,6 @@ func (s sequenceNode) Sources() []configs.Log {
 
 func (s sequenceNode) ReadControlLogs(ctx context.Context, each func(control.Record)) error {
 	return controllog.Copies{Shared: s.shared}.Read(ctx, each)
-}
-
-func (s sequenceNode) InGossip(region geo.Region, name string) bool {
-	known := slices.Concat(s.shared.Gossip.Region(region), s.shared.Gossip.Gone(region))
-	return slices.ContainsFunc(known, func(m gossip.Node) bool { return m.Name == name })
 }
 
 func (s sequenceNode) StartLog(ctx context.Context, log configs.Log) error {

@@ -10,7 +10,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/messaging/queues"
-	"geomq/internal/node/messaging/sequences"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/recovery"
@@ -21,8 +20,6 @@ import (
 
 // workerSet holds the worker of each CommitLog. Workers are added and dropped as regions, logs, queues and buckets change.
 type workerSet struct {
-	sequences *sequences.Registry
-
 	mu      sync.Mutex // guards the fields below
 	list    []*worker  // copy on write
 	byID    map[geo.CommitLog]*worker
@@ -117,18 +114,8 @@ func (s *workerSet) Logs() []*logs.Log {
 	return collect(s, func(w *worker) *logs.Log { return w.Log })
 }
 
-// StatusLogs omits the order logs while a node runs an earlier release. That node does not replicate them, and its
-// status would report them as messages at risk.
 func (s *workerSet) StatusLogs() []*status.Log {
-	all := collect(s, func(w *worker) *status.Log { return w.statusLog })
-	isOrder := func(l *status.Log) bool {
-		_, is := l.ID.Log.CutOrder()
-		return is
-	}
-	if slices.ContainsFunc(all, isOrder) && !s.sequences.Supported() {
-		return slices.DeleteFunc(all, isOrder)
-	}
-	return all
+	return collect(s, func(w *worker) *status.Log { return w.statusLog })
 }
 
 func (s *workerSet) Queues() []*queues.Queue {

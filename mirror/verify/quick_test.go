@@ -30,7 +30,7 @@ func TestQuickReadsOnlyDifferingAndSuspectBlocks(t *testing.T) {
 		"corrupt after sealing": {corrupt, nil, 0},
 		"known to be corrupt":   {corrupt, geo.Ranges{geo.Block(1).Range()}, 1500},
 		"different seal":        {sealedHolder{holder("eu-west", bad), holder("eu-west", bad)}, nil, 1500},
-		"older release":         {holder("eu-west", bad), nil, 1500},
+		"no stored seals":       {holder("eu-west", bad), nil, 1500},
 	} {
 		report, err := Quick(t.Context(), orders, []Holder{origin, c.replica}, c.suspect, nil)
 		var first geo.Offset

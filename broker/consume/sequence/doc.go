@@ -60,9 +60,8 @@
 //
 // # Sums
 //
-// Earlier releases report the sum of the offsets, and would take a number of the order for a huge sum. Brokers
-// therefore report sums until all nodes have announced that they understand the order. They also report sums to a new
-// consumer while they cannot write the order, and change to the order as soon as they can. A get by a sum is refused.
+// A broker that cannot write the order reports the sum of the offsets to a new consumer, and changes to the order as soon
+// as it can. A get by a sum is refused.
 //
 // To resume at a sum, a broker asks the origins for their ends. If these exceed the sum by n, it starts each part n
 // offsets before its end. If an origin does not answer, it starts at the beginning. The consumer thus skips nothing,

@@ -121,8 +121,6 @@ type Sequences interface {
 	Regions() []geo.Region
 	// Load blocks until the state from before the node's start is known. The other methods may be used afterwards.
 	Load(context.Context) error
-	// Supported reports whether all known nodes run a release that understands the numbers of package sequence.
-	Supported() bool
 	// CheckWritable returns an error if this node cannot write the order log of a log, other than for a short time.
 	CheckWritable(geo.LogName) error
 	AwaitOpen(context.Context, geo.LogName) error

@@ -127,8 +127,8 @@ func (c *cursor) next(s *session) *source {
 // isFetching reports whether the source has no buffered message, but is about to get one.
 func (src *source) isFetching() bool { return len(src.queue) == 0 && (src.ready || src.pull.active()) }
 
-// upgrade makes a cursor that reports sums follow the order once that is possible: the log has got a second part, all
-// nodes have been upgraded, or the order log has opened. The caller must hold the mutex of the session.
+// upgrade makes a cursor that reports sums follow the order once that is possible: the log has got a second part, or
+// the order log has opened. The caller must hold the mutex of the session.
 func (c *cursor) upgrade(s *session, now time.Time) {
 	if c.followsOrder || c.busy || now.Sub(c.checkedAt) < upgradeInterval {
 		return

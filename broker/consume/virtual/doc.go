@@ -91,7 +91,7 @@
 // Ordered groups get no packs, because the messages of a client that leaves would reach another client after later
 // messages. The broker that sent a pack accepts a list of acknowledgements. One acknowledgement for everything below an
 // offset would not work, because other members' messages lie in between. If the consumer is not a cursor, or its
-// acknowledgements are observed for a handover, the broker publishes each one, so older brokers and other regions need not
+// acknowledgements are observed for a handover, the broker publishes each one, so other regions need not
 // know about batches. packed.go in package group has the format.
 //
 // # Returning messages

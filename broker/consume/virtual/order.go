@@ -52,7 +52,7 @@ func (o *logOrder) hasOffsets() bool {
 // inUse reports whether this broker gives new readers the order's numbers, rather than offsets or their sums.
 func (o *logOrder) inUse(ctx context.Context) bool {
 	state := o.state()
-	return state.Load(ctx) == nil && !o.hasOffsets() && state.Supported() && state.CheckWritable(o.log) == nil
+	return state.Load(ctx) == nil && !o.hasOffsets() && state.CheckWritable(o.log) == nil
 }
 
 // catchUpTimeout is how long a start waits for the order of a reachable region to be replicated, and catchUpInterval

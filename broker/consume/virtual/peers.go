@@ -46,7 +46,7 @@ func (p *peers) toLeader(ctx context.Context, r *apiRequest) (any, error) {
 			}
 		}
 		if !sys.Sleep(ctx, retryInterval) {
-			return nil, errors.New("the region's brokers have no leader, or it runs an older version")
+			return nil, errors.New("the region's brokers have no leader")
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (r *partReader) beforeSequence(ctx context.Context, stream *Stream, parts [
 
 // errNotASequence refuses a number that is probably an offset in an unknown part.
 func errNotASequence(stream *Stream, number uint64, example geo.CommitLog) error {
-	return refused("%d does not identify a message of %s, which merges several streams. Its sequences are above 17 trillion, once no node runs an earlier release. "+
+	return refused("%d does not identify a message of %s, which merges several streams. Its sequences are above 17 trillion. "+
 		"For an offset, use the stream that the acknowledgement or the message names, such as %s", number, stream.Name, example)
 }
 
@@ -101,8 +101,8 @@ func startsByTime(cfg *server.ConsumerConfig) bool {
 }
 
 // start is the point in time before which an ephemeral consumer delivers nothing. The consumers that continue an ordered
-// consumer share it. It is separate from a cursor's position, because it may be beyond the end of a replica, and earlier
-// releases skip messages if they resume at a sum that counts messages which they do not have.
+// consumer share it. It is separate from a cursor's position, because it may be beyond the end of a replica, and a sum
+// must not count messages that the replica does not have.
 type start struct {
 	requested time.Time
 

@@ -193,24 +193,15 @@ func (c *Copy) Fill(entries []entry.Entry) error {
 	if err != nil {
 		return err
 	}
-	form := (*entry.Entry).Expecting
-	if plain := c.manager.cfg.Plain; plain == nil || c.endsPlain() || plain(false) {
-		form = (*entry.Entry).Stored
-	}
 	messages := make([]entry.Entry, len(entries))
 	for i := range entries {
 		messages[i] = entries[i]
 		if escaped(entries[i].Offset) {
-			messages[i].Subject, messages[i].Header, messages[i].Body = form(&entries[i], nil)
+			messages[i].Subject, messages[i].Header, messages[i].Body = entries[i].Stored(nil)
 		}
 	}
 	// An origin's own timestamp is part of the entry.
 	return c.fill(messages, func(o geo.Offset) bool { return !escaped(o) })
-}
-
-func (c *Copy) endsPlain() bool {
-	last, err := c.store.LoadMsg(uint64(private.EndOf(c.store)), nil)
-	return err == nil && entry.IsPlain(private.AsMessage(last).Header)
 }
 
 func (c *Copy) fill(messages []entry.Entry, exact func(geo.Offset) bool) error {

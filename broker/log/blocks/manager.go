@@ -32,7 +32,6 @@ const (
 type Config struct {
 	Name, Data, Boot string
 	Compressed       func(geo.CommitLog) bool
-	Plain            func(empty bool) bool
 	TailLost         func(geo.CommitLog) error
 	RepairsInPlace   bool
 	Log              *slog.Logger

@@ -98,7 +98,7 @@ func (c *Copy) fetchPage(ctx context.Context, broker string, r geo.Range) ([]Mes
 		part, err := replies.NextMsgWithContext(waiting)
 		cancel()
 		if errors.Is(err, nats.ErrNoResponders) {
-			err = errors.New("it is down or runs an older version")
+			err = errors.New("it is down")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("fetch offsets %s: %w", r, err)

@@ -40,8 +40,8 @@
 // standalone server therefore maps pull requests to [HeldPulls], which holds those for consumers that are not admitted,
 // sends the same status messages as the server, and forwards the rest. Members retry lost requests.
 //
-// In a cluster, members wait at paused consumers instead. Older versions map requests to the agents of all brokers,
-// each of which forwards them, so a member would receive several batches.
+// In a cluster, members wait at paused consumers instead. If requests were mapped to the agents of all brokers,
+// each would forward them, and a member would receive several batches.
 //
 // # Concurrency
 //

@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
@@ -63,34 +60,14 @@ func (a *Appender) flush(through geo.Offset) error {
 	return nil
 }
 
-// stored returns the stored form of e, which is valid until the next call.
+// stored returns the stored form of e, which is valid until the next call. An entry that is published must name the
+// offset that it expects, whereas the writer checks that itself.
 func (a *Appender) stored(e *entry.Entry) (subject, header, body []byte) {
-	if a.plain {
+	if a.writer != nil {
 		subject, header, body = e.Stored(a.header[:0])
 	} else {
 		subject, header, body = e.Expecting(a.header[:0])
 	}
 	a.header = header[:0]
 	return subject, header, body
-}
-
-// chooseFormat switches to the plain format once all readers support it, which is implied if the last entry already
-// uses it. The caller must hold a.sending.
-func (a *Appender) chooseFormat() {
-	if a.writer == nil || a.plain {
-		return
-	}
-	var state server.StreamState
-	store := a.writer.Store()
-	store.FastState(&state)
-	var found server.StoreMsg
-	last, err := store.LoadMsg(state.LastSeq, &found)
-	switch readersSupport := a.log.PlainFormat; {
-	case readersSupport == nil:
-		a.plain = true
-	case err == nil && entry.IsPlain(private.AsMessage(last).Header):
-		a.plain = true
-	default:
-		a.plain = readersSupport(state.Msgs == 0)
-	}
 }

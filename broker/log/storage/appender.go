@@ -42,8 +42,6 @@ type AppendTarget struct {
 	Flusher func() *private.Flusher
 	// RemoveFillers purges the log's fillers, leaving holes.
 	RemoveFillers func(context.Context) error
-	// PlainFormat reports whether all readers of the log support the plain entry format. A nil function means that they do.
-	PlainFormat func(empty bool) bool
 }
 
 // AppenderConfig describes an Appender.
@@ -55,8 +53,6 @@ type AppenderConfig struct {
 	// OnApplied is called with the newest applied offset, in order, from the ack reader's goroutine or from Append. It
 	// must not block or call the Appender.
 	OnApplied func(geo.Offset)
-	// Plain has no effect.
-	Plain bool
 }
 
 // Appender writes a replica or a fenced origin. Every entry carries the expected previous offset, so only the next
@@ -77,7 +73,6 @@ type Appender struct {
 	opened     uint64           // number of batches started
 	writer     *private.Writer  // set by begin; nil if entries are sent over the connection
 	replicated bool             // writer proposes entries to a Raft group
-	plain      bool             // entries are stored in the plain format
 	sync       *private.Flusher // set once by begin; nil if the server flushes
 	subject    []byte           // scratch
 	header     []byte
@@ -220,11 +215,11 @@ func newAppender(l *AppendTarget, cfg AppenderConfig) *Appender {
 
 // Append sends entries, which the caller may reuse after it returns. It blocks while the window is full or, for direct
 // writes, until the entries are applied. Nothing is sent if the offsets do not continue the previous ones consecutively
-// (*SequenceError) or, for a fenced origin, were not announced (streams.ErrRole). more has no effect.
+// (*SequenceError) or, for a fenced origin, were not announced (streams.ErrRole).
 //
 // Any other error, including that of ctx, is fatal to the Appender. Some entries may have been written, so
 // resynchronise from Extent.
-func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool) error {
+func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 	a.sending.Lock()
 	defer a.sending.Unlock()
 	for i := range entries {
@@ -243,7 +238,6 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool)
 	if err := a.begin(ctx); err != nil {
 		return a.fail(err)
 	}
-	a.chooseFormat()
 	var err error
 	switch {
 	case a.writer == nil:

@@ -129,15 +129,15 @@ func TestRejectionEndsBatch(t *testing.T) {
 	l := targetOf(t, 1<<20)
 	l.Standalone = false
 	first := openAppender(t, l, AppenderConfig{})
-	if err := first.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {
+	if err := first.Append(t.Context(), entriesToAppend(1, 10)); err != nil {
 		t.Fatal(err)
 	}
 	awaitEnd(t, l, 10)
 	second := openAppender(t, l, AppenderConfig{Last: 10})
-	if err := errors.Join(second.Append(t.Context(), entriesToAppend(11, 12), false), second.Settle(t.Context())); err != nil {
+	if err := errors.Join(second.Append(t.Context(), entriesToAppend(11, 12)), second.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 20), false), first.Settle(t.Context()))
+	err := errors.Join(first.Append(t.Context(), entriesToAppend(11, 20)), first.Settle(t.Context()))
 	var fenced *jsapi.FencedError
 	if !errors.As(err, &fenced) || fenced.Last != 12 || fenced.Offset != 11 {
 		t.Fatalf("got %v", err)
@@ -159,7 +159,7 @@ func TestAppendBlocksWhileWindowIsFull(t *testing.T) {
 		for i := range entries {
 			entries[i].Body = make([]byte, 5000)
 		}
-		if err := a.Append(t.Context(), entries, true); err != nil {
+		if err := a.Append(t.Context(), entries); err != nil {
 			t.Fatal(err)
 		}
 		a.mu.Lock()

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoResponder is returned by Call if no broker serves the subject.
-var ErrNoResponder = errors.New("the broker is down, does not have that role now, or runs an earlier release")
+var ErrNoResponder = errors.New("the broker is down, or does not have that role now")
 
 // InboxPrefix is the inbox prefix of the internal connections. Clients could subscribe to the default one.
 const InboxPrefix = "geomq.inbox"

@@ -28,7 +28,7 @@ func connect(t *testing.T) *nats.Conn {
 	return conn
 }
 
-// Brokers of earlier releases expect exactly these bytes.
+// Brokers of 0.5.0 expect exactly these bytes.
 func TestEncodings(t *testing.T) {
 	conn := connect(t)
 	if err := Serve(t.Context(), conn, "echo", InOrder, func(m *nats.Msg, body []byte) { Reply(m, body) }); err != nil {

@@ -82,7 +82,7 @@ func (p Peers) FetchSecret(ctx context.Context, keys [][]byte) []byte {
 	return nil
 }
 
-// requestSecret returns nil if the peer is down, has not joined the cluster itself, or runs an earlier release.
+// requestSecret returns nil if the peer is down, or has not joined the cluster itself.
 func (p Peers) requestSecret(ctx context.Context, route string) (sealed []byte) {
 	conn, lines, err := p.Dial(ctx, route)
 	if err != nil {

@@ -167,7 +167,7 @@ func linkAdvice(l *api.Link, stream string) string {
 	case cause.Contradicts():
 		return fmt.Sprintf("compare the holders: geomq verify %s; see what a repair would do: geomq log repair %s --dry-run", stream, at)
 	case cause == mirror.CauseVersion:
-		return "upgrade the older node, which geomq region ls shows; one before 0.5.0 must be upgraded to 0.5.0 first"
+		return "upgrade the older node: geomq region ls"
 	case cause == mirror.CauseDenied && strings.Contains(l.Reason, "geomq region add"):
 		return "the link then resumes automatically"
 	case cause == mirror.CauseDenied:

@@ -69,7 +69,7 @@ func TestProblemMessages(t *testing.T) {
 			"a, a node of eu-west, runs geomq 0.4.0-dev.20261222104400, which cannot run beside this version: upgrade it to 0.5.0 first"},
 		"a node of 0.5.0":                   {apitest.ThreeRegionStatus(at, running("0.5.0")), false, ""},
 		"a node that was built from source": {apitest.ThreeRegionStatus(at, running("v0.0.0-20270105154508-e64138400000")), false, ""},
-		"versions":                          {apitest.ThreeRegionStatus(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node, which geomq region ls shows; one before 0.5.0 must be upgraded to 0.5.0 first"},
+		"versions":                          {apitest.ThreeRegionStatus(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node: geomq region ls"},
 		"unfit":                             {apitest.ThreeRegionStatus(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
 		"opening": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, opening), apitest.Held("eu-west", 9)), true,
 			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for at most 18 s more"},

@@ -13,7 +13,7 @@ import (
 )
 
 // pollDeletions applies the origin's deletions whenever the link is stopped, because the replica still serves consumers.
-// It runs until ctx is cancelled, and uses only queries that older holders answer too.
+// It runs until ctx is cancelled.
 func (c *Copy) pollDeletions(ctx context.Context) {
 	if c.ID.Compacted() {
 		return // its first offset advances when a key is overwritten, and the replica needs the new value first

@@ -56,7 +56,6 @@ type Master interface {
 // Manager replicates, scrubs and repairs a node's copies of logs.
 type Manager struct {
 	Deps
-	plain plain
 }
 
 // New returns a Manager.

@@ -37,8 +37,7 @@
 // These alternatives were rejected:
 //
 //   - One column per JSON field takes more bytes, because the values of one event correlate.
-//   - zstd's default level would save 8 % of the bytes of a fast stream, but slows catch-up by 10 % or more. Older
-//     sinks, which do not support shapes, still get that level.
+//   - zstd's default level would save 8 % of the bytes of a fast stream, but slows catch-up by 10 % or more.
 //   - The strong level from the first frame would save 17 % of the bytes. On two cores that both regions share, it
 //     slows catch-up by a fifth, even at 100 Mbit/s.
 //   - A window of 4 MiB would save 3 % of the bytes, and costs 10 % of the speed.

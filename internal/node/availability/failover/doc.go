@@ -33,7 +33,7 @@
 //
 // # Faults
 //
-// A node reports one of these faults to the other regions, which package states evaluates. Older nodes report none.
+// A node reports one of these faults to the other regions, which package states evaluates.
 //
 //   - It knows no leader of the region's control log that reaches a majority.
 //   - With mode async, it does not hold the master's lease.
@@ -58,8 +58,7 @@
 //
 // Adding or removing a region writes a numbered record, so it needs no vote. These records override the configuration
 // file, so a stale file reverts nothing. Supervisors follow the running configuration, and start and stop the tasks of
-// each region and log. Each region then records that it has applied the change. The operation waits for these records,
-// and so do nodes of earlier releases, which restart one region at a time.
+// each region and log. Each region then records that it has applied the change. The operation waits for these records.
 //
 // A region that fails together with half of the voters cannot be removed until it is back, if necessary on an empty
 // disk. A removed region rejects publishes, deletions, and changes to groups and buckets. One that returns accepts no

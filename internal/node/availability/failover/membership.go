@@ -106,8 +106,7 @@ func (c *Controller) applied() bool {
 	return c.Registry.AllInForce() && slices.Equal(c.Registry.With(c.Settings.Running()).Regions, c.regions()) && c.Settings.InEffect()
 }
 
-// reportApplied records that the region has applied the changes. Operations wait for these records, and so do nodes of
-// older versions, which restart one region at a time.
+// reportApplied records that the region has applied the changes. Operations wait for these records.
 func (c *Controller) reportApplied(ctx context.Context, known states.Memberships) {
 	for _, membership := range known {
 		record := MembershipRecord{Membership: membership, Applied: true}.Control()

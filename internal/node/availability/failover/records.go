@@ -110,7 +110,7 @@ func stateRecord(s states.Decision) control.Record {
 }
 
 // cancelledDrainKey is the key of the record that cancels a drain of the region that writes it. Its payload repeats the
-// decision that began the drain, so it has no effect in older releases.
+// decision that began the drain.
 const cancelledDrainKey = string(control.RegionState) + "/drain/cancelled"
 
 // cancelInterruptedDrain cancels a drain that has failed, or whose node has crashed or no longer votes. The record

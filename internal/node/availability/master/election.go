@@ -326,19 +326,6 @@ func (e *Election) Reachable() (heard []vote.PeerID) {
 	return heard
 }
 
-// WithoutNotes returns the voters that have not announced support for notes since this party started, for example
-// because they run an older version.
-func (e *Election) WithoutNotes() (outdated []vote.PeerID) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, p := range e.cfg.Options.Voters {
-		if p != e.cfg.Self && !e.peer(p).notes {
-			outdated = append(outdated, p)
-		}
-	}
-	return outdated
-}
-
 // SinceSeen returns the time since p was last seen, or since this party started.
 func (e *Election) SinceSeen(p vote.PeerID) time.Duration {
 	e.mu.Lock()

@@ -28,7 +28,7 @@ type message struct {
 	Serves time.Duration `json:"serves,omitempty"`
 	// Blocked reports that the master rejects producers.
 	Blocked bool `json:"shut,omitempty"`
-	// Notes reports that the party supports vote.NoteLog.
+	// Notes is always set. Without it, a master of 0.5.0 refuses to change the number of queues.
 	Notes bool `json:"notes,omitempty"`
 	// FinalEnds are the ends of the logs that the party had open when it last handed over as master.
 	FinalEnds []vote.Position `json:"final_ends,omitempty"`
@@ -47,7 +47,6 @@ type peer struct {
 	asked    time.Time     // when the newest answered request was sent
 	serves   time.Time     // end of its lease
 	blocked  bool          // it rejects producers
-	notes    bool          // it supports notes
 	records  []vote.Record // its records during bootstrap; nil until it is first seen
 	problem  string
 
@@ -173,7 +172,6 @@ func (e *Election) receive(w message, records []vote.Record) {
 	p := e.peer(w.From)
 	p.lastSeen = time.Now()
 	p.problem = ""
-	p.notes = w.Notes
 	p.blocked = w.Blocked
 	if len(w.FinalEnds) > 0 {
 		p.finalEnds = w.FinalEnds

@@ -434,28 +434,6 @@ func TestMismatchedSettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestOlderVersionsDoNotSupportNotes(t *testing.T) {
-	p := newParties(t, "us-east-1", "us-east-2")
-	make := func(self vote.PeerID) *Election {
-		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return e
-	}
-	one, two := make("us-east-1"), make("us-east-2")
-	request := one.outgoing("us-east-2")
-	for _, c := range []struct {
-		request  string
-		outdated int
-	}{{"{", 1}, {string(request), 0}, {strings.Replace(string(request), `"notes":true`, `"other":true`, 1), 1}} {
-		two.Answer([]byte(c.request))
-		if got := two.WithoutNotes(); len(got) != c.outdated {
-			t.Errorf("after %s: %v", c.request, got)
-		}
-	}
-}
-
 // TestLateAnswersRenewTheLease: on an overloaded machine answers take most of a second, which the lease has room for.
 func TestLateAnswersRenewTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -128,9 +128,6 @@ func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
 	region := n.Config.Region
-	if unsupported := n.election.WithoutNotes(); len(unsupported) > 0 {
-		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", api.ErrRefused, unsupported, region)
-	}
 	room := n.election.Status().FreeLogSlots
 	n.term.mu.Lock()
 	last, noted := n.term.wanted[vote.NoteLog]

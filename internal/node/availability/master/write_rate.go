@@ -12,7 +12,7 @@ import (
 // reserves more when half is used.
 //
 // If a burst uses up the reservation before the voters have extended it, producers wait. The reserve is not larger
-// because its unused part becomes a hole, which older releases take time to skip.
+// because its unused part becomes a hole, which takes time to skip.
 const (
 	minReserve      = 50_000
 	reserveDuration = 4 * time.Second

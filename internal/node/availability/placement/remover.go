@@ -194,6 +194,10 @@ func (r *Reconciler) MemberProblems() []string {
 	if !r.Role.SharesStreams() {
 		return nil
 	}
+	if outdated := r.Broker.Outdated(); len(outdated) > 0 {
+		return []string{fmt.Sprintf("the cluster of %s has brokers of a release before 0.5.0, which cannot run beside this version: upgrade %s to 0.5.0 first",
+			r.Config.Region, strings.Join(outdated, ", "))}
+	}
 	membership := r.Broker.Membership()
 	members := membership.Members()
 	var absent []string

@@ -47,8 +47,7 @@ func (r peerRequest) timeout() time.Duration {
 	return peerTimeout
 }
 
-// peerReply answers a peerRequest. A node of release 673c428 replies with none of these fields. That counts as agreement,
-// so that a rolling upgrade blocks neither drops nor takeovers.
+// peerReply answers a peerRequest.
 type peerReply struct {
 	Failure string                    `json:"failure,omitempty"`
 	Answer  *schedule.Answer          `json:"answer,omitempty"` // Commit and Drop

@@ -31,7 +31,7 @@ type ForwardedAcks struct {
 	Life uint64      `json:"life"`
 	Turn group.Turn  `json:"turn"`
 	Acks []group.Ack `json:"acks"`
-	// MarksUnprocessed is not set by earlier releases, whose filters acknowledge rejected messages as members do.
+	// MarksUnprocessed is always set. Without it, a node of 0.5.0 does not count the acknowledged messages as processed.
 	MarksUnprocessed bool `json:"marks_unprocessed,omitempty"`
 }
 
@@ -114,9 +114,6 @@ func (r *ackRouter) addLocal(name string, ack group.Ack, confirm func()) {
 func (r *ackRouter) addForwarded(f *ForwardedAcks) {
 	more := ackQueue{life: f.Life, turn: f.Turn}
 	for _, ack := range f.Acks {
-		if !f.MarksUnprocessed && ack.Kind == group.AckReply && (ack.Body == "" || ack.Body == "+ACK") {
-			ack = unprocessedAck(ack.Offset)
-		}
 		more.acks = append(more.acks, queuedAck{Ack: ack})
 	}
 	r.add(f.Group, more)
@@ -179,8 +176,7 @@ func (r *ackRouter) forward(ctx context.Context, name string) error {
 		return nil
 	}
 	coord, to := r.log.coord, share.Turn.Region
-	// An earlier release would ignore the replies, but may hand the group over.
-	if to == r.log.Region || !coord.Positions.carries(to) || slices.Contains(coord.Regions.Silent(), to) {
+	if to == r.log.Region || slices.Contains(coord.Regions.Silent(), to) {
 		return nil
 	}
 	err := r.drain(name, &share.Progress, func(batch []queuedAck) error {

@@ -163,7 +163,7 @@ type arrivingAppender struct {
 }
 
 // Append implements mirror.Appender.
-func (a arrivingAppender) Append(ctx context.Context, entries []entry.Entry, more bool) error {
+func (a arrivingAppender) Append(ctx context.Context, entries []entry.Entry) error {
 	a.log.arriving(ctx)
-	return a.Appender.Append(ctx, entries, more)
+	return a.Appender.Append(ctx, entries)
 }

@@ -29,8 +29,7 @@
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
-// when the journal has become as large. It syncs the writes that contain definitions. Earlier releases read only
-// groups.json, and get the rest from the control logs, their consumers and other regions.
+// when the journal has become as large. It syncs the writes that contain definitions.
 //
 // # Starts
 //
@@ -38,9 +37,7 @@
 // consumer paused, and adds older messages to the position as they arrive (see logs.Log.Locate). A slow clock at the
 // origin can cause skips only until that search ends. The result is replicated with the position.
 //
-// A region applies a reset when it receives it, and its members continue at the old position until then. If a region
-// runs an earlier release and could not be asked, it starts a new group at the end of the requesting region's replica,
-// and may therefore deliver older messages.
+// A region applies a reset when it receives it, and its members continue at the old position until then.
 //
 // # Handover
 //
@@ -52,7 +49,7 @@
 // position directly could skip a message after a reset. If a forwarded acknowledgement is lost, the message is
 // redelivered after its ack wait.
 //
-// If either region runs an earlier release, or the group is an orderly RocketMQ consumer, the handover waits up to 5 s
+// If the group is an orderly RocketMQ consumer, the handover waits up to 5 s
 // for messages in flight. The rest are redelivered, and their delivery counts restart. A drain also waits up to 5 s for
 // the acknowledgements of members that stay connected to the region.
 //

@@ -40,11 +40,10 @@ const (
 
 // orderState is the worker's state for an ordered group's consumer.
 type orderState struct {
-	draining   time.Time    // when a region was first seen draining; zero if none is
-	returnedAt time.Time    // when the producers count as failed back; zero outside a failback
-	ahead      *group.Ahead // for the next handover
-	active     bool         // a failover can make the origins' logs wait for each other
-	limited    bool         // the consumer has a limit
+	draining   time.Time // when a region was first seen draining; zero if none is
+	returnedAt time.Time // when the producers count as failed back; zero outside a failback
+	active     bool      // a failover can make the origins' logs wait for each other
+	limited    bool      // the consumer has a limit
 }
 
 // producers returns how far the producers of line have failed back.
@@ -91,7 +90,6 @@ func (s strict) enforce(ctx context.Context, v *group.View) error {
 	} else {
 		s.state.returnedAt = time.Time{}
 	}
-	s.state.ahead = lines.Ahead(origin)
 
 	first, stream := s.ID, ""
 	if first.Origin = lines.First(origin); first.Origin != "" {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/geo"
 	"geomq/geo/group"
 )
 
@@ -20,11 +19,6 @@ type pendingMessages struct {
 // movable reports whether the messages can stay pending while a consumer delivers later ones. The members of an ordered
 // group with a window rely on receiving all of them again, in order.
 func (m pendingMessages) movable() bool { return !m.group.Ordered || m.group.InFlight() == 1 }
-
-// carriesTo reports whether a handover to a region passes on the pending messages.
-func (m pendingMessages) carriesTo(region geo.Region) bool {
-	return m.movable() && m.coord.Positions.carries(region)
-}
 
 // route observes the members' replies unless the local consumer stays assigned, and applies those that wait for it.
 func (m pendingMessages) route(ctx context.Context, v *group.View) error {

@@ -27,7 +27,7 @@ func (k PositionKey) compare(l PositionKey) int {
 type Share struct {
 	PositionKey
 	group.Progress
-	dedupe.Evidence // of the incarnation in Progress; earlier releases drop it
+	dedupe.Evidence // of the incarnation in Progress
 	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members,omitempty"`
 	Backlog
@@ -77,8 +77,6 @@ type Positions struct {
 	dirty       sys.Signal                     // signals changes to send
 	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
 
-	carriers map[geo.Region]bool // the Carries of each region's latest update
-
 	records          map[string]records // keyed by group
 	horizon          group.Horizon
 	changesAtHorizon uint64 // changes when the horizon was applied
@@ -93,7 +91,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		carriers: map[geo.Region]bool{}, urgent: sys.NewSignal(),
+		urgent: sys.NewSignal(),
 	}
 }
 

@@ -19,8 +19,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// Positions are saved as a snapshot, and a journal with one line for each later save. Older versions read only the
-// snapshot, and get the rest from the control logs, their consumers and other regions.
+// Positions are saved as a snapshot, and a journal with one line for each later save.
 //
 // After a power failure, a broker loads its cursors long before the node has read those sources. It holds back only the
 // members of the groups in these files, and any other cursor would deliver from an outdated position. Every write that
@@ -32,7 +31,7 @@ const minJournalBytes = 64 << 10
 // stored is the format of the snapshot and of a line of the journal.
 type stored struct {
 	// Snapshot is the checksum of the snapshot that a line continues. A line is ignored after another snapshot, as
-	// after a restore or a run of an older version.
+	// after a restore.
 	Snapshot    uint32              `json:"snapshot,omitempty"`
 	Definitions []*group.Definition `json:"definitions"`
 	Shares      []Share             `json:"shares"`

@@ -17,13 +17,13 @@ type Update struct {
 	// Want requests all shares after the key After.
 	Want  bool         `json:"want,omitempty"`
 	After *PositionKey `json:"after,omitempty"`
-	// Only restricts that request to one group. Older versions ignore it.
+	// Only restricts that request to one group.
 	Only string `json:"only,omitempty"`
 	// More reports that further shares follow.
 	More bool `json:"more,omitempty"`
 	// Acks are for a part that is assigned to the recipient.
 	Acks *ForwardedAcks `json:"acks,omitempty"`
-	// Carries is set by versions that use Acks and group.Progress.Carried. Older versions ignore both.
+	// Carries is always set. Without it, a node of 0.5.0 passes on neither pending messages nor acknowledgements.
 	Carries bool `json:"carries,omitempty"`
 }
 
@@ -184,18 +184,10 @@ func (pos *Positions) Apply(update []byte) (Update, error) {
 	}
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	pos.carriers[n.From] = n.Carries
 	for _, s := range n.Shares {
 		pos.mergeRemote(n.From, s)
 	}
 	return n, nil
-}
-
-// carries reports whether a region takes over pending messages, and accepts forwarded acknowledgements.
-func (pos *Positions) carries(region geo.Region) bool {
-	pos.mu.Lock()
-	defer pos.mu.Unlock()
-	return pos.carriers[region]
 }
 
 // mergeRemote merges a Share from a region. A region is authoritative for its own membership, and for the backlog of

@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -69,7 +68,7 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c consumers.Consu
 		}
 		view.Worker, view.Gone = team.Worker()
 		state.events.team = &team
-		view.Carries = pendingMessages{w, g, state}.carriesTo(view.Worker)
+		view.Carries = pendingMessages{w, g, state}.movable()
 		// A region that no longer holds the log cannot hand over. A node that has just started may not know yet that the
 		// region was added.
 		if !slices.Contains(w.Regions(), team.Holder) && time.Since(w.started) > membershipDelay {
@@ -136,7 +135,6 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 			return p, nil
 		}
 		p = handed
-		p.Ahead = cmp.Or(state.order.ahead, p.Ahead)
 	case group.Take:
 		p = p.Take(v.Self)
 	}

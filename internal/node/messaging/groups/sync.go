@@ -151,7 +151,7 @@ func (s *positionSync) saveChanges(ctx context.Context, unsaved <-chan struct{})
 		case <-ctx.Done():
 		}
 	}
-	s.saveOnce(s.positions.SaveSnapshot) // an older version does not read the journal
+	s.saveOnce(s.positions.SaveSnapshot)
 }
 
 // saveOnce stores the positions for a caller that cannot retry.

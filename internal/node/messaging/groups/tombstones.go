@@ -358,8 +358,8 @@ func (t *Tombstones) writeDueRecord(ctx context.Context) error {
 }
 
 // report returns this region's report. It first repeats the tombstones that replace a definition in this region's control
-// log, and keeps them for another round. Each log then ends with the deletion, so that an older version, which ignores the
-// horizon and rewrites the records of its own log, cannot bring the group back.
+// log, and keeps them for another round. Each log then ends with the deletion, so that no copy of it, such as
+// one in a backup, can bring the group back.
 func (t *Tombstones) report(ctx context.Context, round uint64) (group.Report, error) {
 	read := t.readCut() // first, so that the definitions include all of it
 	definitions, _ := t.Positions.Definitions()

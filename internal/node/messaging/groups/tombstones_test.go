@@ -247,7 +247,7 @@ func simulateExpiry(t *testing.T, random *rand.Rand) {
 	}
 }
 
-// A region that is down, or that runs an older version, sends no report.
+// A region that is down sends no report.
 func TestTombstonesWaitForEveryRegion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newSimNodes(t)
@@ -312,7 +312,6 @@ func TestGroupInARecreatedControlLogIsNotExpired(t *testing.T) {
 	})
 }
 
-// An older version ignores the horizon, and rewrites the definitions in its own control log for ever.
 func TestRegionReportsOnlyAfterItsOwnLogHasTheDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newSimNodes(t)

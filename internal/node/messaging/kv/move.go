@@ -270,7 +270,7 @@ func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent g
 			err = appender.Skip(ctx, e.Offset-1)
 		}
 		if err == nil {
-			err = appender.Append(ctx, []entry.Entry{*e}, true)
+			err = appender.Append(ctx, []entry.Entry{*e})
 		}
 		if err != nil {
 			return err

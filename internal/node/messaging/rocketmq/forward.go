@@ -194,7 +194,7 @@ func (s *session) forward(to geo.Region, request forwardRequest) ([]sendResult, 
 	}
 	var reply forwardReply
 	if gob.NewDecoder(bytes.NewReader(data)).Decode(&reply) != nil {
-		return nil, fmt.Errorf("%w: its node has no RocketMQ listener, or runs an earlier release", errUnavailable)
+		return nil, fmt.Errorf("%w: its node has no RocketMQ listener", errUnavailable)
 	}
 	if reply.Refusal != "" || len(reply.Results) != len(request.Messages) {
 		return nil, fmt.Errorf("%w: %s", errRefused, reply.Refusal)

@@ -1,6 +1,5 @@
 // Package sequences provides a node's part of the sequence numbers that geomq/broker/consume/sequence defines. It keeps the
-// segments of all regions, which are records of the control logs, starts the order logs, and knows whether a node
-// still runs a release that would misread the numbers.
+// segments of all regions, which are records of the control logs, and starts the order logs.
 //
 // A log gets its order logs, in all regions, when any region stores the first segment for it. That happens when a
 // client first needs a number, so logs that only have consumers with acknowledgements cost nothing.

@@ -16,14 +16,15 @@ import (
 	"geomq/internal/sys"
 )
 
+// Supported is the payload of each control.NodeStarted record. Without it, nodes of 0.5.0 stop issuing sequence numbers.
+const Supported control.Payload = `{"sequences":true}`
+
 // Node is what a Registry needs from its node.
 type Node interface {
 	// Sources returns the logs that clients can read as one stream.
 	Sources() []configs.Log
 	// ReadControlLogs calls each for the stored records of all current and former regions.
 	ReadControlLogs(ctx context.Context, each func(control.Record)) error
-	// InGossip reports whether gossip knows a node.
-	InGossip(region geo.Region, node string) bool
 	// StartLog starts the missing workers of a log.
 	StartLog(context.Context, configs.Log) error
 }
@@ -44,8 +45,7 @@ type Registry struct {
 
 	mu       sync.Mutex // guards the fields below
 	ordered  map[geo.LogName]bool
-	segments map[orderID][]sequence.Segment // copy on write
-	starts   map[nodeID]start
+	segments map[orderID][]sequence.Segment  // copy on write
 	writes   map[geo.LogName]<-chan struct{} // the last request to the control log for each log
 }
 
@@ -59,7 +59,7 @@ type orderID struct {
 func NewRegistry(shared *service.Shared, node Node) *Registry {
 	return &Registry{
 		shared: shared, node: node, loaded: make(chan struct{}), needLog: sys.NewSignal(),
-		ordered: map[geo.LogName]bool{}, segments: map[orderID][]sequence.Segment{}, starts: map[nodeID]start{}, writes: map[geo.LogName]<-chan struct{}{},
+		ordered: map[geo.LogName]bool{}, segments: map[orderID][]sequence.Segment{}, writes: map[geo.LogName]<-chan struct{}{},
 	}
 }
 
@@ -131,13 +131,11 @@ func (reg *Registry) Wake() { reg.needLog.Notify() }
 
 // Read applies a record of any region's control log, with First set. Records may arrive repeatedly and in any order.
 func (reg *Registry) Read(r control.Record) {
-	switch r.Kind {
-	case control.NodeStarted:
-		reg.readStart(r)
-	case control.SequenceSegment:
-		if err := reg.readSegment(r); err != nil {
-			reg.shared.Log.Error("skipping an invalid segment of sequence numbers", "from", r.Region, "error", err)
-		}
+	if r.Kind != control.SequenceSegment {
+		return
+	}
+	if err := reg.readSegment(r); err != nil {
+		reg.shared.Log.Error("skipping an invalid segment of sequence numbers", "from", r.Region, "error", err)
 	}
 }
 

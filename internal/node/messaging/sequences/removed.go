@@ -49,7 +49,7 @@ func (reg *Registry) segmentsOf(regions []geo.Region) map[orderID][]sequence.Seg
 }
 
 // copySegment writes another region's segment unless the control log has it already. The record keeps the issuer as its
-// region, which is how all releases attribute a segment.
+// region, by which a segment is attributed.
 func (reg *Registry) copySegment(id orderID, s sequence.Segment) (done <-chan struct{}) {
 	r := reg.newRecord(id, s)
 	r.Key += "/" + string(id.region)

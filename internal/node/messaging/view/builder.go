@@ -240,7 +240,7 @@ func (m *merger) mergeBatch(ctx context.Context, b batch) error {
 		})
 	}
 	if len(m.out) > 0 {
-		if err := m.appender.Append(ctx, m.out, false); err != nil {
+		if err := m.appender.Append(ctx, m.out); err != nil {
 			return err
 		}
 	}

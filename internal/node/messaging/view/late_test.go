@@ -94,7 +94,7 @@ type memoryAppender struct {
 	applied func(geo.Offset)
 }
 
-func (a *memoryAppender) Append(_ context.Context, some []entry.Entry, _ bool) error {
+func (a *memoryAppender) Append(_ context.Context, some []entry.Entry) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := range some {

@@ -42,7 +42,6 @@
 //     the purge, and otherwise spares the last second.
 //   - The flag --keep counts the messages of the local replica, and one deletion takes at most 500 ranges.
 //   - An origin that starts applies pending purges before it opens the log only if it reaches another region.
-//   - Regions of earlier releases stay outstanding until they are upgraded or the origin returns.
 //   - The status reports a reachable region that is still outstanding after a minute. geomq verify does not, because it
 //     counts a deleted message as equal to a stored one.
 //

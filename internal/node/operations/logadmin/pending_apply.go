@@ -92,7 +92,7 @@ func (svc *Service) PurgeProblems(former *FormerOrigins) (all []string) {
 			}
 			late := slices.DeleteFunc(regions, func(region geo.Region) bool { return applied(region) || former.removedIn(log.ID, region) })
 			if len(late) > 0 {
-				all = append(all, fmt.Sprintf("the purge of %s from %s is outstanding in %s: upgrade these regions if they run an earlier release, or see why in their nodes' log output",
+				all = append(all, fmt.Sprintf("the purge of %s from %s is outstanding in %s: see why in their nodes' log output",
 					log.ID, purge.At.Format(time.RFC3339), geo.Names(late)))
 				break
 			}

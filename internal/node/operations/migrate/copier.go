@@ -97,7 +97,7 @@ func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 		if entries[0].Offset <= c.last {
 			return fmt.Errorf("message %d was received again after %d", entries[0].Offset, c.last)
 		}
-		if err := c.out.Append(ctx, entries[:n], n < len(entries)); err != nil {
+		if err := c.out.Append(ctx, entries[:n]); err != nil {
 			return err
 		}
 		c.last, entries = entries[n-1].Offset, entries[n:]

@@ -149,7 +149,7 @@ type position struct {
 	Last    geo.Offset `json:"last"`
 	Opening bool       `json:"opening,omitempty"`
 	Flushed bool       `json:"flushed,omitempty"`
-	// Relayed replaces Stream for a log of another origin, so that older brokers ignore the position.
+	// Relayed replaces Stream for a log of another origin.
 	Relayed string `json:"relayed,omitempty"`
 	Relays  uint8  `json:"relays,omitempty"`
 }

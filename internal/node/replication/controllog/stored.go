@@ -26,7 +26,7 @@ func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
 		return err
 	}
 	defer appender.Close()
-	if err := appender.Append(ctx, entries, false); err != nil {
+	if err := appender.Append(ctx, entries); err != nil {
 		return err
 	}
 	if err := appender.Settle(ctx); err != nil {

@@ -66,7 +66,7 @@ func (m *monitor) measure(ctx context.Context) {
 	s.sampleRoundTrip()
 	counters, err := m.queryCounters(ctx, s)
 	if err != nil {
-		return // older versions have no responder, and links report a failed path
+		return // links report a failed path
 	}
 	m.path.mu.Lock()
 	defer m.path.mu.Unlock()

@@ -31,8 +31,8 @@
 //
 // A power failure can also remove entries from the middle of a log, so an unclean log is scanned for gaps.
 //
-//   - If no region has the entries, they are counted as lost and recorded as deleted. Links, proofs and older versions
-//     all understand that record.
+//   - If no region has the entries, they are counted as lost and recorded as deleted. Links and proofs
+//     understand that record.
 //   - If another region has them, they are restored in place. Where that is not possible, the entries that only this
 //     region has move to the ledger, the stream is removed, and the whole log is fetched again.
 //   - If an unreachable region may have them, the log opens with the gap, and is repaired when that region returns.

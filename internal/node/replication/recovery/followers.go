@@ -53,8 +53,7 @@ func (origin *Origin) fencedAfterRecovery(ctx context.Context) bool {
 	return err == nil && !hasIncompleteEpoch(extent)
 }
 
-// leaderHasRecovered reports whether the leader of a fenced log confirms that it has recovered it. A leader that runs
-// an earlier release does not answer.
+// leaderHasRecovered reports whether the leader of a fenced log confirms that it has recovered it.
 func (origin *Origin) leaderHasRecovered(ctx context.Context) bool {
 	leader := origin.State().Home
 	if leader == "" || origin.ID.Control() {

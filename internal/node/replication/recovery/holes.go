@@ -297,7 +297,7 @@ func (rec *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Rang
 		if offset < r.Last && len(batch) < putBackBatch {
 			continue
 		}
-		if err := appender.Append(ctx, batch, offset < r.Last); err != nil {
+		if err := appender.Append(ctx, batch); err != nil {
 			return nil, err
 		}
 		batch = batch[:0:0]

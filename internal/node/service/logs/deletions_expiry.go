@@ -17,8 +17,7 @@ import (
 //
 // The key of number 1 stays in use, so that one lookup shows that a log has no deletions.
 
-// minExpired is the least number of records that expire together. A log with few deletions keeps them all, and so stays
-// readable for releases that expect records from number 1.
+// minExpired is the least number of records that expire together. A log with few deletions keeps them all.
 const minExpired = 256
 
 // base records the first number of a log's deletions. A journal's keys cannot be overwritten, so a log has two slots,
@@ -148,7 +147,7 @@ func (j *DeletionJournal) Rebase(ctx context.Context, log geo.CommitLog, deletio
 		err = j.putBase(ctx, log, b)
 	}
 	if err == nil && len(known) == 0 {
-		_, err = j.store.Put(ctx, key(log, 1), encode(mirror.Placeholder(deletion, 1)))
+		_, err = j.store.Put(ctx, key(log, 1), encode(placeholder(deletion)))
 	}
 	if err == nil {
 		j.setCached(log, []geo.Deletion{deletion})
@@ -267,3 +266,9 @@ var (
 	_ mirror.DeletionExpirer = Stored{}
 	_ mirror.DeletionCounter = Stored{}
 )
+
+// placeholder returns a record for the key of number 1. It repeats one offset of next, the first deletion that has not
+// expired, so it removes nothing else.
+func placeholder(next geo.Deletion) geo.Deletion {
+	return geo.Deletion{Number: 1, Block: next.Block, Offsets: next.Offsets[:1], Digests: next.Digests[:1], At: next.At}
+}

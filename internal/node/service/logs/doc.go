@@ -53,11 +53,10 @@
 // other until the next session.
 //
 // Records expire from the front, at least 256 at a time, once retention has passed their blocks (deletions_expiry.go).
-// The origin expires them when it trims its seals. A replica does so when it follows the origin's first offset, unless
-// the origin runs a release without expiry. A record that names a late block holds back the records after it. One
+// The origin expires them when it trims its seals. A replica does so when it follows the origin's first offset.
+// A record that names a late block holds back the records after it. One
 // record stays to represent the expired ones, so the last number never changes. A holder that is missing expired
-// records trims its copy through the block of that record, and one of an earlier release receives a placeholder for
-// each expired number.
+// records trims its copy through the block of that record.
 //
 // # Starting now
 //

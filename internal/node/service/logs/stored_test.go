@@ -49,7 +49,7 @@ func openReplica(t *testing.T) logs.Stored {
 	appender := must.Get(held.Append(ctx, 0, func(geo.Offset) {}))(t)
 	defer appender.Close()
 	for offset := range geo.Offset(8) {
-		must.NoError(t, appender.Append(ctx, []entry.Entry{*order(offset + 1)}, false))
+		must.NoError(t, appender.Append(ctx, []entry.Entry{*order(offset + 1)}))
 	}
 	must.WaitFor(t, testkit.RequestTimeout, "the last entry", func() bool { return must.Get(held.Extent(ctx))(t).Last == 8 })
 	return held

@@ -49,7 +49,7 @@
 //   - Otherwise it postpones publishing for as long as Yield says, which lets the preferred copy go first.
 //
 // The preference only avoids duplicates. If regions disagree about it, or the preferred copy is not published in time,
-// each region publishes its own. Release 0.4.0 neither yields nor writes receipts, with the same result.
+// each region publishes its own.
 //
 // # Recalling a RocketMQ message
 //

@@ -95,8 +95,8 @@ func NewRecord(w schedule.Kind, places ...Position) Record {
 	return r
 }
 
-// Intent returns the record that precedes the publishing of messages. Older versions read it as an empty Sent record,
-// which also marks where to search for unrecorded messages.
+// Intent returns the record that precedes the publishing of messages. It is a Sent record without Messages,
+// and also marks where to search for unrecorded messages.
 func Intent(places ...Position) Record {
 	return Record{Kind: schedule.Sent, Sending: NewRecord(schedule.Sent, places...).Messages}
 }

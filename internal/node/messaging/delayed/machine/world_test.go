@@ -31,7 +31,6 @@ type world struct {
 type region struct {
 	name  geo.Region
 	clock time.Duration // clock skew
-	old   bool          // it neither yields nor writes receipts, like release 0.4.0
 	// The local copies of all regions' logs.
 	later    map[geo.Region][]Record
 	shop     map[geo.Region][]publication
@@ -190,7 +189,7 @@ func (w *world) act(p *region, steps int) {
 					return
 				}
 				record := NewRecord(kind, ends[kind]...)
-				if kind == schedule.Sent && !p.old {
+				if kind == schedule.Sent {
 					record.Receipt = receipt
 				}
 				w.write(p, record)
@@ -202,9 +201,6 @@ func (w *world) act(p *region, steps int) {
 
 // filterCopies finishes or postpones the tasks of messages that have copies, and returns the others.
 func (w *world) filterCopies(p *region, tasks []Task) (ready []Task) {
-	if p.old {
-		return tasks
-	}
 	replicated := func(r Receipt) bool { return int(r[0].Offset) <= len(p.shop[geo.Region(r[0].Stream)]) }
 	for _, t := range tasks {
 		switch {
@@ -279,7 +275,6 @@ func (w *world) decide(cut geo.Region) {
 func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		w.places[regions[0]].old = rapid.Bool().Draw(t, "old release")
 		t.Repeat(map[string]func(*rapid.T){
 			"hold": func(t *rapid.T) {
 				if p := w.any("in", isAlive); p != nil {
