@@ -324,3 +324,15 @@ func TestRepairOfBucketSavesDivergedPuts(t *testing.T) {
 		t.Errorf("the ledger has %+v, want the put of size", found)
 	}
 }
+
+// The second token of the subject names a bucket, and the subject is a topic of ORDERS.
+func TestUnknownRequestOfAnotherRegionIsNotStoredAsAPut(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "eu-west")["eu-west"]
+	must.Get(kv.Put(t.Context(), "color", []byte("red")))(t)
+	reply := must.Get(w.nodes["eu-west"].Put(t.Context(), "us-east", "orders.conf"))(t)
+	if stored := w.held("us-east"); len(reply) > 0 || len(stored) > 0 {
+		t.Errorf("the reply is %q, and ORDERS has %d entries", reply, len(stored))
+	}
+}

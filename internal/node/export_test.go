@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
@@ -277,3 +279,8 @@ func (n *Node) LinkStopped(id geo.CommitLog) bool {
 
 // GatewayClients returns the number of clients that gateways have reported in the node's region.
 func (n *Node) GatewayClients() int { return n.clients.InRegion() }
+
+// Put sends a request to another region, as features do to forward their clients' requests.
+func (n *Node) Put(ctx context.Context, to geo.Region, subject string) ([]byte, error) {
+	return n.shared.Network.Put(ctx, to, &nats.Msg{Subject: subject})
+}

@@ -16,6 +16,7 @@ import (
 	"geomq/internal/node/availability/failover"
 	"geomq/internal/node/availability/master"
 	"geomq/internal/node/messaging/delayed"
+	"geomq/internal/node/messaging/kv"
 	"geomq/internal/node/messaging/rocketmq"
 	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/natslink"
@@ -85,15 +86,17 @@ func (s *responder) listenerAs(name geo.Region) *natslink.Listener {
 	}
 }
 
-// relay handles a request that another region has sent with Dialer.Put.
+// relay handles a request that another region has sent with Dialer.Put. The reply is empty if no feature of this node serves the subject.
 func (s *responder) relay(ctx context.Context, m *nats.Msg) []byte {
-	if strings.HasPrefix(m.Subject, delayed.PeerSubject) {
+	switch {
+	case strings.HasPrefix(m.Subject, delayed.PeerSubject):
 		return s.components.delayed.Relay(ctx, m)
-	}
-	if m.Subject == rocketmq.ForwardSubject && s.rocketMQ != nil {
+	case m.Subject == rocketmq.ForwardSubject && s.rocketMQ != nil:
 		return s.rocketMQ.ServeForwarded(ctx, m.Data)
+	case kv.IsForwarded(m.Subject):
+		return s.components.buckets.Store(ctx, m)
 	}
-	return s.components.buckets.Store(ctx, m)
+	return nil
 }
 
 func (s *responder) sources() *mirror.Sources {

@@ -166,6 +166,11 @@ func (mgr *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
 	return answer.Data
 }
 
+// IsForwarded reports whether a request from another region is one for Store.
+func IsForwarded(subject string) bool {
+	return strings.HasPrefix(subject, "$KV.") || strings.HasPrefix(subject, closing)
+}
+
 // bucketOf returns the bucket of a subject $KV.<bucket>.<key>.
 func bucketOf(subject string) geo.Bucket {
 	_, rest, _ := strings.Cut(subject, ".")
