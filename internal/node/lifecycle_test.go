@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
+	"geomq/internal/testkit/must"
 )
 
 // execute sends an operation to a node's admin API.
@@ -74,5 +76,21 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 	plan := w.mustExecute("us-east", api.PurgeRequest{Log: "ORDERS@us-east", Before: 2, DryRun: true})
 	if !strings.Contains(fmt.Sprint(plan.Steps), "group BILLING has not processed") {
 		t.Errorf("the plan does not name the group: %+v", plan.Steps)
+	}
+}
+
+func TestPlansOfARepairAndARateLimitNameTheirEffects(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, withConfirm, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "eu-west")["eu-west"]
+	w.awaitValue(kv, "color", "red", must.Get(kv.PutString(t.Context(), "color", "red"))(t))
+	for want, op := range map[string]api.Operation{
+		"serves its old values":     api.RepairRequest{Log: "KV1=conf@us-east", Region: "eu-west", DryRun: true},
+		"needs more than the limit": api.SetLinksRequest{From: "us-east", To: "eu-west", LinkSettings: api.LinkSettings{MaxRate: 1e6}, Anyway: true, DryRun: true},
+	} {
+		steps := w.mustExecute("eu-west", op).Steps
+		if !slices.ContainsFunc(steps, func(s api.Step) bool { return strings.Contains(s.Note, want) }) {
+			t.Errorf("%s: no step says %q: %+v", op.Verb(), want, steps)
+		}
 	}
 }
