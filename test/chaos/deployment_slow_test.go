@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,5 +43,13 @@ func TestSlowDeploymentReplicatesOverTLSThroughProxies(t *testing.T) {
 		if u := must.Get(n.Usage(t.Context()))(t); u.CPU == 0 || u.Memory < 1<<20 || u.Memory > 1<<30 {
 			t.Errorf("implausible usage of %s: %+v", n.Name, u)
 		}
+	}
+}
+
+// mustRun runs geomq and fails the test unless it exits with 0.
+func mustRun(t *testing.T, args ...string) {
+	t.Helper()
+	if out, code := testkit.Run(t, args...); code != 0 {
+		t.Fatalf("geomq %s exited with code %d:\n%s", strings.Join(args, " "), code, out)
 	}
 }

@@ -30,8 +30,8 @@ type resizeLab struct {
 }
 
 func startResizeLab(t *testing.T, brokers int, mode configs.Mode) resizeLab {
-	r := StartRegions(t, Options{Regions: storedRegions, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
-		c.Gossip.Key = storedGossipKey
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
+		c.Gossip.Key = "MDEyMzQ1Njc4OWFiY2RlZg=="
 		c.Link.Via = nil
 		c.Logs[0].Key.Token = 3
 		c.Logs[0].Queues = 4

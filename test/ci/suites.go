@@ -117,6 +117,7 @@ const oneThread = "-test.cpu=1"
 func gateSuites(all testSet) []*suite {
 	list := []*suite{
 		all.module(suite{name: "unit", dir: ".", skips: []string{parallel.NotInSample}}),
+		isolated(suite{name: "stores", workers: 2, build: []string{"-tags=slow,stores"}, timeout: 30 * time.Minute}, all.tagged("slow,stores")),
 		isolated(suite{name: "upgrade", workers: 2, build: []string{"-tags=slow,upgrade"}}, all.tagged("slow,upgrade")),
 		isolated(suite{name: "mix", workers: 1, build: []string{"-tags=slow,mix"}}, all.tagged("mix,slow")),
 		all.packages(suite{name: "simulate-links", dir: ".", args: []string{"-chaos.runs=200"}},

@@ -1,0 +1,52 @@
+broker:
+    brokers: 3
+    open_wait: ${open_wait}
+    routes:
+        - ${us-east-1.cluster}
+        - ${us-east-2.cluster}
+        - ${us-east-3.cluster}
+data: ${data}/us-east-1
+gossip:
+    join:
+        - ${us-east-2.gossip}
+        - ${us-east-3.gossip}
+        - ${eu-west-1.gossip}
+    key: Qk1UM0k1WlZSRk1CV1hURQ==
+listen:
+    admin: ${us-east-1.admin}
+    cluster: ${us-east-1.cluster}
+    gossip: ${us-east-1.gossip}
+    nats: ${us-east-1.nats}
+logs:
+    - key:
+        token: 2
+      name: ORDERS
+      queues: 2
+      topics:
+        - orders.>
+    - flush: sync
+      name: EVENTS
+      topics:
+        - events.>
+      view: true
+    - mode: multi-master
+      name: CLICKS
+      queues: 3
+      topics:
+        - clicks.>
+    - compress: true
+      name: ARCHIVE
+      topics:
+        - archive.>
+    - later: 8784h0m0s
+      name: REMINDERS
+      retention:
+        max_age: 1756800h0m0s
+      topics:
+        - reminders.>
+node: us-east-1
+region: us-east
+regions:
+    - us-east
+    - eu-west
+users_file: ${files}/users.yaml
