@@ -16,12 +16,8 @@ type (
 	Delivery = private.Delivery
 )
 
-var (
-	// ErrAcked is returned for a consumer state in an unknown format.
-	ErrAcked = private.ErrAcked
-	// ErrNotLeader is returned if another broker leads a consumer, or none does.
-	ErrNotLeader = private.ErrNotLeader
-)
+// ErrNotLeader is returned if another broker leads a consumer, or none does.
+var ErrNotLeader = private.ErrNotLeader
 
 // Return takes back deliveries that no client has received, so that they are not counted. It fails unless the server
 // leads the consumer.
