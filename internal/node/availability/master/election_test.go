@@ -452,3 +452,15 @@ func TestLateAnswersRenewTheLease(t *testing.T) {
 		}
 	})
 }
+
+// A master of 0.5.0 changes the number of queues only if the messages of all voters have this field.
+func TestMessagesAnnounceNotes(t *testing.T) {
+	p := newParties(t, "us-east-1", "us-east-2")
+	e, err := newElection(electionConfig{Self: "us-east-1", Target: "master/us-east", Options: p.options, File: p.file("us-east-1"), Clock: p, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if request := string(e.outgoing("us-east-2")); !strings.Contains(request, `"notes":true`) {
+		t.Errorf("the message is %s", request)
+	}
+}
