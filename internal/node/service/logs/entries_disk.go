@@ -38,19 +38,25 @@ func EntriesOfOwnCopy(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*e
 			err = fmt.Errorf("its copy of %s ends at offset %d, before %d; see geomq broker ls", log.ID(), files.Extent().Last, r.Last)
 		}
 	}
+	var missing geo.Ranges
+	if err == nil {
+		missing, err = files.Missing()
+	}
 	if err != nil {
 		return func(yield func(*entry.Entry, error) bool) { yield(nil, err) }
 	}
 	return checkedOnDisk(files, log.ID(), r, func(r geo.Range) iter.Seq2[*entry.Entry, error] {
 		return func(yield func(*entry.Entry, error) bool) {
 			defer files.Evict(r)
-			for offset := r.First; offset <= r.Last; offset++ {
-				if ctx.Err() != nil {
-					yield(nil, context.Cause(ctx))
-					return
-				}
-				if e, found := files.Entry(offset); found && !yield(&e, nil) {
-					return
+			for _, stored := range missing.Without(r) { // a gap between epochs has too many offsets to look up
+				for offset := stored.First; offset <= stored.Last; offset++ {
+					if ctx.Err() != nil {
+						yield(nil, context.Cause(ctx))
+						return
+					}
+					if e, found := files.Entry(offset); found && !yield(&e, nil) {
+						return
+					}
 				}
 			}
 		}
