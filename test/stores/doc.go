@@ -17,8 +17,11 @@
 // or a cluster of three brokers. eu-west always has one broker. The nodes were either stopped cleanly, or killed with
 // SIGKILL just after a publish that eu-west did not replicate. The stopped fixtures have the backups.
 //
-// The fixtures named NUMBER-COMMIT have single brokers that were stopped cleanly. Their archive is data.tar.gz. Their
-// contents.json identifies messages by digest, and has only the size of a group's backlog.
+// The fixtures named NUMBER-COMMIT have single brokers that were stopped cleanly. Their archive is data.tar.gz, and their
+// contents.json has only digests of messages, and the size of a group's backlog.
+//
+// The backup of a cluster has no delivery counts, and only the ack floor of a JetStream consumer. Before 0.5.0, groups were
+// such consumers. After a restore, these may repeat the messages that follow their first unacknowledged one.
 //
 // An unpacked directory is a copy, so its logs always recover and begin a new epoch. The upgrade tests in package chaos
 // cover a directory that stays in place.
