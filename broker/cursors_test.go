@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -266,7 +268,9 @@ func TestNewLogDoesNotInheritCursors(t *testing.T) {
 	r := openGroupRegion(t, false)
 	cfg := r.brokers[0].cfg
 	r.brokers[0].Close()
-	must.NoError(r.t, Discard(cfg.Data, orders))
+	for _, stream := range streamsOf(orders) {
+		must.NoError(t, os.RemoveAll(datadir.Stream(cfg.Data, stream)))
+	}
 	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
 		t.Errorf("the new log has %+v: %v", c, err)
 	}

@@ -65,16 +65,6 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role
 	return nil
 }
 
-// Discard is Remove for the data directory of a Broker that is not running.
-func Discard(data string, id geo.CommitLog) error {
-	for _, stream := range streamsOf(id) {
-		if err := os.RemoveAll(datadir.Stream(data, stream)); err != nil {
-			return fmt.Errorf("discard %s: %w", id, err)
-		}
-	}
-	return nil
-}
-
 // finishRemoval completes an interrupted Remove before the log is recreated. Its marker would otherwise cause the new
 // log to be removed.
 func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
