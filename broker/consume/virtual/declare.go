@@ -81,7 +81,8 @@ func (s *streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, erro
 // mustRecord reports whether a declaration replaces the stream's current one. Consumers also declare their stream when
 // they start. That succeeds without a record if they may only read the log, or are connected to a slave.
 func (s *streamAPI) mustRecord(r *apiRequest, declared []byte) bool {
-	if !r.Caller.Team.PublishesTo(r.Stream.Topics) || s.catalog.Leader() == "" {
+	isSlave := s.api.Standalone && s.catalog.Leader() == ""
+	if isSlave || !r.Caller.Team.PublishesTo(r.Stream.Topics) {
 		return false
 	}
 	return !bytes.Equal(declared, s.catalog.Declaration(r.Stream.Name))

@@ -46,3 +46,19 @@ func TestRequestsAreForwardedToRunningBrokers(t *testing.T) {
 		t.Errorf("the consumer of a failed broker: got %v, want consumer not found", err)
 	}
 }
+
+func (*election) Declaration(string) []byte { return []byte(`{"description":"old"}`) }
+
+// A broker of a cluster also knows no leader if the leader's report is late. It must not acknowledge the update and drop it.
+func TestOnlyASlaveSkipsADeclaration(t *testing.T) {
+	for name, c := range map[string]struct{ standalone, want bool }{
+		"slave":                    {standalone: true, want: false},
+		"cluster without a leader": {standalone: false, want: true},
+	} {
+		s := &streamAPI{api: &jsapi.Client{}, catalog: &election{leaders: []string{""}}}
+		s.api.Standalone = c.standalone
+		if got := s.mustRecord(&apiRequest{}, []byte(`{"description":"new"}`)); got != c.want {
+			t.Errorf("%s: mustRecord is %t", name, got)
+		}
+	}
+}
