@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
+	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -152,10 +153,17 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if isLog {
 		cfg.MaxAge = 0
 	}
+	// The transforms must be final. In a cluster, a broker may store a record before it learns of a later update.
 	switch {
 	case s.Role == "":
-	case !isLog: // journals and seal streams get their subjects when they are opened
-		cfg.Subjects = []string{"geomq.restored." + s.Name}
+	case s.Role == saved.Journal:
+		cfg.SubjectTransform = storage.JournalTransform(a.Seals.Token(s.Name))
+		cfg.Subjects = []string{cfg.SubjectTransform.Source}
+	case s.Role == saved.Seals:
+		cfg.SubjectTransform = storage.SealTransform(a.Seals.Token(s.Name))
+		cfg.Subjects = []string{cfg.SubjectTransform.Source}
+	case !isLog:
+		return cfg, fmt.Errorf("it has the unknown role %q: restore it with the release that made the backup", s.Role)
 	case s.Role == saved.Replica:
 		like := streams.OfReplica(streams.ReplicaConfig{ID: log}, a.Secret)
 		cfg.Subjects, cfg.SubjectTransform = like.Subjects, like.SubjectTransform

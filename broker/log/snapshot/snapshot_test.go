@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
+	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -118,5 +120,24 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	}
 	if e := must.Get(must.Get(copied.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); e.Revision() != 3 || time.Since(e.Created()) > time.Minute {
 		t.Errorf("the key has revision %d", e.Revision())
+	}
+}
+
+// Each broker of a cluster transforms the subject of a record when it stores it, and learns of a stream's update on its own
+// schedule. If a restored journal needed an update, a slow broker would store the first records under a wrong key.
+func TestRestoredJournalNeedsNoUpdate(t *testing.T) {
+	t.Parallel()
+	from, to := open(t, "one"), open(t, "another")
+	cfg := storage.JournalConfig{Name: "QUEUES"}
+	name := storage.JournalStream(cfg.Name)
+	must.Get(from.OpenJournal(t.Context(), cfg))(t)
+	whole := must.Get(from.Archives().Stream(t.Context(), "", name))(t)
+	must.NoError(t, to.Archives().Restore(t.Context(), whole, messages(t.Context(), from, whole)))
+
+	restored := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
+	must.Get(to.OpenJournal(t.Context(), cfg))(t)
+	opened := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
+	if !reflect.DeepEqual(restored.SubjectTransform, opened.SubjectTransform) {
+		t.Errorf("opening the journal changed its transform from %v to %v", restored.SubjectTransform, opened.SubjectTransform)
 	}
 }

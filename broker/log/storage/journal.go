@@ -137,13 +137,17 @@ func EnsureJournal(ctx context.Context, api *jsapi.Client, want server.StreamCon
 	return nil, jsapi.ErrNotYet
 }
 
-// config returns the stream's configuration. Stored subjects omit the token.
+// JournalTransform returns the transform that removes the token from a journal's subjects. Its source is the stream's subject.
+func JournalTransform(token string) *server.SubjectTransformConfig {
+	return &server.SubjectTransformConfig{Source: journalPrefix + token + ".*", Destination: journalPrefix + "{{wildcard(1)}}"}
+}
+
+// config returns the stream's configuration.
 func (j *Journal) config(replicas int) server.StreamConfig {
-	ingest := j.ingest + "*"
+	transform := JournalTransform(j.home.Token(j.stream))
 	return server.StreamConfig{
-		Name: j.stream, Subjects: []string{ingest},
-		SubjectTransform: &server.SubjectTransformConfig{Source: ingest, Destination: journalPrefix + "{{wildcard(1)}}"},
-		Storage:          server.FileStorage, Replicas: max(replicas, 1), Retention: server.LimitsPolicy,
+		Name: j.stream, Subjects: []string{transform.Source}, SubjectTransform: transform,
+		Storage: server.FileStorage, Replicas: max(replicas, 1), Retention: server.LimitsPolicy,
 		Discard: server.DiscardNew, DiscardNewPer: true, MaxMsgsPer: 1,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
 		Duplicates: jsapi.MinDuplicateWindow, AllowDirect: true,

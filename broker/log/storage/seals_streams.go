@@ -177,9 +177,15 @@ func (s *SealStreams) OpenShared(ctx context.Context) error {
 	return s.update(ctx, &info.Config, &want)
 }
 
+// SealTransform is like JournalTransform, for a dedicated stream.
+func SealTransform(token string) *server.SubjectTransformConfig {
+	return &server.SubjectTransformConfig{Source: sealPrefix + token + ".*", Destination: sealPrefix + "{{wildcard(1)}}"}
+}
+
 func (s *SealStreams) dedicatedConfig(id geo.CommitLog, copies int) server.StreamConfig {
-	store := s.dedicated(id)
-	return sealStreamConfig(store.stream, store.ingest+"*", sealPrefix+"{{wildcard(1)}}", copies)
+	name := SealStream(id)
+	transform := SealTransform(s.Token(name))
+	return sealStreamConfig(name, transform.Source, transform.Destination, copies)
 }
 
 func sealStreamConfig(name, ingest, stored string, copies int) server.StreamConfig {
