@@ -194,7 +194,8 @@ func TestHealthyControlLogsAreHidden(t *testing.T) {
 	state := api.LinkStreaming
 	d.regions["ap-south"].change = func(st *api.Status) {
 		l, k := st.Logs[0], st.Links[0]
-		l.Log, l.Stream, k.Log, k.State = "GEOMQ", "GEOMQ@us-east", "GEOMQ", state
+		l.Log, l.Stream = "GEOMQ", "GEOMQ@us-east"
+		k.Log, k.Stream, k.State = l.Log, l.Stream, state
 		st.Logs, st.Links = append(st.Logs, l), append(st.Links, k)
 	}
 	for _, line := range []string{"status", "log ls", "link ls", "verify"} {
