@@ -9,6 +9,11 @@ export GEOMQ_SEED=${GEOMQ_SEED:-$((16#${commit:0:12}))}
 export RAPID_SEED=$GEOMQ_SEED
 export GEOMQ_LAB_SECONDS=${GEOMQ_LAB_SECONDS:-40}
 
+# With -trimpath, clones in different directories share the build cache. Without -vet=off, go test would analyse every
+# dependency for a few vet checks, and again for the race build. .ci/lint runs all of them.
+GOFLAGS="$(go env GOFLAGS) -trimpath -vet=off"
+export GOFLAGS
+
 # Use real events if a directory next to the checkout has some. Otherwise tests generate events.
 for file in ../*/data/*.json.gz; do
   if [ -f "$file" ]; then export GEOMQ_EVENTS=${GEOMQ_EVENTS:-$(realpath "$file")}; fi

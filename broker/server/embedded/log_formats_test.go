@@ -3,10 +3,9 @@ package embedded
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"reflect"
 	"regexp"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,16 +13,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/private"
+	"geomq/internal/testkit/must"
 )
 
 // serverSource returns the source code of the nats-server that is linked into this test.
 func serverSource(t *testing.T) string {
-	entry := reflect.ValueOf(server.NewServer).Pointer()
-	file, _ := runtime.FuncForPC(entry).FileLine(entry)
-	files, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.go"))
-	if len(files) == 0 {
-		t.Fatalf("no source code beside %s: run the test without -trimpath", file)
-	}
+	dir := must.Get(exec.Command("go", "list", "-f", "{{.Dir}}", "github.com/nats-io/nats-server/v2/server").Output())(t)
+	files := must.Get(filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go")))(t)
 	var source strings.Builder
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") {
@@ -34,6 +30,9 @@ func serverSource(t *testing.T) string {
 			t.Fatal(err)
 		}
 		source.Write(text)
+	}
+	if !strings.Contains(source.String(), strconv.Quote(server.VERSION)) {
+		t.Fatalf("the go command finds another nats-server than %s; run the test through deploy/with-release-server", server.VERSION)
 	}
 	return source.String()
 }
