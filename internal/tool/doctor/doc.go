@@ -5,7 +5,7 @@
 //		fmt.Println(f.State, f.Check, f.Text)
 //	}
 //
-// It works whether or not the node is running. Deployment-wide problems are assessed by package admin, as in "geomq
+// It works whether or not the node is running. Deployment-wide problems are assessed by package assess, as in "geomq
 // status". This package adds the checks that only the machine itself can make.
 //
 // # Guarantees
