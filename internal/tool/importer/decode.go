@@ -19,7 +19,24 @@ func (in *input) decode(r *bufio.Reader) io.Reader {
 	if hasAt(plain, 0, byteOrderMark) {
 		return plain // message IDs are a hash that covers the mark of UTF-8, which BOMOverride would remove
 	}
-	return transform.NewReader(plain, unicode.BOMOverride(transform.Nop))
+	return transform.NewReader(plain, &wholeCharacters{Transformer: unicode.BOMOverride(transform.Nop)})
+}
+
+// wholeCharacters reports input that ends within a character. The decoder would replace the rest with U+FFFD, and a
+// truncated row would then be published as if it were complete.
+type wholeCharacters struct {
+	transform.Transformer
+	started bool // the decoder has consumed input, so it no longer waits for a byte-order mark
+}
+
+func (w *wholeCharacters) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	tooShortForMark := !w.started && len(src) < len(byteOrderMark)
+	written, read, err = w.Transformer.Transform(dst, src, atEOF && tooShortForMark)
+	w.started = w.started || read > 0
+	if atEOF && err == transform.ErrShortSrc {
+		err = errTruncatedUTF16
+	}
+	return written, read, err
 }
 
 // decompress returns the content of r, which may be compressed.

@@ -18,7 +18,8 @@ var (
 	// ErrFormat means that the input is not text, or is an ambiguous table. The error says how to correct it.
 	ErrFormat  = errors.New("unsupported input format")
 	errNotText = errors.New("it is not text in UTF-8, or in UTF-16 with a byte-order mark; convert another encoding " +
-		"(e.g. iconv -f WINDOWS-1252 -t UTF-8), save a spreadsheet as CSV, or unpack an archive (only gzip, zstd and bzip2 are read)")
+		"(e.g. iconv -f WINDOWS-1252 -t UTF-8, or -f UTF-16LE), save a spreadsheet as CSV, or unpack an archive (only gzip, zstd and bzip2 are read)")
+	errTruncatedUTF16   = errors.New("the file ends in the middle of a UTF-16 character")
 	errMixedLineEndings = errors.New("it mixes CR and LF line endings, so its rows are ambiguous; save it with one kind")
 	// ErrLog means that the target log is missing, unsuitable or forbidden. It is not a problem with the input.
 	ErrLog = errors.New("cannot import into the log")

@@ -259,10 +259,11 @@ func TestEncodingsAndCompressions(t *testing.T) {
 		content []byte
 		want    string
 	}{
-		"half a character": {inUTF16("\ufeff"+text, 1)[:43], "!line 2: not a JSON object"},
-		"half a pair":      {inUTF16("\ufeff{\"a\":\"🎈", 1)[:16], "!line 1: not a JSON object"},
-		"lone surrogate":   {append(inUTF16("\ufeff{\"a\":\"", 1), 0, 0xd8, '"', 0, '}', 0), "{\"a\":\"\ufffd\"}"},
-		"cut zstd":         {packed[:len(packed)-3], "broken off: the file ends within its compressed data"},
+		"half a character":    {inUTF16("\ufeff"+text, 1)[:43], "broken off: the file ends in the middle of a UTF-16 character"},
+		"half a pair":         {inUTF16("\ufeff{\"a\":\"🎈", 1)[:16], "broken off: the file ends in the middle of a UTF-16 character"},
+		"shorter than a mark": {[]byte("{}"), "{}"},
+		"lone surrogate":      {append(inUTF16("\ufeff{\"a\":\"", 1), 0, 0xd8, '"', 0, '}', 0), "{\"a\":\"\ufffd\"}"},
+		"cut zstd":            {packed[:len(packed)-3], "broken off: the file ends within its compressed data"},
 	} {
 		if got, err := pieces(t, bytes.NewReader(c.content), Config{}); err != nil || !strings.Contains(strings.Join(got, "\n"), c.want) {
 			t.Errorf("%s: %q, %v, want it to contain %q", name, got, err, c.want)
