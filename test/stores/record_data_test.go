@@ -133,7 +133,7 @@ func (r *recorder) deleteEntries() {
 	remove("EVENTS@eu-west", "log purge %s --subject events.4", func(m message) bool { return m.subject == "events.4" })
 	remove("ORDERS-0@us-east", "log delete %s 3", func(m message) bool { return m.offset == 3 })
 	inFullFile := slices.Sorted(maps.Keys(r.published["ARCHIVE@us-east"]))[500]
-	remove("ARCHIVE@us-east", fmt.Sprint("log delete %s ", inFullFile), func(m message) bool { return m.offset == inFullFile })
+	remove("ARCHIVE@us-east", fmt.Sprintf("log delete %%s %d", inFullFile), func(m message) bool { return m.offset == inFullFile })
 	r.verify()
 }
 
