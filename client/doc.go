@@ -44,7 +44,7 @@
 //	Producer.Confirm       waits until a message is replicated to other regions; ConfirmAll for several
 //	Producer.Commit        commits a transactional message (see DeliveryOptions); Drop cancels it
 //
-// Use Hooks for metrics and tracing, as examples/tracing does with OpenTelemetry, and package importer to import files.
+// Use Hooks for metrics and tracing, as examples/tracing does with OpenTelemetry. The command geomq import publishes files.
 //
 // # Guarantees
 //
