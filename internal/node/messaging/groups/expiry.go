@@ -58,8 +58,8 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	if !state.informed && e.Version > 0 { // until other regions have been queried, only the first sample is taken
 		return e, nil
 	}
-	c := w.consumers[g.Name]
-	extent, err := offsetsSince(ctx, w, &state.acked)
+	c, exists := w.consumers[g.Name]
+	extent, err := offsetsSince(ctx, w, exists, &state.acked)
 	if err != nil {
 		return e, err
 	}
@@ -76,7 +76,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
 	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
 		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
-		if c.Pending == 0 {
+		if exists && c.Pending == 0 {
 			ahead.Last = 0
 		}
 		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
@@ -101,9 +101,10 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	return e, nil
 }
 
-// offsetsSince returns the log's offsets as of a time that is not before acked.
-func offsetsSince(ctx context.Context, w *logWorker, acked *consumers.Acked) (geo.Range, error) {
-	if w.log.known {
+// offsetsSince returns the log's offsets as of a time that is not before acked. Without a consumer, acked is empty, and the
+// worker's offsets may be older than the group, which would then count the messages that expired before its creation.
+func offsetsSince(ctx context.Context, w *logWorker, hasConsumer bool, acked *consumers.Acked) (geo.Range, error) {
+	if hasConsumer && w.log.known {
 		return geo.Range{First: max(acked.Stored.First, w.log.offsets.First), Last: max(acked.Stored.Last, w.log.offsets.Last)}, nil
 	}
 	extent, err := w.held.Extent(ctx)
