@@ -59,13 +59,17 @@ func (n *Node) Broker() *broker.Broker { return n.shared.Broker }
 // Routes returns the patterns of the admin API.
 func (n *Node) Routes() []string { return n.endpoints.admin.Routes() }
 
-// Backend returns the features behind the node's admin API.
+// Backend returns the features behind the node's admin API. Those that a starting node has not created yet are nil.
 func (n *Node) Backend() Backend {
 	c := n.components
-	b := n.newBackend()
+	limits := replication.LagLimits{Manager: c.replicas, Confirmations: c.confirmations}
+	var tuning *replication.Tuning
+	if c.replicas != nil {
+		tuning = c.replicas.Tuning
+	}
 	return Backend{
-		n, c.status, b.LagLimits, b.Archive, c.failover, c.logAdmin, c.retired, c.migration, c.delayed,
-		c.groups, groups.Operations{Coordinator: c.groups}, c.replicas.Tuning, c.replicas, c.queues, c.buckets, n.shared.Role,
+		n, c.status, limits, n.newArchive(), c.failover, c.logAdmin, c.retired, c.migration, c.delayed,
+		c.groups, groups.Operations{Coordinator: c.groups}, tuning, c.replicas, c.queues, c.buckets, n.shared.Role,
 	}
 }
 
