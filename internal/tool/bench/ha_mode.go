@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"geomq/configs"
 	"geomq/internal/tool/lab"
@@ -46,6 +47,8 @@ func soleBroker(_ context.Context, r *haRegion, _ string) (string, error) {
 
 // streamLeader returns the leader of a queue's stream in a JetStream cluster.
 func streamLeader(ctx context.Context, r *haRegion, stream string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a request that reaches a stopped broker gets no reply
+	defer cancel()
 	s, err := r.client.js.Stream(ctx, stream)
 	if err != nil {
 		return "", err
