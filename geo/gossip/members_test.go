@@ -61,8 +61,7 @@ func TestSeedByHostName(t *testing.T) {
 // one, including new members, which learn of both at once.
 func TestRestartAtNewAddressSupersedesOldIncarnation(t *testing.T) {
 	t.Parallel()
-	// Disable probes, because suspected members are not passed to new members.
-	open := func(cfg Config) *Members { cfg.Timing.Probe = time.Hour; return start(t, cfg) }
+	open := func(cfg Config) *Members { return start(t, withoutProbes(cfg)) }
 	a := open(config("us-east"))
 	b := open(seeded("eu-west", a.Addr()))
 	c := open(seeded("ap-south", a.Addr()))
@@ -84,6 +83,12 @@ func TestRestartAtNewAddressSupersedesOldIncarnation(t *testing.T) {
 			return slices.Contains(nodes, back.cfg.Self)
 		})
 	}
+}
+
+// withoutProbes disables probes. They would make a killed node a suspect, and suspects are not passed to new members.
+func withoutProbes(cfg Config) Config {
+	cfg.Timing.Probe = time.Hour
+	return cfg
 }
 
 func isAliveAt(m *Members, n Node) bool {
@@ -224,11 +229,12 @@ func TestDuplicateNodes(t *testing.T) {
 // A killed process is not a duplicate of its successor, even while gossip still lists it.
 func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 	t.Parallel()
-	a := start(t, config("us-east"))
-	b := start(t, seeded("eu-west", a.Addr()))
+	a := start(t, withoutProbes(config("us-east")))
+	b := start(t, withoutProbes(seeded("eu-west", a.Addr())))
 	awaitIncarnations(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
-	elsewhere := start(t, seeded("eu-west", a.Addr()))
+	elsewhere := start(t, withoutProbes(seeded("eu-west", a.Addr())))
+	must.WaitFor(t, testTimeout, "the successor to learn of the old incarnation", func() bool { return isAliveAt(elsewhere, b.cfg.Self) })
 	awaitDuplicates(t, elsewhere)
 	if !isAliveAt(elsewhere, b.cfg.Self) {
 		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
