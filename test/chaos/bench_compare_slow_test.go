@@ -13,7 +13,7 @@ import (
 func TestSlowBenchComparesProcesses(t *testing.T) {
 	for command, want := range map[string]string{
 		"mirror --brokers 3": "catching up",
-		"publish --logs 2":   "median latency at 1,000 msg/s",
+		"mirror --logs 2":    "catching up",
 		"clients --sync":     "consuming with Consume",
 	} {
 		out, code := testkit.Run(t, append(strings.Fields("bench "+command), "--json", "--events", "2000", "--rounds", "1", "--dir", t.TempDir())...)
