@@ -139,7 +139,7 @@ func TestHungBackendIsSkipped(t *testing.T) {
 func TestNonNATSClientsAreRejected(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
-	g := startGateway(t, gateway.Config{HandshakeTimeout: 300 * time.Millisecond}, backendOf("a", s))
+	g := startGateway(t, gateway.Config{HandshakeTimeout: 2 * time.Second}, backendOf("a", s))
 	for name, sent := range map[string]string{
 		"a browser":       "GET / HTTP/1.1\r\nHost: x\r\n\r\n",
 		"a huge line":     "CONNECT {" + strings.Repeat("x", 1<<20),

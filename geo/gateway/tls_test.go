@@ -124,7 +124,7 @@ func TestTLSTermination(t *testing.T) {
 			i := newIdentity(t)
 			s := startServer(t, "")
 			g := startGateway(t, gateway.Config{
-				HandshakeTimeout: 500 * time.Millisecond,
+				HandshakeTimeout: must.Bound(500 * time.Millisecond),
 				TLS:              gateway.TLS{Server: &tls.Config{Certificates: []tls.Certificate{i.pair}}, HandshakeFirst: first},
 			}, backendOf("a", s))
 			options := []nats.Option{i.trusted()}

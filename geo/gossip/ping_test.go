@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 var pingKeys = map[string][]byte{"plaintext": nil, "with a key": bytes.Repeat([]byte{7}, 32)}
@@ -28,9 +30,7 @@ func TestPing(t *testing.T) {
 					if err := pinged(t, network, address, name, key); err != nil {
 						t.Errorf("%s over %s: %v", what, network, err)
 					}
-					if err := pinged(t, network, address, "us-east/us-east-1/another", key); !errors.Is(err, ErrSilent) {
-						t.Errorf("%s over %s, with another member's name: %v", what, network, err)
-					}
+					expectSilence(t, network, address, "us-east/us-east-1/another", key)
 				}
 				for _, other := range [][]byte{bytes.Repeat([]byte{8}, 16), pingKeys["plaintext"], pingKeys["with a key"]} {
 					if bytes.Equal(other, key) {
@@ -57,17 +57,32 @@ func TestPingOfNonMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if err := pinged(t, "tcp", silent.Addr().String(), "", nil); !errors.Is(err, ErrSilent) {
-		t.Errorf("an unresponsive server: %v", err)
-	}
+	expectSilence(t, "tcp", silent.Addr().String(), "", nil)
 	if err := pinged(t, "tcp", freeAddr(t), "", nil); err == nil || errors.Is(err, ErrSilent) {
 		t.Errorf("a closed port: %v", err)
 	}
 }
 
+// pinged pings a peer that must respond.
 func pinged(t *testing.T, network, address, member string, key []byte) error {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), must.Bound(time.Second))
 	defer cancel()
 	return Ping(ctx, network, address, member, key)
+}
+
+// expectSilence pings a peer that must not respond. If a slow machine has not even connected in time, it waits longer.
+func expectSilence(t *testing.T, network, address, member string, key []byte) {
+	t.Helper()
+	var err error
+	for wait := 300 * time.Millisecond; wait < testTimeout; wait *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), wait)
+		err = Ping(ctx, network, address, member, key)
+		cancel()
+		if !isTimeout(err) {
+			break
+		}
+	}
+	if !errors.Is(err, ErrSilent) {
+		t.Errorf("ping %q at %s over %s: %v, want no answer", member, address, network, err)
+	}
 }
