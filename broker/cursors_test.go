@@ -248,6 +248,32 @@ func TestMessageChangesOnlyMatchingCursors(t *testing.T) {
 	}
 }
 
+// startCursor creates a running cursor, or changes its filter.
+func (r *groupRegion) startCursor(name string, topic geo.Topic) jetstream.Consumer {
+	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(r.t), consumers.Config{Name: name, Topic: topic, AckWait: time.Hour})))
+	must.NoError(r.t, r.log.ResumeConsumer(deadline(r.t), name))
+	return must.Get(r.js.Consumer(deadline(r.t), orders.Stream(), name))(r.t)
+}
+
+func (r *groupRegion) expectSubject(c jetstream.Consumer, subject string) {
+	r.t.Helper()
+	if m := must.Get(c.Next(jetstream.FetchMaxWait(testkit.RequestTimeout)))(r.t); m.Subject() != subject {
+		r.t.Fatalf("received %s, want %s", m.Subject(), subject)
+	}
+}
+
+func TestCursorTakesWildcardsInStoredSubjectsLiterally(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	for _, subject := range []string{"orders.*.paid", "orders.>", "orders.acme.paid"} {
+		must.NoError(t, errOf(r.js.Publish(deadline(t), subject, nil)))
+	}
+	r.expectSubject(r.startCursor("ACME", "orders.acme.paid"), "orders.acme.paid")
+	all := r.startCursor("ALL", "orders.>")
+	r.expectSubject(all, "orders.*.paid")
+	r.expectSubject(all, "orders.>")
+}
+
 func TestSnapshotsBoundTheStateStream(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)

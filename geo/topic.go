@@ -79,5 +79,20 @@ func (t Topic) Covers(u Topic) bool {
 	return moreA == moreB
 }
 
-// Matches reports whether t captures subject, which must not contain wildcards.
-func (t Topic) Matches(subject string) bool { return t.Overlaps(Topic(subject)) }
+// Matches reports whether t captures the subject of a message. As in NATS, "*" and ">" are ordinary tokens in that subject.
+func (t Topic) Matches(subject string) bool {
+	filter := string(t)
+	moreFilter, moreSubject := true, true
+	for moreFilter && moreSubject {
+		var wanted, token string
+		wanted, filter, moreFilter = strings.Cut(filter, ".")
+		token, subject, moreSubject = strings.Cut(subject, ".")
+		switch {
+		case wanted == ">":
+			return true
+		case wanted != "*" && wanted != token:
+			return false
+		}
+	}
+	return moreFilter == moreSubject
+}

@@ -9,7 +9,9 @@ import (
 type Topics []Topic
 
 // Matches reports whether any of the topics captures subject.
-func (ts Topics) Matches(subject string) bool { return ts.Overlaps(Topic(subject)) }
+func (ts Topics) Matches(subject string) bool {
+	return slices.ContainsFunc(ts, func(t Topic) bool { return t.Matches(subject) })
+}
 
 // Overlaps reports whether any of the topics overlaps u.
 func (ts Topics) Overlaps(u Topic) bool { return slices.ContainsFunc(ts, u.Overlaps) }

@@ -21,3 +21,26 @@ func TestIntersectCapturesTheCommonSubjects(t *testing.T) {
 		}
 	})
 }
+
+func TestWildcardsInASubjectAreLiteral(t *testing.T) {
+	for _, c := range []struct {
+		topic   Topic
+		subject string
+		want    bool
+	}{
+		{"orders.acme.paid", "orders.*.paid", false},
+		{"orders.acme.paid", "orders.>", false},
+		{"orders.acme.>", "orders.>", false},
+		{"orders.*.paid", "orders.>", false},
+		{"orders.>", "*.paid", false},
+		{"orders.>", "orders", false},
+		{"orders.*.paid", "orders.*.paid", true},
+		{"orders.*.paid", "orders.>.paid", true},
+		{"orders.*", "orders.>", true},
+		{"orders.>", "orders.>", true},
+	} {
+		if c.topic.Matches(c.subject) != c.want || (Topics{c.topic}).Matches(c.subject) != c.want {
+			t.Errorf("whether %s matches the subject %s is not %t", c.topic, c.subject, c.want)
+		}
+	}
+}

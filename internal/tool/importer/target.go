@@ -178,7 +178,7 @@ func explain(err error, what string) error {
 }
 
 func captures(subjects []string, subject string) bool {
-	return slices.ContainsFunc(subjects, func(s string) bool { return geo.Topic(s).Overlaps(geo.Topic(subject)) })
+	return slices.ContainsFunc(subjects, func(s string) bool { return geo.Topic(s).Matches(subject) })
 }
 
 // lineLimit returns the maximum body size that the broker, the log and the caller allow, after subtracting the header.
