@@ -422,6 +422,27 @@ func TestPipelineDoesNotContinueAtTheNextLeader(t *testing.T) {
 	r.await(func(c consumers.Consumer) bool { return c.Paused })
 }
 
+func TestCursorPassesOtherTopicsOnlyWhileAMemberPulls(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	r.startCursor("STOPPED", "orders.created")
+	pulling := r.startCursor("PULLING", "orders.created")
+	const count = 5000
+	must.NoError(t, errOf(r.js.Publish(deadline(t), "orders.paid.first", nil)))
+	for range count - 1 {
+		must.NoError(t, errOf(r.js.Publish(deadline(t), "orders.paid.later", nil)))
+	}
+	defer must.Get(pulling.Consume(func(jetstream.Msg) {}))(t).Stop()
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
+		if c, err := r.log.Consumer(ctx, "PULLING"); err != nil || c.Delivered != count {
+			return fmt.Errorf("the consumer with a member is %+v: %v", c, err)
+		}
+		return nil
+	})
+	r.publish(count + 1)
+	r.expectSubject(r.startCursor("STOPPED", "orders.>"), "orders.paid.first")
+}
+
 func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)

@@ -16,8 +16,8 @@ const (
 	turnBudget = 1024
 	// unreadableInterval is how often a consumer retries a missing or corrupt entry.
 	unreadableInterval = 150 * time.Millisecond
-	// passDistance is the number of other topics' messages from which an idle cursor passes them. Each move is sent to the other
-	// regions, but a region that takes over may have to read everything after the position.
+	// passDistance is the number of other topics' messages from which a cursor with waiting members passes them. Each move is
+	// sent to the other regions, but a region that takes over may have to read everything after the position.
 	passDistance = 4096
 )
 
@@ -350,10 +350,14 @@ func (c *consumer) dropRemoved() {
 	}
 }
 
-// passOtherTopics moves a running cursor that has no messages to the end of the log.
-func (c *consumer) passOtherTopics() {
+// passOtherTopics moves a running cursor that has no messages to the end of the log, if a member is waiting. Without members it
+// stays, as in JetStream, because the application may return with a wider filter.
+func (c *consumer) passOtherTopics(now time.Time) {
 	end := c.part.source.end
 	if c.suspended || c.cursor.Settings().Paused || c.cursor.Last()+passDistance > end {
+		return
+	}
+	if c.pulls.present(now) == 0 {
 		return
 	}
 	if _, found := c.reader.next(c.cursor.Last()); !found {

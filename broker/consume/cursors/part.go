@@ -270,7 +270,7 @@ func (p *part) receive(now time.Time) {
 	p.spare = inputs
 }
 
-// passEvery is the number of ticks after which idle cursors pass the messages of other topics.
+// passEvery is the number of ticks after which cursors with waiting members pass the messages of other topics.
 const passEvery = 10
 
 // maintain notices the changes that the server does not announce.
@@ -284,7 +284,7 @@ func (p *part) maintain(ticks int) {
 	p.source.refresh()
 	if ticks%passEvery == 0 {
 		for _, c := range p.consumers {
-			c.passOtherTopics()
+			c.passOtherTopics(time.Now())
 		}
 	}
 }
