@@ -62,9 +62,8 @@ func (s section) diff(path string, base section, comments map[string]string) *ya
 // briefLogs encodes c's logs into list, omitting derived defaults. c must have its defaults filled in.
 func (c *Config) briefLogs(list *yaml.Node, comments map[string]string) {
 	for i := range c.Logs {
-		base := Log{Retention: Retention{MaxAge: c.Logs[i].Retention.MaxAge}} // the default dedupe window depends on it
+		var base Log
 		c.fillLog(&base)
-		base.Retention = Retention{}
 		list.Content[i] = c.Logs[i].fields().diff("logs[]", base.fields(), comments)
 		comments = nil // comment only the first log
 	}

@@ -287,7 +287,8 @@ type Log struct {
 	Copies    int
 	Flush     Flush
 	Retention Retention
-	// DedupeWindow is how long a broker remembers Nats-Msg-Id values.
+	// DedupeWindow is how long a broker remembers Nats-Msg-Id values. It stays zero if it is not set, because only a value that
+	// is set also limits the time in which groups compare copies. See EffectiveDedupeWindow.
 	DedupeWindow time.Duration
 	// Later is the maximum delay of delayed messages. Zero disables them.
 	Later time.Duration

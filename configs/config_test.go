@@ -47,7 +47,7 @@ func TestMinimalFileGetsAllDefaults(t *testing.T) {
 			Failback: FailbackAuto, HomeAfter: 30 * time.Second},
 		Own: Own{Allow: true}, Status: Status{Tolerance: 5 * time.Second},
 		Logs: []Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east"},
-			Mode: ModeSingle, Flush: FlushAsync, DedupeWindow: 2 * time.Minute,
+			Mode: ModeSingle, Flush: FlushAsync,
 			MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 1}},
 	}
 	if !reflect.DeepEqual(*c, want) {
@@ -109,7 +109,7 @@ logs:
 				Retention: Retention{MaxAge: 14 * 24 * time.Hour, MaxBytes: 1 << 30, MaxEntries: 9}, DedupeWindow: 24 * time.Hour,
 				MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 4, Key: Key{Token: 2}},
 			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: FlushAsync,
-				DedupeWindow: 2 * time.Minute, View: true, MaxUnreplicated: MaxUnreplicated{Entries: 7, Regions: 1, Action: ActionRefuse}, Queues: 1},
+				View: true, MaxUnreplicated: MaxUnreplicated{Entries: 7, Regions: 1, Action: ActionRefuse}, Queues: 1},
 		},
 	}
 	if !reflect.DeepEqual(*c, want) {
@@ -119,7 +119,7 @@ logs:
 
 func TestDerivedDefaults(t *testing.T) {
 	short := parsed(t, oneLog+"  retention: {max_age: 30s}\n")
-	if got := short.Logs[0].DedupeWindow; got != 30*time.Second {
+	if got := short.Logs[0].EffectiveDedupeWindow(); got != 30*time.Second {
 		t.Errorf("keys are remembered for %v, longer than entries of 30s", got)
 	}
 	c := parsed(t, exposed+"listen: {nats: '127.0.0.1:0', gossip: '0.0.0.0:0', admin: '10.0.0.1:8300'}\nadvertise: {gossip: 'g:1'}\n")

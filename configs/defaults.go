@@ -57,7 +57,6 @@ func Defaults() Config {
 //   - Flush: async.
 //   - MaxUnreplicated: one other region, with a warning.
 //   - Confirm, if it is enabled: a timeout of 2 seconds, and FallbackRefuse.
-//   - DedupeWindow: 2 minutes, capped at Retention.MaxAge as the broker requires.
 //   - Queues: 1.
 func (c *Config) FillDefaults() {
 	if c.Region != "" {
@@ -89,17 +88,21 @@ func (c *Config) fillLog(l *Log) {
 	case c.Broker.Brokers >= syncBrokers:
 		mode = ModeSync
 	}
-	window := defaultDedupeWindow
-	if age := l.Retention.MaxAge; age >= minMaxAge {
-		window = min(window, age)
-	}
 	l.Mode = cmp.Or(l.Mode, mode)
 	l.Flush = cmp.Or(l.Flush, FlushAsync)
-	l.DedupeWindow = cmp.Or(l.DedupeWindow, window)
 	l.MaxUnreplicated.Regions = cmp.Or(l.MaxUnreplicated.Regions, 1)
 	l.MaxUnreplicated.Action = cmp.Or(l.MaxUnreplicated.Action, ActionWarn)
 	l.Confirm.fillDefaults()
 	l.Queues = cmp.Or(l.Queues, 1)
+}
+
+// EffectiveDedupeWindow returns DedupeWindow or its default: 2 minutes, capped at Retention.MaxAge as the broker requires.
+func (l *Log) EffectiveDedupeWindow() time.Duration {
+	window := defaultDedupeWindow
+	if age := l.Retention.MaxAge; age >= minMaxAge {
+		window = min(window, age)
+	}
+	return cmp.Or(l.DedupeWindow, window)
 }
 
 // dialable returns listen if others can dial it, or "" for a wildcard host or port 0.

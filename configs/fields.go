@@ -174,7 +174,7 @@ func (l *Log) fields() section {
 		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
 		{"flush", enumOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
-		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},
+		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h. If it is set below 10m, groups also skip copies from other regions only within it."},
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
 		{"view", flagOf(&l.View), "", "Whether each region also has NAME@all: the messages of all origins, deduplicated by key."},
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},

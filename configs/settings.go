@@ -67,7 +67,12 @@ var inOrder = []string{"regions", "broker.nodes", "gateway.prefer", "prefer"}
 func (c *Config) SharedSettings() []Setting {
 	var all []Setting
 	everywhere := written(textsOf(&c.Regions).encode(), true)
-	for _, s := range c.fields().settings("") {
+	effective := *c
+	effective.Logs = slices.Clone(c.Logs)
+	for i := range effective.Logs {
+		effective.Logs[i].DedupeWindow = c.Logs[i].EffectiveDedupeWindow()
+	}
+	for _, s := range effective.fields().settings("") {
 		a, ok := agreed[s.general()]
 		if !ok {
 			continue

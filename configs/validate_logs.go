@@ -110,7 +110,7 @@ func (c *Config) validateCopies(ps *Problems, at string, l *Log) {
 }
 
 func (l *Log) validateTimes(ps *Problems, at string) {
-	age, window := Duration(l.Retention.MaxAge), Duration(l.DedupeWindow)
+	age, window := Duration(l.Retention.MaxAge), Duration(l.EffectiveDedupeWindow())
 	switch {
 	case age < 0:
 		ps.add(at+".retention.max_age", "%v is negative; leave the field out for no limit", age)

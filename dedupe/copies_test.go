@@ -36,7 +36,7 @@ func TestCopiesMatchByIDAndContent(t *testing.T) {
 		{"at the end of the window", original, last, true},
 		{"beyond the window", original, late, false},
 	} {
-		if AreCopies(c.a, c.b) != c.want || AreCopies(c.b, c.a) != c.want {
+		if AreCopies(c.a, c.b, CopyWindow) != c.want || AreCopies(c.b, c.a, CopyWindow) != c.want {
 			t.Errorf("%s: the result is not %t in both orders", c.name, c.want)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// CopyWindow is the longest time between two copies of a message, by the clocks of their origins.
+// CopyWindow is the longest time between two copies of a message, by the clocks of their origins. A log may have a
+// shorter window.
 const CopyWindow = 10 * time.Minute
 
 // Location is where a message is stored.

@@ -18,8 +18,8 @@
 //
 // # Copies in consumer groups
 //
-// Copies have the same ID, subject and body, and were stored in one log by different origins within the [CopyWindow]. A group
-// skips a copy if a member has acknowledged another, or that one became a dead letter.
+// Copies have the same ID, subject and body, and were stored in one log by different origins within the [CopyWindow], or
+// the log's shorter window. A group skips a copy if a member has acknowledged another, or that one became a dead letter.
 //
 // A group's position cannot prove that, because it also has the offsets that a start, a reset, a filter, a deletion or retention
 // has passed. Regions therefore exchange [Evidence], which is immutable, with each position. Evidence that is lost or late causes

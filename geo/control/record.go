@@ -80,6 +80,7 @@ const (
 	PurgeRequested   Kind = "purge.requested"  // a deletion from a log whose origin was unavailable
 	PurgeApplied     Kind = "purge.applied"    // a region has applied it
 	StreamDeclared   Kind = "stream.declared"  // the settings with which an application declared a virtual stream
+	CopyWindow       Kind = "copies.window"    // the time within which a region takes equal messages of a log for copies
 	SequenceSegment  Kind = "sequence.segment" // a range of a region's sequence numbers for a log
 	OffsetsCommitted Kind = "rocketmq.offsets" // the offsets of a RocketMQ pull consumer, or the retry counts of a node
 	GroupSurvey      Kind = "groups.survey"    // starts the expiry of deleted groups; Payload is a group.Survey

@@ -35,7 +35,7 @@ func (c *catalog) Streams() (streams []virtual.Stream) {
 			continue
 		}
 		whole := virtual.Stream{
-			Name: string(log.Name), Log: log.Name, Topics: log.Topics, Duplicates: log.DedupeWindow,
+			Name: string(log.Name), Log: log.Name, Topics: log.Topics, Duplicates: log.EffectiveDedupeWindow(),
 			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxMsgs: log.Retention.MaxEntries,
 		}
 		streams = append(streams, whole)

@@ -62,6 +62,11 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 			d.shared.Log.Error("skipping an invalid declaration of a stream", "from", d.region, "error", err)
 		}
 		return false
+	case control.CopyWindow:
+		if err := d.components.groups.CopyWindows.Read(d.region, r); err != nil {
+			d.shared.Log.Error("skipping an invalid record of a dedupe_window", "from", d.region, "error", err)
+		}
+		return false
 	case control.SequenceSegment:
 		d.metadata.sequences.Read(r)
 		return false

@@ -165,6 +165,25 @@ func checkCopyRule(t *testing.T, w *deployment, at, remote geo.Region) {
 	}
 }
 
+// Only us-east has the short window, and eu-west decides on the second message.
+func TestGroupReceivesAnIDAgainAfterTheShortestDedupeWindow(t *testing.T) {
+	parallel.Long(t)
+	const window = 100 * time.Millisecond
+	w := newDeployment(t, func(c *configs.Config) {
+		if c.Region == "us-east" {
+			c.Logs[0].DedupeWindow = window
+		}
+	}, "us-east", "eu-west")
+	c := newCopyTest(w, "us-east", "eu-west", "periodic")
+	c.create()
+	offset := c.put(c.east, "job")
+	time.Sleep(2 * window)
+	c.process(c.east, "job")
+	c.awaitDone(offset, 0)
+	c.put(c.west, "job", "last")
+	c.process(c.west, "job")
+}
+
 func TestGroupSkipsOnlyCopiesOfProcessedMessages(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, nil, "us-east", "eu-west")

@@ -123,6 +123,7 @@ func (n *Node) newSupervisor() *supervisor {
 			c.replicas.WatchBlocks,
 			c.groups.Run,
 			c.groups.Tombstones.Run,
+			c.groups.RecordCopyWindows,
 			c.balancer.Run,
 			c.placement.Run,
 			c.buckets.Run,

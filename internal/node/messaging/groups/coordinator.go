@@ -59,6 +59,7 @@ type Coordinator struct {
 	Deps
 	Tombstones   *Tombstones
 	Applications *Applications
+	CopyWindows  CopyWindows
 
 	sync     *positionSync
 	durables durableCache

@@ -32,6 +32,8 @@ func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, me
 	if err != nil {
 		return false
 	}
+	configured, _ := c.Configured.Named(message.Part.Log)
+	window := c.CopyWindows.shortest(&configured)
 	for _, candidate := range candidates {
 		share := c.Positions.shareOf(g, candidate.Part)
 		// A reset of this part alone asks for its messages again, whatever the group has done with their copies.
@@ -39,7 +41,7 @@ func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, me
 		if replayed || !c.hasProcessed(ctx, &share, candidate, string(e.Subject)) {
 			continue
 		}
-		if other, err := c.entryAt(ctx, candidate); err != nil || !dedupe.AreCopies(&e, &other) {
+		if other, err := c.entryAt(ctx, candidate); err != nil || !dedupe.AreCopies(&e, &other, window) {
 			continue
 		}
 		if c.Positions.addSkippedCopy(c.Positions.shareOf(g, message.Part).PositionKey, life, message.Offset) {

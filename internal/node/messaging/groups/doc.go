@@ -2,9 +2,10 @@
 // region, dead-lettering, and the admin operations on groups.
 //
 //	c := groups.New(groups.Deps{…})
-//	go c.Run(ctx)            // syncs group positions with other regions
-//	go c.Tombstones.Run(ctx) // expires deleted groups
-//	go c.Work(ctx, log)      // for each log, while this node leads it
+//	go c.Run(ctx)               // syncs group positions with other regions
+//	go c.Tombstones.Run(ctx)    // expires deleted groups
+//	go c.RecordCopyWindows(ctx) // tells other regions of a short dedupe_window
+//	go c.Work(ctx, log)         // for each log, while this node leads it
 //
 // The pure package geo/group decides the next step for a consumer, Positions holds the shared state, and a Coordinator
 // executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two run at once,

@@ -105,7 +105,7 @@ var rules = map[string]rule{
 		return when(f.stream.Replicas > 1 && f.log.Mode != configs.ModeSync, "the stream has %d replicas, and the log acknowledges a message that one broker has stored; for a quorum, use three brokers and mode: sync", f.stream.Replicas)
 	}},
 	"duplicate_window": {warn: func(f preflight) string {
-		return when(f.stream.Duplicates > f.log.DedupeWindow, "the stream detects duplicates for %s and the log for %s; raise the log's dedupe_window", configs.Duration(f.stream.Duplicates), configs.Duration(f.log.DedupeWindow))
+		return when(f.stream.Duplicates > f.log.EffectiveDedupeWindow(), "the stream detects duplicates for %s and the log for %s; raise the log's dedupe_window", configs.Duration(f.stream.Duplicates), configs.Duration(f.log.EffectiveDedupeWindow()))
 	}},
 	"max_msg_size": {
 		refuse: func(f preflight) string {
