@@ -50,6 +50,8 @@ type Consumer struct {
 	// Open counts unacknowledged entries, Waiting the members' pending requests, and Pending the undelivered entries.
 	Open, Waiting int
 	Pending       uint64
+	// Leased is set while an entry is within its ack wait, or waits for a delayed redelivery.
+	Leased bool
 	// Inside counts the requests that wait at the consumer itself.
 	Inside int
 	// Active is the time of the last delivery or acknowledgement, if any.

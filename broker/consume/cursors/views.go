@@ -28,7 +28,7 @@ func (c *consumer) state(now time.Time) wireConsumer {
 	state := Consumer{
 		Name: c.name, Marks: Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused,
 		New: c.cursor.Sequence() == 0, Deliveries: c.cursor.Sequence(), Delivered: c.cursor.Last(),
-		Open: c.cursor.Open(), Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
+		Open: c.cursor.Open(), Leased: c.cursor.InFlight() > 0, Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
 		Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
 		Unconfirmed: c.part.gate.blocks(c, now),
 	}

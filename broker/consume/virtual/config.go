@@ -96,7 +96,8 @@ type Catalog interface {
 	Progress(*group.Definition, geo.LogName) []Progress
 	// GroupParts returns the parts of all logs of a group, and of those dead-letter logs that hold retries for it.
 	GroupParts(*group.Definition) []geo.CommitLog
-	// Idle reports whether all regions are reachable and none has members of the group.
+	// Idle reports whether all regions are reachable, none has members of the group, and none of its messages is within its ack
+	// wait or waits for a delayed redelivery.
 	Idle(*group.Definition) bool
 	// AwaitServing blocks until this region knows the other regions' groups. It returns an error if ctx ends first, or if
 	// another region does this region's work, so that members here would receive nothing.

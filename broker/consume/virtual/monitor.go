@@ -24,7 +24,7 @@ type groupMonitor struct {
 	relay   *relay
 
 	configs map[*group.Client]*server.ConsumerConfig // decoded once
-	active  map[*group.Definition]time.Time          // when a group last had members
+	active  map[*group.Definition]time.Time          // when a group was last not idle
 
 	// watched are those of all that had a deliver subject or an inactive threshold at selectedAt.
 	all, watched []*group.Definition

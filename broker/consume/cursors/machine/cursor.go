@@ -103,6 +103,9 @@ func (c *Cursor) Leases() map[geo.Offset]Lease { return c.leases }
 // Open returns the number of leases that count against MaxAckPending.
 func (c *Cursor) Open() int { return len(c.leases) - c.exhausted }
 
+// InFlight returns the number of leases in the state InFlight.
+func (c *Cursor) InFlight() int { return c.Open() - len(c.due) }
+
 // Deadline returns when Expire must be called next, or 0.
 func (c *Cursor) Deadline() int64 { return c.deadline }
 

@@ -244,7 +244,8 @@ func (a *Applications) Parts(g *group.Definition) (parts []geo.CommitLog) {
 	return parts
 }
 
-// Idle reports whether all regions are reachable and none has members of g.
+// Idle reports whether all regions are reachable, none has members of g, and no message of g is within its ack wait or waits for a
+// delayed redelivery.
 //
 // A region that has not been added yet learns of groups, but not of their members. Only the region that has defined the
 // group therefore decides, for as long as it is part of the deployment.
@@ -252,5 +253,6 @@ func (a *Applications) Idle(g *group.Definition) bool {
 	if g.Region != a.Config.Region && slices.Contains(a.Settings.Current().Regions, g.Region) {
 		return false
 	}
-	return len(a.Regions.Silent()) == 0 && !slices.ContainsFunc(a.shares(g.Name), func(s Share) bool { return len(s.Members) > 0 })
+	active := func(s Share) bool { return len(s.Members) > 0 || s.Leased }
+	return len(a.Regions.Silent()) == 0 && !slices.ContainsFunc(a.shares(g.Name), active)
 }

@@ -37,6 +37,8 @@ type Share struct {
 type Backlog struct {
 	// Lag is the number of unprocessed messages.
 	Lag uint64 `json:"left"`
+	// Leased is set while a message is within its ack wait, or waits for a delayed redelivery.
+	Leased bool `json:"leased,omitempty"`
 	// Unknown is why Lag may be too low, or empty.
 	Unknown string `json:"unknown,omitempty"`
 	// Stuck is why the group is blocked, or empty.
@@ -48,7 +50,7 @@ type Backlog struct {
 // backlogFor returns the part of s's report that still holds at p.
 func (s *Share) backlogFor(p group.Progress) Backlog {
 	if p.Life != s.Life || p.Turn != s.Turn {
-		return Backlog{Lag: s.Lag}
+		return Backlog{Lag: s.Lag, Leased: s.Leased}
 	}
 	return s.Backlog
 }

@@ -62,6 +62,7 @@ func (m *stallMonitor) persistent(cause string, now time.Time) string {
 // why the group is blocked, if it is.
 func countBacklog(w *logWorker, g *group.Definition, state *consumer, c consumers.Consumer, v group.View) (b Backlog, blocked string) {
 	b.Lag = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
+	b.Leased = c.Leased
 	blocked = state.stall.cause(g, v, state.acked)
 	if v.Progress.Turn.Region != v.Self {
 		return b, blocked
@@ -135,7 +136,7 @@ func (r reconciler) reportProblem(ctx context.Context, err error) {
 		return
 	}
 	if share := r.share(r.g); !r.g.Deleted && !missing {
-		backlog := Backlog{Lag: share.Lag, Unknown: "its consumer is unavailable", Stuck: r.reportStuck(err.Error())}
+		backlog := Backlog{Lag: share.Lag, Leased: share.Leased, Unknown: "its consumer is unavailable", Stuck: r.reportStuck(err.Error())}
 		r.coord.Positions.Report(share.PositionKey, share.Progress, time.Since(r.state.members) < memberTimeout, backlog)
 	}
 	if text := err.Error(); text != r.state.refused {

@@ -18,6 +18,7 @@ import (
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/peers"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // fakeNode is the region us-east, which has no connection to its peer. Once stall is set, LinkPaused blocks the worker like a slow
@@ -160,6 +161,27 @@ func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
 	w.block()
 	w.process("billing", 2)
 	w.process("billing", 3)
+}
+
+func TestGroupIsNotInactiveWhileARedeliveryIsDelayed(t *testing.T) {
+	t.Parallel()
+	w := startWorker(t)
+	w.addGroup("billing", group.Everywhere)
+	w.process("billing", 1)
+	w.publish("orders.created")
+	conn := must.Get(nats.Connect(w.held.Store.Broker.URL(), nats.UseOldRequestStyle()))(t)
+	defer conn.Close()
+	m := must.Get(conn.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.billing", nil, time.Minute))(t)
+	must.Get(conn.Request(m.Reply, fmt.Appendf(nil, `-NAK {"delay": %d}`, time.Hour), time.Minute))(t)
+	must.WaitFor(t, time.Minute, "the member's timeout", func() bool { return len(w.Positions.Shares("billing")[0].Members) == 0 })
+	g := w.Positions.Definition("billing")
+	if w.Applications.Idle(g) {
+		t.Fatal("the group counts as inactive before its redelivery is due")
+	}
+
+	// A message that no member fetches must not keep the group for ever.
+	must.Get(conn.Request(m.Reply, []byte("-NAK"), time.Minute))(t)
+	must.WaitFor(t, time.Minute, "the group's inactivity", func() bool { return w.Applications.Idle(g) })
 }
 
 // If a sweep finds the work instead, its log line fails the test.
