@@ -70,11 +70,27 @@ func (e Expiry) Observe(s Sample) Expiry {
 	return e
 }
 
-// Confirm counts the suspected messages as lost, unless an operator purged the log through them.
-func (e Expiry) Confirm(purged geo.Offset) Expiry {
-	if e.SuspectedThrough > purged {
-		e.Lost += e.Suspected
+// Suspects estimates the offsets of the suspected messages, for a caller that has not observed them.
+func (e Expiry) Suspects() geo.Ranges {
+	if e.Suspected == 0 {
+		return nil
 	}
+	count := min(geo.Offset(e.Suspected), e.SuspectedThrough)
+	return geo.Ranges{}.Add(geo.Range{First: e.SuspectedThrough - count + 1, Last: e.SuspectedThrough})
+}
+
+// Narrow returns e with no more suspected messages than there are offsets whose removal is still unexplained.
+func (e Expiry) Narrow(unexplained geo.Ranges) Expiry {
+	e.Suspected = min(e.Suspected, unexplained.Len())
+	if e.Suspected == 0 {
+		e.SuspectedThrough = 0
+	}
+	return e
+}
+
+// Confirm counts the suspected messages as lost.
+func (e Expiry) Confirm() Expiry {
+	e.Lost += e.Suspected
 	e.Suspected, e.SuspectedThrough = 0, 0
 	return e
 }

@@ -22,10 +22,10 @@ func TestExpiryCountsOnlyUnacknowledgedMessages(t *testing.T) {
 		"slow filtered member":  {Sample{Removed: 99, Delivered: 100, Deliveries: 11, Pending: geo.RangesOf([]geo.Offset{11, 50, 100})}, 2},
 	} {
 		e := Expiry{Version: 1, Delivered: 10, Deliveries: 10}.Observe(c.sample).Observe(c.sample)
-		if got := e.Confirm(0).Lost; got != c.want {
+		if got := e.Narrow(e.Suspects()).Confirm().Lost; got != c.want {
 			t.Errorf("%s: %d lost, want %d", name, got, c.want)
 		}
-		if got := e.Confirm(c.sample.Removed).Lost; got != 0 {
+		if got := e.Narrow(nil).Confirm().Lost; got != 0 {
 			t.Errorf("%s: %d lost in a purge", name, got)
 		}
 		if got := (Expiry{}).Observe(c.sample).Suspected; got != 0 {

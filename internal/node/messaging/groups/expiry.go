@@ -22,7 +22,7 @@ const (
 	lookahead = 10_000
 	// overdueAfter is the least time in flight after which a removed message counts as lost.
 	overdueAfter = time.Second
-	// purgeGrace is how long a loss stays unreported, so that the record of a purge can arrive.
+	// purgeGrace is how long a loss stays unreported, so that the record of a purge or a deletion can arrive.
 	purgeGrace = 3 * time.Second
 	// lossEventInterval limits the events about a continuing loss.
 	lossEventInterval = time.Minute
@@ -40,9 +40,12 @@ type expiryMonitor struct {
 	overdue, delivered geo.Offset // the consumer's position at the two latest marks
 	markedAt           time.Time
 
-	suspectedAt time.Time // zero while nothing is suspected
-	reported    uint64    // the count in the latest event
-	reportedAt  time.Time
+	suspects    geo.Ranges // removed offsets that include the suspected messages, and have no recorded reason yet
+	explained   geo.Ranges // the offsets that had one at the previous check; nil while nothing is suspected
+	suspectedAt time.Time  // when purgeGrace began; zero while nothing is suspected
+
+	reported   uint64 // the count in the latest event
+	reportedAt time.Time
 }
 
 // check returns the updated Expiry of a part that this region works on. before is the progress
@@ -51,6 +54,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	e := before.Expiry
 	if m.incarnation != before.Life || m.turn != before.Turn {
 		*m = expiryMonitor{incarnation: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
+		m.suspects = e.Suspects()
 	}
 	if w.ID.Compacted() { // gaps are normal in such a log
 		return e, nil
@@ -84,17 +88,20 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		}
 		s.Pending = m.matching
 	}
-	if e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed {
-		if err := verifySample(ctx, w, g.Name, &s, here.Life == before.Life); err != nil {
+	lostPending := e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed
+	var explained geo.Ranges
+	if lostPending || e.Suspected > 0 {
+		if explained, err = explainedOffsets(ctx, w); err != nil {
+			return before.Expiry, err
+		}
+		s.Pending = geo.Minus(s.Pending, explained)
+	}
+	if lostPending && here.Life == before.Life {
+		if err := verifySample(ctx, w, g.Name, &s); err != nil {
 			return before.Expiry, err
 		}
 	}
-	// A purge may remove messages before its record arrives. They must not be confirmed together with a later loss.
-	if purged := w.coord.purgedThrough(w.ID); e.Suspected > 0 && e.SuspectedThrough <= purged {
-		e = e.Confirm(purged)
-		m.suspectedAt = time.Time{}
-	}
-	e = m.report(w, g, before.Part, e.Observe(s))
+	e = m.report(w, g, before.Part, m.observe(e, s, explained))
 	if e != before.Expiry || e.Version == 0 {
 		e.Version++
 	}
@@ -127,21 +134,39 @@ func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, 
 	return next, nil
 }
 
-// verifySample removes everything from s that could cause a false alarm.
-func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample, active bool) error {
+// explainedOffsets returns the offsets that have a recorded reason for having no message.
+func explainedOffsets(ctx context.Context, w *logWorker) (geo.Ranges, error) {
 	extent, err := w.held.Extent(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	explained, err := w.held.Explained(ctx, extent.Epochs)
-	if err != nil {
-		return err
+	return explained.Add(geo.Range{First: 1, Last: w.coord.purgedThrough(w.ID)}), err
+}
+
+// observe returns e updated with a sample, and without the suspected messages whose removal has been explained since.
+//
+// A replica removes messages before it records their deletion, and follows its origin's first offset while those records are still
+// queued. For a large purge that can take longer than purgeGrace, which therefore restarts while the records keep arriving.
+func (m *expiryMonitor) observe(e group.Expiry, s group.Sample, explained geo.Ranges) group.Expiry {
+	if len(geo.Minus(explained.Intersect(geo.Range{First: 1, Last: e.SuspectedThrough}), m.explained)) > 0 {
+		m.suspectedAt = time.Time{}
 	}
-	s.Pending = geo.Minus(s.Pending, explained.Add(geo.Range{First: 1, Last: w.coord.purgedThrough(w.ID)}))
-	if !active || s.Removed <= s.Delivered {
+	m.explained = explained
+	m.suspects = geo.Minus(m.suspects, explained)
+	e = e.Narrow(m.suspects)
+	next := e.Observe(s)
+	if next.Suspected > e.Suspected {
+		m.suspects = geo.Union(m.suspects, s.Pending.Intersect(geo.Range{First: e.Checked + 1, Last: s.Removed}))
+	}
+	return next
+}
+
+// verifySample keeps the messages that were delivered after s was taken from counting as lost.
+func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample) error {
+	if s.Removed <= s.Delivered {
 		return nil
 	}
-	// Messages beyond the sampled position may have been delivered by now.
 	c, err := w.held.Consumer(ctx, name)
 	if c.Deliveries > s.Deliveries {
 		s.Removed = s.Delivered
@@ -158,7 +183,12 @@ func (m *expiryMonitor) report(w *logWorker, g *group.Definition, part group.Par
 	case m.suspectedAt.IsZero():
 		m.suspectedAt = time.Now()
 	case time.Since(m.suspectedAt) > purgeGrace:
-		e, m.suspectedAt = e.Confirm(w.coord.purgedThrough(w.ID)), time.Time{}
+		e = e.Confirm()
+	}
+	if e.Suspected == 0 {
+		m.suspects = nil
+		m.explained = nil
+		m.suspectedAt = time.Time{}
 	}
 	if e.Lost > max(accepted, m.reported) && (m.reported <= accepted || time.Since(m.reportedAt) > lossEventInterval) {
 		m.reported, m.reportedAt = e.Lost, time.Now()

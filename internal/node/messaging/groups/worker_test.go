@@ -12,6 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/node/service"
@@ -47,6 +48,10 @@ func (*fakeNode) Logs() []*logs.Log                         { return nil }
 func (n *fakeNode) States() (states.Table, <-chan struct{}) { return *n.table.Load(), nil }
 func (*fakeNode) Silent() []geo.Region                      { return nil }
 
+type noEvents struct{}
+
+func (noEvents) Record(control.Record) <-chan struct{} { return nil }
+
 // testWorker runs the worker of ORDERS@us-east on a real broker.
 type testWorker struct {
 	*Coordinator
@@ -62,7 +67,7 @@ func startWorker(t *testing.T) testWorker {
 	node.table.Store(&states.Table{})
 	log := &logs.Log{
 		ID: held.ID(), Config: configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east", "eu-west"}},
-		Region: "us-east", Store: store, Logger: testkit.Log(t),
+		Region: "us-east", Store: store, Logger: testkit.Log(t), Events: noEvents{},
 	}
 	coord := New(Deps{
 		Shared: &service.Shared{
