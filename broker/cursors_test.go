@@ -20,6 +20,7 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
+	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -287,6 +288,23 @@ func TestSnapshotsBoundTheStateStream(t *testing.T) {
 	})
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == writes })
+}
+
+func TestCursorWithoutAFilterIgnoresFillers(t *testing.T) {
+	t.Parallel()
+	r := openGroupRegion(t, false)
+	before := r.startCursor("BEFORE", ">")
+	store := must.Get(r.brokers[0].api.LocalStore(orders.Stream()))(t)
+	for _, subject := range []string{storage.Filler(orders), "orders.a"} {
+		_, _, err := store.StoreMsg(subject, nil, nil, 0)
+		must.NoError(t, err)
+	}
+	for _, c := range []jetstream.Consumer{before, r.startCursor("AFTER", ">")} {
+		if info := must.Get(c.Info(deadline(t)))(t); info.NumPending != 1 {
+			t.Errorf("%s has %d pending messages, want 1", info.Name, info.NumPending)
+		}
+		r.expectSubject(c, "orders.a")
+	}
 }
 
 func TestNewLogDoesNotInheritCursors(t *testing.T) {

@@ -34,6 +34,14 @@ func (ts Topics) Intersect(us Topics) (common Topics) {
 	return slices.Compact(common)
 }
 
+// Minimal returns the sorted topics without those that another one covers.
+func (ts Topics) Minimal() Topics {
+	sorted := slices.Compact(slices.Sorted(slices.Values(ts)))
+	return slices.DeleteFunc(sorted, func(t Topic) bool {
+		return slices.ContainsFunc(ts, func(other Topic) bool { return other != t && other.Covers(t) })
+	})
+}
+
 // intersect requires that t and u overlap.
 func intersect(t, u Topic) Topic {
 	a, b := strings.Split(string(t), "."), strings.Split(string(u), ".")

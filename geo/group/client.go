@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/json"
+	"slices"
 
 	"geomq/geo"
 )
@@ -41,6 +42,45 @@ func (d *Definition) SetFilter(topics geo.Topics) {
 		return
 	}
 	d.Topic, d.Topics = "", topics
+}
+
+// FilterOn returns the filter of the group's consumers on a log. For an application's consumer of that log, it is not limited to the
+// log's topics, because another node may already store a topic that this one learns of only at its restart.
+func (d *Definition) FilterOn(log geo.LogName) geo.Topics {
+	requested := d.requestedOn(log)
+	if len(requested) == 0 {
+		return d.Filter()
+	}
+	return slices.Concat(d.Filter(), requested).Minimal()
+}
+
+// IncludeTopics adds to Filter what the application's own filter selects of a log's current topics. A definition has only the topics
+// that the log had when it was recorded. It is not modified if there is nothing to add.
+func (d *Definition) IncludeTopics(log geo.LogName, topics geo.Topics) {
+	added := slices.DeleteFunc(d.requestedOn(log).Intersect(topics), d.Filter().Covers)
+	if len(added) > 0 {
+		d.SetFilter(slices.Concat(d.Filter(), added).Minimal())
+	}
+}
+
+// requestedOn returns the filter with which an application consumes the stream of a whole log, or nil if it does not.
+func (d *Definition) requestedOn(log geo.LogName) geo.Topics {
+	if d.Client == nil || d.Client.Stream != string(log) {
+		return nil
+	}
+	var cfg struct {
+		Subject  geo.Topic  `json:"filter_subject"`
+		Subjects geo.Topics `json:"filter_subjects"`
+	}
+	switch err := json.Unmarshal(d.Client.Config, &cfg); {
+	case err != nil:
+		return nil
+	case cfg.Subject != "":
+		return geo.Topics{cfg.Subject}
+	case len(cfg.Subjects) > 0:
+		return cfg.Subjects
+	}
+	return geo.Topics{">"}
 }
 
 // Consumes reports whether the group consumes a log with these topics.

@@ -56,6 +56,7 @@ func newMetadata(shared *service.Shared, membership *failover.Registry, orders *
 			return slices.Concat(m.deadLetterLogs.All(), config().DelayedLogs(), m.bucketDefs.Logs(), orders.OrderLogs())
 		},
 	}
+	m.positions.Logs = m.logs.Logs
 	m.formerOrigins = &logadmin.FormerOrigins{Region: shared.Config.Region, Configured: m.logs}
 	return m
 }

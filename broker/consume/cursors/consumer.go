@@ -256,7 +256,7 @@ func (c *consumer) peek(budget *int, now time.Time) (*private.Message, supply) {
 		case m == nil && removedThrough == 0:
 			c.blockedAt = offset
 			return nil, unreadable
-		case m != nil && (c.reader.topics.Matches(m.Subject) || delivered):
+		case m != nil && (c.reader.selects(m.Subject) || delivered):
 			switch c.copies.examine(c, m, now) {
 			case deliverMessage:
 				return m, available

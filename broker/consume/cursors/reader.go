@@ -45,6 +45,9 @@ func (r *reader) reset(topics geo.Topics) {
 	}
 }
 
+// selects reports whether a message is for the cursor.
+func (r *reader) selects(subject string) bool { return r.topics.Matches(subject) && !isFiller(subject) }
+
 // add records a new message that matches the filter.
 func (r *reader) add(offset geo.Offset) {
 	n := len(r.matches)
@@ -143,7 +146,7 @@ func (r *reader) undelivered(gaps group.Position, limit int) (offsets []geo.Offs
 			m, removedThrough := r.source.load(offset)
 			if removedThrough > 0 {
 				offset = removedThrough
-			} else if m == nil || budget < 0 || r.topics.Matches(m.Subject) {
+			} else if m == nil || budget < 0 || r.selects(m.Subject) {
 				offsets = append(offsets, offset)
 			}
 		}

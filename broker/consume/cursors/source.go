@@ -5,11 +5,13 @@ import (
 	"errors"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
+	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/geo"
@@ -23,6 +25,11 @@ const (
 	explainInterval = 100 * time.Millisecond
 	explainTimeout  = 500 * time.Millisecond
 )
+
+// fillers matches the entries that occupy offsets until they are purged. They are not messages, but a filter such as ">" matches them.
+const fillers geo.Topic = storage.FillerPrefix + ">"
+
+func isFiller(subject string) bool { return strings.HasPrefix(subject, storage.FillerPrefix) }
 
 // source reads the leader's copy of a part for all its cursors.
 //
@@ -76,6 +83,9 @@ func (s *source) refresh() {
 	}
 	for offset := scanned + 1; offset <= s.end; offset++ {
 		subject, err := s.store.SubjectForSeq(uint64(offset))
+		if err == nil && isFiller(subject) {
+			continue
+		}
 		if err == nil {
 			s.filters.Match(subject, func(r *reader) { r.add(offset) })
 		} else if _, removedThrough := s.load(offset); removedThrough > 0 {
@@ -229,6 +239,16 @@ func (s *source) hasHoleAfter(after geo.Offset) bool {
 
 // count returns the number of messages for topics after an offset, and the last offset that it has considered.
 func (s *source) count(topics geo.Topics, after geo.Offset) (uint64, geo.Offset, error) {
+	n, through, err := s.countEntries(topics, after)
+	if err != nil || !topics.Overlaps(fillers) || len(s.store.SubjectsTotals(string(fillers))) == 0 {
+		return n, through, err
+	}
+	excluded, _, err := s.countEntries(topics.Intersect(geo.Topics{fillers}), after)
+	return n - min(n, excluded), through, err
+}
+
+// countEntries is like count, but includes fillers.
+func (s *source) countEntries(topics geo.Topics, after geo.Offset) (uint64, geo.Offset, error) {
 	if len(topics) == 1 {
 		n, through, err := s.store.NumPending(uint64(after)+1, string(topics[0]), false)
 		return n, geo.Offset(through), err

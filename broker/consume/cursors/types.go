@@ -16,8 +16,7 @@ var ErrNoConsumer = errors.New("no such group consumer")
 // its name and acknowledge each entry.
 type ConsumerConfig struct {
 	Name string
-	// Topic filters the log. It must be within the log's topics, so that clients do not receive geomq's internal
-	// entries.
+	// Topic filters the log. It may exceed the log's topics, because a cursor delivers no fillers.
 	Topic geo.Topic
 	// Topics replaces Topic if it is not empty.
 	Topics geo.Topics

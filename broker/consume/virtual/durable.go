@@ -260,7 +260,7 @@ func (s *durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.D
 	if starts && (info.Paused || s.broker.Holds(part.Stream(), g.Name)) {
 		return false
 	}
-	return slices.Equal(jsapi.Filters(info.Config), g.Filter()) && info.Config.MaxAckPending == g.InFlight()
+	return slices.Equal(jsapi.Filters(info.Config), g.FilterOn(part.Log)) && info.Config.MaxAckPending == g.InFlight()
 }
 
 // minBackoff is the shortest redelivery delay of a group.

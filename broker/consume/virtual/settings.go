@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -72,9 +71,7 @@ func topicsOf(stream *Stream, cfg *server.ConsumerConfig) (geo.Topics, error) {
 		return nil, refused("the filter %s matches none of the subjects of %s (%s)", filters, stream.Name, stream.Topics)
 	}
 	// Filters that overlap in part may cover each other within the stream's topics, which JetStream would refuse.
-	return slices.DeleteFunc(slices.Clone(common), func(topic geo.Topic) bool {
-		return slices.ContainsFunc(common, func(other geo.Topic) bool { return other != topic && other.Covers(topic) })
-	}), nil
+	return common.Minimal(), nil
 }
 
 // sameConfig reports whether two normalized configurations are equal.

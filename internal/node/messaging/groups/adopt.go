@@ -85,7 +85,7 @@ func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consu
 		marks.Turn = progress.Turn.Number // it only needs to be resumed
 	}
 	state.paused = state.adoption.pausedAt
-	return true, w.held.ConvertDurable(ctx, consumerConfig(g), marks)
+	return true, w.held.ConvertDurable(ctx, consumerConfig(g, w.ID.Log), marks)
 }
 
 // topicsOf returns the topics of log that a consumer with this filter receives.

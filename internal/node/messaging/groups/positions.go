@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"geomq/configs"
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -64,6 +65,9 @@ type versionedShare struct {
 
 // Positions holds a node's view of all groups.
 type Positions struct {
+	// Logs returns the configured logs. It may be nil, and must be set before the first definition is stored.
+	Logs func() []configs.Log
+
 	self  geo.Region
 	saved savedFiles
 	// routers has the *ackRouter of each part that this node leads.
@@ -97,10 +101,17 @@ func NewPositions(self geo.Region) *Positions {
 	}
 }
 
-// Define stores a definition if it is newer than the known one.
+// Define stores a definition if it is newer than the known one. It first extends d to the topics that its log has gained.
 func (pos *Positions) Define(d *group.Definition) {
+	var configured []configs.Log
+	if pos.Logs != nil && !d.Deleted {
+		configured = pos.Logs()
+	}
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
+	for i := range configured {
+		d.IncludeTopics(configured[i].Name, configured[i].Topics)
+	}
 	if known := pos.definitions[d.Name]; known != nil && !d.Newer(known) {
 		return
 	}

@@ -159,7 +159,7 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 			return err
 		}
 	}
-	cfg := consumerConfig(g)
+	cfg := consumerConfig(g, w.ID.Log)
 	if cfg.MaxDeliver > 0 {
 		cfg.MaxDeliver += state.extra()
 	}
@@ -170,9 +170,9 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 	return err
 }
 
-func consumerConfig(g *group.Definition) consumers.Config {
+func consumerConfig(g *group.Definition, log geo.LogName) consumers.Config {
 	return consumers.Config{
-		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
+		Name: g.Name, Topics: g.FilterOn(log), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
 	}
 }
 
