@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -59,4 +60,16 @@ func MetaMembers(data string) int {
 		return 0
 	}
 	return members
+}
+
+// IsForeign reports whether path is an entry that a file system keeps at its root, such as lost+found, a quota file or a
+// hidden directory of snapshots. A data directory that is the root of a volume has them, and every walk must skip them:
+// they may be unreadable, read-only or very large.
+func IsForeign(data, path string) bool {
+	data, path = filepath.Clean(data), filepath.Clean(path)
+	if path == data || filepath.Dir(path) != data {
+		return false
+	}
+	name := filepath.Base(path)
+	return name == "lost+found" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "aquota.")
 }

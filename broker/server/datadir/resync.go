@@ -27,15 +27,15 @@ func Resync(data string) error {
 	// Block files come first. They have hard links elsewhere, and evicting a link would discard their cached content.
 	done := map[string]bool{}
 	for _, store := range allStores(data) {
-		if err := resyncTree(filepath.Join(string(store), "msgs"), done); err != nil {
+		if err := resyncTree(data, filepath.Join(string(store), "msgs"), done); err != nil {
 			return err
 		}
 	}
-	return resyncTree(data, done)
+	return resyncTree(data, data, done)
 }
 
-// resyncTree resyncs the files below dir. It skips the directories in done, and adds the others.
-func resyncTree(dir string, done map[string]bool) error {
+// resyncTree resyncs the files below dir, which is in data. It skips the directories in done, and adds the others.
+func resyncTree(data, dir string, done map[string]bool) error {
 	if done[dir] {
 		return nil
 	}
@@ -44,8 +44,12 @@ func resyncTree(dir string, done map[string]bool) error {
 	var files []fs.FileInfo
 	var newest time.Time
 	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		if IsForeign(data, path) {
+			continue
+		}
 		if entry.IsDir() {
-			if err := resyncTree(filepath.Join(dir, entry.Name()), done); err != nil {
+			if err := resyncTree(data, path, done); err != nil {
 				return err
 			}
 		}

@@ -143,6 +143,12 @@ func (chk *checker) existingDir() {
 	var foreign, unseen string
 	count := 0
 	filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
+		if datadir.IsForeign(data, path) {
+			if entry.IsDir() {
+				return filepath.SkipDir
+			}
+			return nil
+		}
 		count++
 		if count > maxFilesChecked {
 			return filepath.SkipAll

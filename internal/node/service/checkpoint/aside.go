@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"geomq/internal/sys"
 )
@@ -13,10 +14,13 @@ import (
 // asideFile holds the name of the directory into which the next start moves the node's state.
 const asideFile = "set-aside"
 
-// stateFiles returns the files and directories that make up a node's state, in the order in which they are moved. The
+// stateNames are the files and directories that make up a node's state, in the order in which they are moved. The
 // shutdown marker goes first, because a directory without it is never trusted.
+var stateNames = []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json", "groups.journal"}
+
+// stateFiles returns stateNames, and the files of the views in dir.
 func stateFiles(dir string) ([]string, error) {
-	names := []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json", "groups.journal"}
+	names := slices.Clone(stateNames)
 	views, err := filepath.Glob(filepath.Join(dir, "*.notes"))
 	for _, view := range views {
 		names = append(names, filepath.Base(view))

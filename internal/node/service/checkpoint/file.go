@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"geomq/broker/server/datadir"
 	"geomq/internal/sys"
 )
 
@@ -35,35 +37,57 @@ func Unseal(data []byte) ([]byte, error) {
 	return body, nil
 }
 
-// FsyncTree syncs everything below dir to disk: files first, then their directories. Files that disappear meanwhile are
-// ignored. After an error, the directory must not be marked clean.
+// FsyncTree syncs a data directory to disk: files first, then their directories. It ignores files that disappear meanwhile,
+// the file system's own entries, and other users' entries beside the node's state. After an error, the directory must not
+// be marked clean.
 func FsyncTree(dir string) error {
-	root, err := filepath.EvalSymlinks(dir)
-	if err != nil {
-		return fmt.Errorf("sync %s: %w", dir, err)
-	}
-	var dirs []string
-	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil
-		case err != nil:
-			return err
-		case entry.IsDir():
-			dirs = append(dirs, path)
-			return nil
-		case !entry.Type().IsRegular():
-			return nil
-		}
-		return ignoreNotExist(sys.Fsync(path))
-	})
-	for i := len(dirs) - 1; i >= 0 && err == nil; i-- {
-		err = ignoreNotExist(sys.Fsync(dirs[i]))
-	}
-	if err != nil {
+	if err := fsyncDataDir(dir); err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil
+}
+
+func fsyncDataDir(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		if datadir.IsForeign(dir, path) {
+			continue
+		}
+		isState := slices.Contains(stateNames, entry.Name())
+		if err := fsyncEntry(path, entry, isState); err != nil {
+			return err
+		}
+	}
+	return sys.Fsync(dir)
+}
+
+// fsyncEntry syncs a file, or a directory with its contents. Unless isState is set, it skips what this process may not
+// open, and has therefore not written.
+func fsyncEntry(path string, entry fs.DirEntry, isState bool) error {
+	var children []fs.DirEntry
+	var err error
+	switch {
+	case entry.IsDir():
+		children, err = os.ReadDir(path)
+	case !entry.Type().IsRegular():
+		return nil
+	}
+	for _, child := range children {
+		if err := fsyncEntry(filepath.Join(path, child.Name()), child, isState); err != nil {
+			return err
+		}
+	}
+	if err == nil {
+		err = sys.Fsync(path)
+	}
+	if !isState && errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return ignoreNotExist(err)
 }
 
 func ignoreNotExist(err error) error {
