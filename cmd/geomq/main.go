@@ -9,7 +9,7 @@ import (
 
 func main() {
 	membudget.StartPacer()
-	membudget.LimitHeap(membudget.Detect(0))
+	membudget.LimitHeap(0)
 	stderr := duplicateStderr()
 	a := newApp()
 	a.err.Writer = stderr

@@ -12,7 +12,7 @@ import (
 
 // serveNode is the serveFunc that runs a real node.
 func serveNode(ctx context.Context, version string, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger, ready func(nats, admin string)) error {
-	membudget.LimitHeap(membudget.Detect(int64(cfg.Memory.Limit)))
+	membudget.LimitHeap(int64(cfg.Memory.Limit))
 	return node.Run(ctx, cfg, node.Options{Version: version, Log: log}, func(ctx context.Context, n *node.Node) {
 		for up := n.Ready(); ; {
 			select {

@@ -35,8 +35,10 @@ var runtimeLimit = debug.SetMemoryLimit(-1)
 
 // Detect returns the lowest of the option, which may be 0, GOMEMLIMIT and the limits of the process's cgroups.
 func Detect(option int64) Limit {
-	return lowest(Limit{option, FromOption}, Limit{runtimeLimit, FromRuntime}, Limit{CgroupLimit(os.DirFS("/"), "/proc/self"), FromCgroup})
+	return lowest(Limit{option, FromOption}, Limit{runtimeLimit, FromRuntime}, ownCgroup())
 }
+
+func ownCgroup() Limit { return Limit{CgroupLimit(os.DirFS("/"), "/proc/self"), FromCgroup} }
 
 func lowest(limits ...Limit) (found Limit) {
 	for _, l := range limits {

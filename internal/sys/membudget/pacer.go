@@ -53,10 +53,12 @@ func StartPacer() {
 	}
 }
 
-// LimitHeap makes the collector keep the process within a memory limit, if there is one. That also bounds the store's block
-// caches, which each collection drops.
-func LimitHeap(limit Limit) {
-	if limit.Bytes > 0 && limit.Source != FromRuntime { // GOMEMLIMIT keeps its usual meaning
+// LimitHeap makes the collector keep the process within the option, which may be 0, and the limits of its cgroups. That also
+// bounds the store's block caches, which each collection drops.
+//
+// GOMEMLIMIT covers only the runtime's memory. It can therefore lower the collector's limit, but not use up the reserve.
+func LimitHeap(option int64) {
+	if limit := lowest(Limit{option, FromOption}, ownCgroup()); limit.Bytes > 0 {
 		debug.SetMemoryLimit(min(heapLimit(limit.Bytes), debug.SetMemoryLimit(-1)))
 	}
 }

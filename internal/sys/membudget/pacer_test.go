@@ -1,6 +1,7 @@
 package membudget
 
 import (
+	"math"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -87,4 +88,21 @@ func fill(size int, held func() uint64) uint64 {
 	}
 	defer runtime.KeepAlive(all)
 	return held()
+}
+
+func TestGOMEMLIMITKeepsTheReserveBelowOtherLimits(t *testing.T) {
+	const mib = 1 << 20
+	if Detect(512*mib).Source != FromOption {
+		t.Skip("the process has a limit below 512 MiB")
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer func(before int64) { runtimeLimit = before }(runtimeLimit)
+	for variable, want := range map[int64]int64{math.MaxInt64: 320 * mib, 511 * mib: 320 * mib, 300 * mib: 300 * mib} {
+		runtimeLimit = variable
+		debug.SetMemoryLimit(variable)
+		LimitHeap(512 * mib)
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("GOMEMLIMIT is %d MiB: the collector's limit is %d MiB, want %d MiB", variable/mib, got/mib, want/mib)
+		}
+	}
 }
