@@ -76,6 +76,12 @@ func newTopicTree() *topicTree {
 func (t *topicTree) add(topic geo.Topic, number int) (overlapping int) {
 	tokens := strings.Split(string(topic), ".")
 	overlapping = t.find(tokens)
+	t.insert(tokens, number)
+	return overlapping
+}
+
+// insert adds the topic with these tokens.
+func (t *topicTree) insert(tokens []string, number int) {
 	for _, token := range tokens {
 		t.least = min(t.least, number)
 		if t.next[token] == nil {
@@ -84,7 +90,6 @@ func (t *topicTree) add(topic geo.Topic, number int) (overlapping int) {
 		t = t.next[token]
 	}
 	t.here = min(t.here, number)
-	return overlapping
 }
 
 // find returns the smallest number of a topic that overlaps tokens.

@@ -54,7 +54,7 @@ func userFields(u *users.User) section {
 func teamFields(t *team) section {
 	return section{
 		{"name", textOf(&t.Name), "required", "The team's name."},
-		{"publish", textsOf(&t.Publish), "none", "Topics of logs that it may write."},
+		{"publish", textsOf(&t.Publish), "none", "Topics of logs that it may write, at most 1,000."},
 		{"read", textsOf(&t.Read), "none", "Logs that it may read."},
 		{"groups", textsOf(&t.Groups), "none", "The team's consumer groups on these logs."},
 		{"create_groups", optionalFlagOf(&t.CreateGroups), "false", "Whether the team's applications may create, update and delete the groups listed in groups, as durable consumers on the log's name."},

@@ -44,20 +44,26 @@ func (c *Config) UsersWarnings(d *users.Directory) (ps Problems) {
 	}
 	var names []geo.LogName
 	var topics []geo.Topic
-	for _, l := range c.Logs {
+	isLog := map[geo.LogName]bool{}
+	tree := newTopicTree()
+	for i, l := range c.Logs {
 		names, topics = append(names, l.Name), append(topics, l.Topics...)
+		isLog[l.Name] = true
+		for _, topic := range l.Topics {
+			tree.insert(strings.Split(string(topic), "."), i)
+		}
 	}
 	for i, t := range d.Teams() {
 		at := index("teams", i)
 		for j, name := range t.Read {
 			// Logs of dead letters and of delayed messages need no configuration.
-			if !slices.Contains(names, name) && !slices.Contains(names, name.Base()) {
-				ps.add(index(at+".read", j), "team %s may read %s, but no log has that name; the logs are %s", t.Name, name, names)
+			if !isLog[name] && !isLog[name.Base()] {
+				ps.add(index(at+".read", j), "team %s may read %s, but no log has that name; the logs are %s", t.Name, name, abridged(names))
 			}
 		}
 		for j, topic := range t.Publish {
-			if !slices.ContainsFunc(topics, topic.Overlaps) {
-				ps.add(index(at+".publish", j), "team %s may publish to %s, but no log has such a topic; the topics are %s", t.Name, topic, topics)
+			if tree.find(strings.Split(string(topic), ".")) == none {
+				ps.add(index(at+".publish", j), "team %s may publish to %s, but no log has such a topic; the topics are %s", t.Name, topic, abridged(topics))
 			}
 		}
 		if t.CreateGroups && len(t.Groups) == 0 {
@@ -68,4 +74,13 @@ func (c *Config) UsersWarnings(d *users.Directory) (ps Problems) {
 		}
 	}
 	return ps
+}
+
+// abridged formats the beginning of a list.
+func abridged[T any](list []T) string {
+	const shown = 20
+	if len(list) <= shown {
+		return fmt.Sprint(list)
+	}
+	return fmt.Sprintf("%v and %d more", list[:shown], len(list)-shown)
 }

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"geomq/geo/users"
+	"geomq/internal/sys"
 )
 
 // ChangeUsers applies change to a users file. If the file does not exist, change receives nil and the file is created.
@@ -26,7 +27,7 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 		return fmt.Errorf("update the users file: %w", err)
 	}
 	defer release()
-	old, err := os.ReadFile(path)
+	old, err := sys.ReadSmallFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("update the users file: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/sys"
 	"geomq/internal/tool/copies"
 	"geomq/internal/tool/drill"
 	"geomq/mirror/verify"
@@ -194,7 +194,7 @@ func (a *app) drillAccess(d *deployment, st *api.Status, f *drillFlags, region g
 		return drill.Access{}, usagef("%s requires %s; set both or neither", rocketMQKeyEnv, rocketMQSecretEnv)
 	}
 	if file != "" {
-		secret, err := os.ReadFile(file)
+		secret, err := sys.ReadSmallFile(file)
 		if err != nil {
 			return drill.Access{}, usagef("%s: %w", rocketMQSecretEnv, err)
 		}

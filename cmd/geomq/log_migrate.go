@@ -10,6 +10,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
+	"geomq/internal/sys"
 )
 
 // passwordVariable holds the password for the source server of a migration.
@@ -124,7 +125,7 @@ func (f *accessFlags) read(from *string) (*api.Access, error) {
 		if part.file == "" {
 			continue
 		}
-		text, err := os.ReadFile(part.file)
+		text, err := sys.ReadSmallFile(part.file)
 		if err != nil {
 			return nil, usagef("%w", err)
 		}

@@ -2,7 +2,6 @@ package certs
 
 import (
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -13,7 +12,7 @@ import (
 // ForBrowser writes the certificate, key and CA of f to a PKCS #12 file, and returns its password. It does not
 // overwrite an existing file.
 func ForBrowser(f Files, path string) (password string, err error) {
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	pair, err := readPair(f)
 	if err != nil {
 		return "", err
 	}

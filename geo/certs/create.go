@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/sys"
 )
 
 const (
@@ -89,7 +90,7 @@ func Issue(from string, files Files, b Bearer) error {
 	}
 	addHosts(cert, b.Hosts)
 	if files.CA != root {
-		text, err := os.ReadFile(root)
+		text, err := sys.ReadSmallFile(root)
 		if err != nil {
 			return err
 		}

@@ -6,8 +6,9 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
-	"os"
 	"slices"
+
+	"geomq/internal/sys"
 )
 
 const certificateBlock = "CERTIFICATE"
@@ -15,7 +16,7 @@ const certificateBlock = "CERTIFICATE"
 // readPEM reads a file and strips byte order marks, which hide blocks from package pem. Concatenated files may contain
 // several.
 func readPEM(file string) ([]byte, error) {
-	text, err := os.ReadFile(file)
+	text, err := sys.ReadSmallFile(file)
 	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), err
 }
 

@@ -37,6 +37,8 @@ const (
 	maxNameLength = 64
 	// maxBcryptCost takes about a second per login, and each further step doubles that.
 	maxBcryptCost = 14
+	// maxTeamTopics limits a team's topics, because the check for overlaps and the brokers compare them in pairs.
+	maxTeamTopics = 1000
 )
 
 // reservedNames are the users of geomq's own brokers and tools.
@@ -72,7 +74,7 @@ func (d *Directory) check() Problems {
 		if u.Certificate != "" {
 			once(at+".certificate", "certificate", subject(u.Certificate), "certificate")
 		}
-		if _, known := d.Team(u.Team); u.Team != "" && !known {
+		if u.Team != "" && d.teamsByName[u.Team] == nil {
 			ps.add(at+".team", "%s is not defined in teams; add it there, or use an existing team", clip(u.Team))
 		}
 	}
@@ -111,16 +113,7 @@ func (u User) check(ps *Problems, at string) {
 
 func (t Team) check(ps *Problems, at string) {
 	checkName(ps, at+".name", t.Name, "")
-	for i, topic := range t.Publish {
-		if _, err := geo.ParseTopic(string(topic)); err != nil {
-			ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%v", err)
-		}
-		for _, other := range t.Publish[:i] { // a message that matches both would be stored twice
-			if topic.Overlaps(other) && !topic.Covers(other) && !other.Covers(topic) {
-				ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%s and %s overlap; use one topic that covers both", clip(string(topic)), clip(string(other)))
-			}
-		}
-	}
+	checkTopics(ps, at+".publish", t.Publish)
 	for i, log := range t.Read {
 		if _, err := geo.ParseLogName(string(log)); err != nil {
 			ps.add(fmt.Sprintf("%s.read[%d]", at, i), "%v", err)
@@ -130,6 +123,30 @@ func (t Team) check(ps *Problems, at string) {
 		if group == "" || strings.ContainsAny(group, ".*>/\\ \t\r\n") {
 			ps.add(fmt.Sprintf("%s.groups[%d]", at, i), "%s is not a valid consumer group name", clip(group))
 		}
+	}
+}
+
+func checkTopics(ps *Problems, at string, topics []geo.Topic) {
+	if len(topics) > maxTeamTopics {
+		ps.add(at, "has %d topics, at most %d are allowed; cover them with wildcards, e.g. orders.>", len(topics), maxTeamTopics)
+		return
+	}
+	var patterns []geo.Topic // the earlier topics with wildcards
+	for i, topic := range topics {
+		path := fmt.Sprintf("%s[%d]", at, i)
+		if _, err := geo.ParseTopic(string(topic)); err != nil {
+			ps.add(path, "%v", err)
+		}
+		if !strings.ContainsAny(string(topic), "*>") {
+			continue // any topic that overlaps it also covers it
+		}
+		for _, other := range patterns { // a message that matches both would be stored twice
+			if topic.Overlaps(other) && !topic.Covers(other) && !other.Covers(topic) {
+				ps.add(path, "%s and %s overlap; use one topic that covers both", clip(string(topic)), clip(string(other)))
+				break
+			}
+		}
+		patterns = append(patterns, topic)
 	}
 }
 

@@ -94,6 +94,7 @@ type Directory struct {
 	byName        map[string]*User
 	byKey         map[string]*User
 	byCertificate map[string]*User
+	teamsByName   map[string]*Team
 	teamsByGroup  map[string]int // the number of teams that list a group
 	slowestHash   string         // the hash with the highest cost
 }
@@ -105,8 +106,10 @@ func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 		users: slices.Clone(users), teams: slices.Clone(teams), refuse: refuseUnlisted,
 		byName: map[string]*User{}, byKey: map[string]*User{}, byCertificate: map[string]*User{},
 	}
+	d.teamsByName = map[string]*Team{}
 	d.teamsByGroup = map[string]int{}
-	for _, t := range d.teams {
+	for i, t := range d.teams {
+		d.teamsByName[t.Name] = &d.teams[i]
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(t.Groups))) {
 			d.teamsByGroup[name]++
 		}
@@ -182,12 +185,10 @@ func (d *Directory) Unrestricted() (names []string) {
 
 // Team returns the named team. If another team lists one of its groups too, Groups also has the names GROUP-LOG.
 func (d *Directory) Team(name string) (Team, bool) {
-	for _, t := range d.Teams() {
-		if t.Name == name {
-			return d.withQualifiedGroups(t), true
-		}
+	if d == nil || d.teamsByName[name] == nil {
+		return Team{}, false
 	}
-	return Team{}, false
+	return d.withQualifiedGroups(*d.teamsByName[name]), true
 }
 
 // ByCertificate returns the user of a certificate, or nil. The caller must have verified the certificate.

@@ -8,6 +8,8 @@
 // [LoadFile] and [LoadJSON] read a state file. Their error names the file. It wraps fs.ErrNotExist if the file is
 // missing, and [ErrCorrupt] if it cannot be decoded. [IsMissingOrCorrupt] distinguishes both from an I/O error.
 //
+// [ReadSmallFile] reads a file that a user has named, and limits its size.
+//
 // [Evict] and [Reload] make reads return what is on the disk instead of what is in the page cache.
 //
 // # Ports

@@ -2,6 +2,8 @@ package sys
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 )
@@ -61,4 +63,25 @@ func Fsync(path string) error {
 		return err
 	}
 	return errors.Join(file.Sync(), file.Close())
+}
+
+// maxSmallFile is many times the size of a bundle of all public CAs.
+const maxSmallFile = 4 << 20
+
+// ReadSmallFile is like os.ReadFile for a certificate, a key or settings. It refuses a file of more than 4 MiB without
+// reading all of it, because a user may name any file or device by mistake.
+func ReadSmallFile(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxSmallFile+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxSmallFile {
+		return nil, fmt.Errorf("%s is larger than %dMiB, so it is probably the wrong file", path, maxSmallFile>>20)
+	}
+	return data, nil
 }

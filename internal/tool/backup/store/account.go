@@ -15,6 +15,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"geomq/internal/sys"
 )
 
 // defaultEndpoint applies when neither the environment nor the profile names an S3 server.
@@ -73,7 +75,7 @@ func newTransport(p *profile, stall time.Duration) (*http.Transport, error) {
 		return nil, err
 	}
 	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), p.settings["ca_bundle"]); bundle != "" {
-		pem, err := os.ReadFile(bundle)
+		pem, err := sys.ReadSmallFile(bundle)
 		if err != nil {
 			return nil, fmt.Errorf("check AWS_CA_BUNDLE or the profile's ca_bundle: %w", err)
 		}

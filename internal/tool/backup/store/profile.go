@@ -2,7 +2,9 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/url"
 	"os"
@@ -12,6 +14,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
+
+	"geomq/internal/sys"
 )
 
 // profile is the selected profile of the AWS configuration and credentials files. A nested setting has a key such
@@ -69,7 +73,11 @@ func awsFile(variable, name string) string {
 
 // readSections returns the settings of each section of an INI file. A missing file has no sections.
 func readSections(path string) (map[string]map[string]string, error) {
-	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, InsensitiveKeys: true}, path)
+	text, err := sys.ReadSmallFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, InsensitiveKeys: true}, text)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}

@@ -175,3 +175,17 @@ func TestDownloadResumes(t *testing.T) {
 		t.Errorf("got %d bytes of %d", len(got), len(whole))
 	}
 }
+
+func TestOversizedAWSFilesAreRefused(t *testing.T) {
+	large := filepath.Join(t.TempDir(), "large")
+	write(t, large, strings.Repeat("\n", 5<<20))
+	for _, variable := range []string{"AWS_CA_BUNDLE", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE"} {
+		startS3(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		t.Setenv("AWS_ROLE_ARN", "backups")
+		t.Setenv(variable, large)
+		if _, err := Open(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), large+" is larger than") {
+			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}

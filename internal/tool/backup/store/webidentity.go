@@ -87,7 +87,7 @@ func (w *webIdentity) RetrieveWithCredContext(cc *credentials.CredContext) (cred
 
 // assumeRole makes one request. It reads the token every time, because Kubernetes rotates it.
 func (w *webIdentity) assumeRole(ctx context.Context) (value credentials.Value, transient bool, err error) {
-	token, err := os.ReadFile(w.tokenFile)
+	token, err := sys.ReadSmallFile(w.tokenFile)
 	if err != nil {
 		return value, false, fmt.Errorf("%w; check AWS_WEB_IDENTITY_TOKEN_FILE", err)
 	}
