@@ -128,13 +128,14 @@ func TestSlowDelayedMessagesKeepTheirOrderWhileTheLogIsClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	retire(false)
-	blocked := w.schedule(js, "dropped while blocked", "Deliver-After", "0s")
+	const beforeRetirement = 20 * time.Second // a retired log accepts no messages
+	blocked := w.schedule(js, "dropped while blocked", "Deliver-After", beforeRetirement.String())
 	const n = 300
 	var last string
 	for i := range n {
-		last = w.schedule(js, fmt.Sprint(i), "Deliver-After", fmt.Sprintf("%dms", 20*i))
+		last = w.schedule(js, fmt.Sprint(i), "Deliver-After", fmt.Sprintf("%dms", int(beforeRetirement.Milliseconds())+20*i))
 	}
+	retire(false)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		list, err := orders.Later(ctx, last, 1)
 		if err == nil && time.Until(list.Messages[0].Due) > 4*time.Second {

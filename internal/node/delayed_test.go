@@ -524,3 +524,32 @@ func TestPendingMessageLimit(t *testing.T) {
 	w.decide("us-east", "Drop", position)
 	w.schedule(js, "c", "Deliver-After", "1h")
 }
+
+func TestRetiredLogRefusesDelayedMessages(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, enableDelayed, "us-east")
+	retire := func(undo bool) {
+		w.mustExecute("us-east", api.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo})
+	}
+	wantRefusal := func(ctx context.Context) error {
+		m := nats.NewMsg("later.orders.paid.42")
+		m.Header.Set("Deliver-After", "0s")
+		_, err := w.client("us-east").PublishMsg(ctx, m)
+		if err == nil {
+			t.Fatal("a retired log acknowledged a delayed message")
+		}
+		if strings.Contains(err.Error(), "retired") {
+			return nil
+		}
+		return err
+	}
+	pending := w.schedule(w.client("us-east"), "pending", "Deliver-After", "30m")
+	retire(false)
+	testkit.Await(t, startTimeout, wantRefusal)
+	w.restart(enableDelayed, "us-east")
+	testkit.Await(t, startTimeout, wantRefusal)
+	w.awaitOutcome("us-east", "Drop", pending, schedule.Dropped)
+
+	retire(true)
+	w.awaitDelivered("us-east", w.schedule(w.client("us-east"), "accepted", "Deliver-After", "0s"), "accepted")
+}

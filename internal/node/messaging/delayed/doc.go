@@ -36,7 +36,8 @@
 //
 // A message cannot have a header named Commit or Drop, and Deliver-Check-After cannot exceed the option later. A commit
 // or drop of an unknown message is answered with 404. Within the duplicate window, the ID of a dropped message is
-// refused with 409. A retired log still accepts delayed messages, but does not deliver them.
+// refused with 409. A log that is retired or being migrated refuses new messages with 503, and holds the pending ones,
+// which can still be dropped.
 //
 // # Times and outcomes
 //

@@ -189,6 +189,10 @@ func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog api
 	if w == nil {
 		return backlog, fmt.Errorf("%w: this node does not lead %s", api.ErrElsewhere, log.ID.Log)
 	}
+	// A retirement ends with this count, so no message may be accepted after it.
+	reading, stop := context.WithTimeout(ctx, decideTimeout)
+	_ = w.readTarget(reading) // watchTarget retries
+	stop()
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
 	held, extent, err := lifecycle.Lookup(ctx, log)

@@ -22,6 +22,13 @@ type Deps struct {
 	Regions       Regions
 	DeadLetters   DeadLetters
 	Confirmations Confirmations
+	Queues        Queues
+}
+
+// Queues provides the queues of the logs into which messages are delivered.
+type Queues interface {
+	// Writable returns the current queues of a log in this region.
+	Writable(geo.LogName) []*logs.Log
 }
 
 // Confirmations is the state of the logs with the option confirm.

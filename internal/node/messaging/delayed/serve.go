@@ -131,7 +131,7 @@ func (s *server) handle(ctx context.Context, m *nats.Msg) {
 		}
 		return
 	}
-	if why := s.validate(m); why != nil {
+	if why := s.validate(ctx, m); why != nil {
 		respond(m, schedule.Answer{Error: why})
 		return
 	}
@@ -154,7 +154,7 @@ func refusal(code uint16, status int, text string, args ...any) schedule.Answer 
 }
 
 // validate returns why a message cannot be accepted, or nil.
-func (s *server) validate(m *nats.Msg) *schedule.Refusal {
+func (s *server) validate(ctx context.Context, m *nats.Msg) *schedule.Refusal {
 	terms, err := schedule.ParseOptions(m.Header.Get)
 	if err == nil {
 		log, _ := s.scheduler.Configured.Named(s.name)
@@ -171,6 +171,9 @@ func (s *server) validate(m *nats.Msg) *schedule.Refusal {
 	}
 	if why := whyClosed(s.Log); why != "" {
 		return refusal(schedule.CodeClosed, 503, "%s is not accepting messages: %s", s.ID, why).Error
+	}
+	if why := s.whyTargetRefuses(ctx); why != "" {
+		return refusal(schedule.CodeClosed, 503, "%s is not accepting messages in %s: %s", s.name, s.Region, why).Error
 	}
 	fingerprint := machine.NewFingerprint(terms, m.Header.Get(entry.MessageID), m.Subject[len(schedule.Before):], m.Data)
 	s.mu.Lock()

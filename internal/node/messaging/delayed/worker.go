@@ -33,6 +33,7 @@ type logWorker struct {
 	name      geo.LogName // target log
 	wg        sync.WaitGroup
 	loaded    chan struct{} // closed once the machine has read what this region stored at the start
+	target    targetState
 
 	mu          sync.Mutex // guards the fields below
 	machine     machine.Machine
@@ -62,6 +63,7 @@ func (w *logWorker) run(ctx context.Context) {
 	})
 	w.wg.Go(func() { (&server{logWorker: w}).serve(ctx) })
 	w.wg.Go(func() { w.upkeep(ctx) })
+	w.wg.Go(func() { w.watchTarget(ctx) })
 	for {
 		attempt, cancel := context.WithTimeout(ctx, sendTimeout)
 		err := w.readLocal(attempt)

@@ -62,7 +62,7 @@ func (r *RetiredLogs) RetireLog(ctx context.Context, op api.RetireRequest, repor
 		text += ", and the same with " + geo.Streams(queues[1:])
 	}
 	if own[0].Config.Later > 0 {
-		text += fmt.Sprintf(". Delayed messages for it are still accepted, and are delivered only after --undo: see geomq delayed ls %s first", op.Log)
+		text += fmt.Sprintf(". Its pending delayed messages are delivered only after --undo: see geomq delayed ls %s first", op.Log)
 	}
 	return api.Outcome{Text: text}, nil
 }
