@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -23,8 +24,8 @@ import (
 const defaultEndpoint = "https://s3.amazonaws.com"
 
 // connect returns a client that is configured by the environment variables and files of the AWS CLI. It sends no
-// request to S3.
-func connect(stall time.Duration) (*minio.Core, error) {
+// request to S3. A region that is not empty replaces the configured one.
+func connect(stall time.Duration, region string) (*minio.Core, error) {
 	p, err := readProfile()
 	if err != nil {
 		return nil, err
@@ -32,6 +33,9 @@ func connect(stall time.Duration) (*minio.Core, error) {
 	endpoint, err := p.endpoint("s3", defaultEndpoint)
 	if err != nil {
 		return nil, err
+	}
+	if strings.Trim(endpoint.Path, "/") != "" {
+		return nil, fmt.Errorf("the S3 endpoint %s has a path, which is not supported: remove it from AWS_ENDPOINT_URL or the profile's endpoint_url", endpoint.Redacted())
 	}
 	lookup, err := bucketLookup(p, endpoint)
 	if err != nil {
@@ -46,7 +50,7 @@ func connect(stall time.Duration) (*minio.Core, error) {
 		return nil, err
 	}
 	return minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: keys, Secure: endpoint.Scheme == "https", Region: p.region(), BucketLookup: lookup,
+		Creds: keys, Secure: endpoint.Scheme == "https", Region: cmp.Or(region, p.region()), BucketLookup: lookup,
 		Transport:  retryTransport{transport, stall},
 		MaxRetries: 10_000, // the call's retryState paces and ends the retries
 	})

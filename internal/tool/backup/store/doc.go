@@ -22,9 +22,10 @@
 // A profile or services section that is named but does not exist is an error. The bucket must exist.
 //
 //   - The endpoint is AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the endpoint_url of s3 in the profile's services section,
-//     or the profile's endpoint_url. The default is Amazon S3. For Google Cloud Storage, use
+//     or the profile's endpoint_url. It has no path. The default is Amazon S3. For Google Cloud Storage, use
 //     https://storage.googleapis.com and an HMAC key.
 //   - The region is AWS_REGION, AWS_DEFAULT_REGION or the profile's region. By default, the server is asked.
+//     If the server names another region for the bucket, that one is used.
 //   - The profile's addressing_style under s3 is auto, path or virtual. The default, auto, puts the bucket's name in
 //     the host for Amazon, Google and Alibaba, and in the path for other servers.
 //   - AWS_CA_BUNDLE or the profile's ca_bundle adds CA certificates.

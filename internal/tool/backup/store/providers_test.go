@@ -220,7 +220,7 @@ func TestProfileSelectsEndpointAndAddressingStyle(t *testing.T) {
 		t.Setenv("AWS_REGION", "eu-west-1")
 		t.Setenv("AWS_PROFILE", c.profile)
 		configure(t, c.config)
-		client, err := connect(time.Second)
+		client, err := connect(time.Second, "")
 		got := fmt.Sprint(err)
 		if err == nil {
 			u, err := client.PresignedGetObject(t.Context(), "backups", "log", time.Minute, nil)

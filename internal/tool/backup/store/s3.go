@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +42,27 @@ func openBucket(ctx context.Context, address string, l timeouts) (*bucket, error
 		}
 		prefix += "/"
 	}
-	client, err := connect(l.stall)
+	b, err := openInRegion(ctx, name, prefix, "", l)
+	var elsewhere *regionError
+	if errors.As(err, &elsewhere) {
+		return openInRegion(ctx, name, prefix, elsewhere.region, l)
+	}
+	return b, err
+}
+
+// regionError is the answer of a server that names another region for the bucket. minio-go follows it only if no region
+// is configured, but platforms such as EKS set AWS_REGION to their own.
+type regionError struct {
+	error
+	region string
+}
+
+// wrongRegionCodes are the S3 error codes for a request to the wrong region.
+var wrongRegionCodes = []string{"PermanentRedirect", "AuthorizationHeaderMalformed", "InvalidRegion", "IllegalLocationConstraintException"}
+
+// openInRegion connects to a bucket and checks that it can be listed. An empty region stands for the configured one.
+func openInRegion(ctx context.Context, name, prefix, region string, l timeouts) (*bucket, error) {
+	client, err := connect(l.stall, region)
 	if err != nil {
 		return nil, err
 	}
@@ -175,6 +196,10 @@ func (b *bucket) explain(ctx context.Context, err error) error {
 	}
 	if answer.Code == "InvalidObjectState" {
 		return ErrArchived
+	}
+	if answer.Region != "" && slices.Contains(wrongRegionCodes, answer.Code) {
+		err := fmt.Errorf("the bucket is in region %s: set AWS_REGION to it, and check AWS_ENDPOINT_URL (%s at %s)", answer.Region, answer.Code, b.client.EndpointURL())
+		return &regionError{err, answer.Region}
 	}
 	if hint := advice[answer.Code]; hint != "" {
 		return fmt.Errorf("%s (%s at %s)", hint, answer.Code, b.client.EndpointURL())
