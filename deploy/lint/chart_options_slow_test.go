@@ -34,13 +34,14 @@ func TestSlowChartOptionsReachManifests(t *testing.T) {
 	certified(t, values)
 	all := manifests(t, values)
 	for name, wants := range map[string][]string{
-		"StatefulSet us-east":     {`"disk":"ssd"`, "dedicated", `"high"`, "example.com/owner", `"TZ"`, `"/roots"`, `{"name":"roots"}`, "2026-geomq-users", "GEOMQ_WATCH_CONFIG"},
-		"ConfigMap us-east":       {"users_file: users.yaml"},
-		"Secret 2026-geomq-users": {"users: []"},
-		"Service us-east-1":       {"198.51.100.0/24", "198.51.100.7", "4222"},
-		"Service us-east-1-udp":   {"198.51.100.0/24", "198.51.100.7", `"ports":[{"name":"gossip-udp","port":7946,"protocol":"UDP"}]`},
-		"NetworkPolicy 2026":      {"203.0.113.0/24", "4223", "namespaceSelector"},
-		"CronJob us-east-backup":  {`["backup","s3://backups/geomq","--region=us-east","--keep=14"]`, "https://us-east-1.us-east.geomq.svc:8300", "GEOMQ_CERT", "login", "archiver"},
+		"StatefulSet us-east":        {`"disk":"ssd"`, "dedicated", `"high"`, "example.com/owner", `"TZ"`, `"/roots"`, `{"name":"roots"}`, "2026-geomq-users", "GEOMQ_WATCH_CONFIG"},
+		"ConfigMap us-east":          {"users_file: users.yaml"},
+		"Secret 2026-geomq-users":    {"users: []"},
+		"Service us-east-1":          {"198.51.100.0/24", "198.51.100.7", "4222"},
+		"Service us-east-1-udp":      {"198.51.100.0/24", "198.51.100.7", `"ports":[{"name":"gossip-udp","port":7946,"protocol":"UDP"}]`},
+		"NetworkPolicy 2026":         {"203.0.113.0/24", "4223", "namespaceSelector"},
+		"CronJob us-east-backup":     {`["backup","s3://backups/geomq","--region=us-east","--keep=14"]`, "https://us-east-1.us-east.geomq.svc:8300", "GEOMQ_CERT", "login", "archiver", `"activeDeadlineSeconds":82800`, "AWS_REGION"},
+		"Deployment us-east-gateway": {`"preStop":{"sleep":{"seconds":5}}`},
 	} {
 		for _, want := range wants {
 			if !strings.Contains(all[name], want) {
@@ -75,6 +76,27 @@ func TestSlowChartPlatformSettingsReachManifests(t *testing.T) {
 	for name, unwanted := range map[string]string{"Service us-east-1": "UDP", "StatefulSet us-east": "runAsUser"} {
 		if strings.Contains(all[name], unwanted) {
 			t.Errorf("%s contains %s", name, unwanted)
+		}
+	}
+}
+
+func TestSlowChartMemoryRequestIsTheDefaultBudget(t *testing.T) {
+	limit := regexp.MustCompile(`memory:\\n +limit: (\w+)`)
+	for change, want := range map[string]string{
+		"{}":                                     "2Gi",
+		"resources: {requests: {memory: 1500M}}": "1500MB",
+		"resources: {requests: {memory: 3000000000}}": "3000000000B",
+		"resources: {limits: {memory: 4Gi}}":          "",
+		"config: {memory: {limit: 1GiB}}":             "1GiB",
+	} {
+		values := parsed(t, releases["a region"])
+		maps.Copy(values, parsed(t, change))
+		got := ""
+		if match := limit.FindStringSubmatch(manifests(t, values)["ConfigMap us-east"]); match != nil {
+			got = match[1]
+		}
+		if got != want {
+			t.Errorf("%s: memory.limit is %q, want %q", change, got, want)
 		}
 	}
 }

@@ -39,7 +39,9 @@ func rendered(values map[string]any) (all []object, err error) {
 		return nil, err
 	}
 	release := common.ReleaseOptions{Name: "2026", Namespace: "geomq", Revision: 1, IsInstall: true}
-	with, err := util.ToRenderValues(c, values, release, common.DefaultCapabilities)
+	cluster := *common.DefaultCapabilities
+	cluster.KubeVersion = common.KubeVersion{Version: "v1.30.0", Major: "1", Minor: "30"} // that of the schemas
+	with, err := util.ToRenderValues(c, values, release, &cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +117,7 @@ extraVolumes: [{name: roots, configMap: {name: roots}}]
 extraVolumeMounts: [{name: roots, mountPath: /roots}]
 loadBalancer: {enabled: true, separateUDP: true, sourceRanges: [198.51.100.0/24]}
 networkPolicy: {enabled: true, clients: [{podSelector: {}}], nodes: [{ipBlock: {cidr: 203.0.113.0/24}}], admin: [{namespaceSelector: {}}]}
-backup: {enabled: true, address: "s3://backups/geomq", secret: login, serviceAccountName: archiver}`,
+backup: {enabled: true, address: "s3://backups/geomq", secret: login, serviceAccountName: archiver, extraEnv: [{name: AWS_REGION, value: eu-west-1}]}`,
 	"backups to a volume": `
 regions: [us-east]
 witnesses: ["y"]

@@ -215,8 +215,11 @@ class Pod:
         self.log("stopping")
         deadline = time.monotonic() + self.spec["terminationGracePeriodSeconds"]
         if hook := container.get("lifecycle", {}).get("preStop"):
-            code = self.spawn(["podman", "exec", self.name, *hook["exec"]["command"]]).wait()
-            self.log(f"preStop {code}")
+            if "sleep" in hook:
+                time.sleep(hook["sleep"]["seconds"])
+            else:
+                code = self.spawn(["podman", "exec", self.name, *hook["exec"]["command"]]).wait()
+                self.log(f"preStop {code}")
         remaining = max(0, int(deadline - time.monotonic()))
         execute("podman", "stop", f"--time={remaining}", self.name)
 

@@ -113,7 +113,8 @@ storage:
   size: 100Gi               # per broker
   class: ""                 # the cluster's default if empty
 
-# A memory limit is also the node's budget: near it, the node slows producers and deliveries.
+# The memory limit, or else the request, is the node's budget: near it, the node slows producers and deliveries.
+# config.memory.limit replaces the request as the budget.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   # limits: {memory: 2Gi}
@@ -157,6 +158,8 @@ backup:
   keep: 14                  # backups per region; 0 keeps all
   secret: ""                # a Secret with environment variables: AWS_*, and with a users file an administrator's GEOMQ_USER and GEOMQ_PASSWORD
   serviceAccountName: ""    # for a web identity instead of AWS keys
+  extraEnv: []              # for the jobs of backups and restores: [{name: AWS_REGION, value: eu-west-1}]
+  deadlineSeconds: 82800    # a backup fails after 23 hours, so that the next one can start
   resources: {}
 
 # For the Prometheus Operator. One Prometheus must scrape all regions, because a failed region cannot report.

@@ -18,6 +18,9 @@ node: {{ .region }}-{{ .number }}
 regions: {{ toJson $values.regions }}
 witnesses: {{ toJson $values.witnesses }}
 data: /data
+{{- with include "geomq.memoryLimit" .root }}
+memory: {limit: {{ quote . }}}
+{{- end }}
 {{- if include "geomq.tls" .root }}
 tls: {cert: tls.crt, key: tls.key, ca: ca.crt}
 {{- end }}
@@ -73,6 +76,22 @@ broker:
     - {{ include "geomq.host" (dict "root" $.root "region" $.region "number" $number) }}:6222
     {{- end }}
     {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The memory budget of a broker whose container has no limit: its request, above which the kubelet evicts it first.
+A quantity with a decimal unit or without a unit is converted to the syntax of the configuration.
+*/}}
+{{- define "geomq.memoryLimit" }}
+{{- $resources := .Values.resources | default dict }}
+{{- if not ($resources.limits).memory }}
+{{- with ($resources.requests).memory }}
+{{- if regexMatch "[KMGT]i$" (toString .) }}{{ . }}
+{{- else if regexMatch "[kMGT]$" (toString .) }}{{ . }}B
+{{- else }}{{ float64 . | int64 }}B
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

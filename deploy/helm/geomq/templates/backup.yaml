@@ -20,6 +20,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      # Without a deadline, a pod that stays pending would block all later backups.
+      activeDeadlineSeconds: {{ $backup.deadlineSeconds | default 82800 | int }}
       template:
         metadata:
           labels: {{ include "geomq.jobLabels" (dict "root" $ "name" "backup") }}
@@ -34,6 +36,9 @@ spec:
               env:
                 - {name: GEOMQ_ADMIN, value: {{ join "," $nodes | quote }}}
                 {{- include "geomq.certificateEnv" $ | indent 16 }}
+                {{- range $backup.extraEnv }}
+                - {{ toJson . }}
+                {{- end }}
               {{- with $backup.secret }}
               envFrom: [{secretRef: {name: {{ . | quote }}}}]
               {{- end }}

@@ -49,6 +49,12 @@ spec:
             {{- include "geomq.configEnv" $ | nindent 12 }}
             # With a node's credentials, the gateway needs no user, and clients can log in by certificate.
             - {name: GEOMQ_NODE_CONFIG, value: /etc/geomq/{{ $region }}-1.yaml}
+          {{- if semverCompare ">=1.30.0-0" $.Capabilities.KubeVersion.Version }}
+          # The gateway accepts connections until the Service has dropped its pod.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
+          {{- end }}
           ports:
             - {name: gateway, containerPort: 4223}
             - {name: gateway-admin, containerPort: 8310}

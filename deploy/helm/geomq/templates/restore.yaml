@@ -47,7 +47,14 @@ spec:
             {{- end }}
             {{- toYaml $here.restore | nindent 12 }}
           env:
-            {{- include "geomq.configEnv" $ | nindent 12 }}
+            {{- /* A name may appear only once, and backup.extraEnv takes precedence. */}}
+            {{- $env := $backup.extraEnv | default list }}
+            {{- $overridden := dict }}
+            {{- range $env }}{{ $_ := set $overridden .name true }}{{ end }}
+            {{- range reverse ($.Values.extraEnv | default list) }}
+            {{- if not (hasKey $overridden .name) }}{{ $env = prepend $env . }}{{ end }}
+            {{- end }}
+            {{- include "geomq.configEnv" (dict "Values" (dict "extraEnv" $env)) | nindent 12 }}
           {{- with $backup.secret }}
           envFrom: [{secretRef: {name: {{ . | quote }}}}]
           {{- end }}
