@@ -75,7 +75,7 @@ type Status struct {
 type Own struct {
 	// Allow lets clients create streams, buckets and object stores.
 	Allow bool
-	// MaxBytes limits their total size in the region. Zero is unlimited.
+	// MaxBytes limits their total size in the region. Zero is a quarter of the disk, or of Broker.MaxStore if that is smaller.
 	MaxBytes Bytes
 }
 

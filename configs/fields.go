@@ -149,7 +149,7 @@ func (f *Failover) fields() section {
 func (o *Own) fields() section {
 	return section{
 		{"allow", flagOf(&o.Allow), "", "Whether clients may create their own streams, buckets and object stores, which are not replicated to other regions."},
-		{"max_bytes", sizeOf(&o.MaxBytes), "", "Limit on their total size; 0 is unlimited."},
+		{"max_bytes", sizeOf(&o.MaxBytes), "", "Limit on their total size; 0 is a quarter of the disk, or of broker.max_store if that is smaller."},
 	}
 }
 

@@ -73,6 +73,7 @@ func (s *statusExtension) findings() (all []api.Problem) {
 	add(api.ProblemConfiguration, s.users.Problems(cfg.Node))
 	add(api.ProblemConfiguration, s.users.UnknownGroups(cfg.Node, s.metadata.groupNames()))
 	add(api.ProblemConfiguration, peers.OtherKey(cfg.Node, s.shared.Gossip.Members))
+	add(api.ProblemDisk, s.components.clientStreams.Problems())
 	add(api.ProblemMemory, s.shared.Memory.Problems(s.settings.Current(), time.Now()))
 	for _, text := range s.components.alerts.Problems(cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})

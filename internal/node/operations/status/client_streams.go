@@ -164,17 +164,42 @@ func (c *ClientStreams) check(ctx context.Context) error {
 
 // why returns why clients cannot write to their streams, or "".
 func (c *ClientStreams) why(full string, streams []tenants.ClientStream) string {
+	if full != "" {
+		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", c.Config.Region, full)
+	}
+	return c.overLimit(streams)
+}
+
+// overLimit returns a description if the streams have reached own.max_bytes, and otherwise "".
+func (c *ClientStreams) overLimit(streams []tenants.ClientStream) string {
 	sum := uint64(0)
 	for _, s := range streams {
 		sum += s.Bytes
 	}
-	switch limit := c.Settings.Current().Own.MaxBytes; {
-	case full != "":
-		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", c.Config.Region, full)
-	case limit > 0 && sum >= uint64(limit):
-		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", c.Config.Region, limit)
+	if sum == 0 {
+		return ""
 	}
-	return ""
+	limit := c.Settings.Current().Own.MaxBytes
+	described := limit.String()
+	if limit == 0 {
+		limit = configs.Bytes(c.Disk.Capacity() / 4)
+		described = "by default a quarter of the disk or of broker.max_store" // without a number, which varies on ZFS
+	}
+	if limit <= 0 || sum < uint64(limit) {
+		return ""
+	}
+	return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%s) together, and accept no messages: purge or delete some, or raise the limit", c.Config.Region, described)
+}
+
+// Problems reports that the streams have reached their limit, because their producers only see that no stream responds.
+func (c *ClientStreams) Problems() []string {
+	c.mu.Lock()
+	streams := c.streams
+	c.mu.Unlock()
+	if text := c.overLimit(streams); text != "" {
+		return []string{text}
+	}
+	return nil
 }
 
 // isReporter reports whether this node writes the region's control log.

@@ -115,6 +115,15 @@ func (m *Monitor) Now() api.Disk {
 	return m.disk
 }
 
+// Capacity returns the size of the disk, or the limit of the broker's store if that is lower. It is 0 while neither is known.
+func (m *Monitor) Capacity() uint64 {
+	u := m.watcher.Usage()
+	if u.Total == 0 || u.Limit == 0 {
+		return max(u.Total, u.Limit)
+	}
+	return min(u.Total, u.Limit)
+}
+
 // CanReplicate reports whether replicas may be written. The channel is closed when that may have changed.
 func (m *Monitor) CanReplicate() (bool, <-chan struct{}) {
 	m.mu.Lock()
