@@ -40,6 +40,7 @@ func (b *Broker) openGate(ctx context.Context) {
 	if !b.cfg.clustered() {
 		cfg.Members = b.members
 	}
+	cfg.HeldReads = b.cfg.HeldReads
 	cfg.Background = context.WithoutCancel(ctx)
 	b.gate = gate.New(cfg)
 }

@@ -78,6 +78,8 @@ type Config struct {
 	RepairsInPlace bool
 	// Shut lists the topics that are blocked from the start until gate.Gate.Admit. See Broker.Block.
 	Shut []geo.Topic
+	// HeldReads lists the streams that clients cannot read until gate.Gate.ReleaseReads.
+	HeldReads []string
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
 	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
 	// servers can write here, which costs an extra server restart.

@@ -121,6 +121,7 @@ func (v virtualBroker) Repairing(part geo.CommitLog) bool {
 	return err == nil && files.Holding()
 }
 
+func (v virtualBroker) ReadsHeld(stream string) bool           { return v.b.gate.ReadsHeld(stream) }
 func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }
 func (v virtualBroker) Reads(inbox, stream string) bool        { return v.b.teams.Reads(inbox, stream) }
 func (v virtualBroker) Teams() []virtual.Caller                { return v.b.teams.Callers() }

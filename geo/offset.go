@@ -11,11 +11,12 @@ import (
 type Offset uint64
 
 // GrowthBound returns how many offsets a log skips for a time in which its growth is unknown, as since a backup:
-// a burst of ten million, and 10,000 per second. The result is at most one billion, because nats-server steps
+// a million per second, with ten more seconds for clock skew. The result is at most one billion, because nats-server steps
 // through a gap, at about 15 ns per offset, when a consumer has unacknowledged messages on both sides of it.
 func GrowthBound(unknown time.Duration) Offset {
-	const burst, perSecond, limit = 10_000_000, 10_000, 1_000_000_000
-	return min(burst+perSecond*Offset(max(unknown, 0)/time.Second), limit)
+	const skewSeconds, perSecond, limit = 10, 1_000_000, 1_000_000_000
+	seconds := Offset(max(unknown, 0) / time.Second)
+	return min((seconds+skewSeconds)*perSecond, limit)
 }
 
 // BlockSize is how many offsets one seal covers.

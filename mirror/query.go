@@ -71,12 +71,24 @@ type HolderState struct {
 	// Heard is the last heartbeat that the holder received from the log's origin. It is nil if there was none since the
 	// holder started.
 	Heard *geo.LastHeartbeat `json:"heard,omitempty"`
+	// Now is the holder's time, if Heard is set. A holder of 0.5.0 omits it.
+	Now time.Time `json:"now,omitzero"`
 	// Age answers Query.Behind. It is nil if there is no such entry or its age is unknown.
 	Age *time.Duration `json:"age,omitempty"`
 	// Ends answers Query.Ends in the same order, with nil for unknown logs.
 	Ends []*Ended `json:"ends,omitempty"`
 	// Problem is the reason why the query failed. If it is set, only Region is set as well.
 	Problem string `json:"problem,omitempty"`
+}
+
+// HeardByLocalClock returns Heard with its time corrected for the holder's clock skew. now is when the reply arrived.
+func (s *HolderState) HeardByLocalClock(now time.Time) *geo.LastHeartbeat {
+	if s.Heard == nil || s.Now.IsZero() {
+		return s.Heard
+	}
+	heard := *s.Heard
+	heard.At = now.Add(heard.At.Sub(s.Now))
+	return &heard
 }
 
 // Answer handles one Query. It returns a HolderState as JSON for any input, with Problem set on failure, and takes at most
@@ -126,6 +138,9 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 	state.Flushed = s.Flushed != nil && s.Flushed(id)
 	if s.Heard != nil {
 		state.Heard = s.Heard(id)
+	}
+	if state.Heard != nil {
+		state.Now = time.Now()
 	}
 	if a.Behind != nil && state.Origin && state.Extent.Last > *a.Behind {
 		if state.Age, err = ageAfter(ctx, log, *a.Behind); err != nil {

@@ -141,3 +141,12 @@ func TestRecoveringOriginRefusesLinks(t *testing.T) {
 		w.caughtUp()
 	})
 }
+
+func TestHeartbeatTimeIsCorrectedForClockSkew(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	holderNow := now.Add(time.Hour)
+	state := HolderState{Now: holderNow, Heard: &geo.LastHeartbeat{At: holderNow.Add(-time.Minute)}}
+	if age := now.Sub(state.HeardByLocalClock(now).At); age != time.Minute {
+		t.Errorf("the heartbeat is %s old, want a minute", age)
+	}
+}

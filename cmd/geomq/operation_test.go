@@ -32,6 +32,7 @@ func TestCommandsSendTheExpectedOperations(t *testing.T) {
 		"log repair ORDERS@us-east --region ap-south":               {"ap-south", api.RepairRequest{Log: "ORDERS@us-east", Region: "ap-south"}},
 		"log repair ORDERS@us-east --region us-east --from eu-west": {"us-east", api.RepairRequest{Log: "ORDERS@us-east", Region: "us-east", From: "eu-west"}},
 		"log admit ORDERS@us-east --for 90s":                        {"us-east", api.AdmitRequest{Log: "ORDERS@us-east", Seconds: 90}},
+		"region open eu-west --reason outage":                       {"eu-west", api.OpenRegionRequest{Region: "eu-west", Reason: "outage"}},
 		"region rebuild eu-west":                                    {"eu-west", api.RebuildRegionRequest{Region: "eu-west"}},
 		"region add tokyo --spare AUDIT --reason new":               {"us-east", api.AddRegionRequest{Region: "tokyo", Spared: []geo.LogName{"AUDIT"}, Reason: "new"}},
 		"region remove ap-south --without eu-west":                  {"ap-south", api.RemoveRegionRequest{Region: "ap-south", By: "ap-south", Without: []geo.Region{"eu-west"}}},

@@ -40,7 +40,7 @@ names the failover region: "down, see eu-west".`,
 			}{orEmpty(st.Regions), st.Problems}
 		},
 	})
-	region.AddCommand(a.withNodeLogin(list), newDrain(a), newRebuild(a), newAdd(a), newRemove(a), newPromote(a))
+	region.AddCommand(a.withNodeLogin(list), newDrain(a), newRebuild(a), newOpenRegion(a), newAdd(a), newRemove(a), newPromote(a))
 	return region
 }
 

@@ -38,8 +38,8 @@ func newRestore(a *app) *cobra.Command {
 one given by --backup. No node may be using the directory, or have used it
 before. Messages keep their offsets and timestamps, and consumers and groups
 their positions. With -c, each log skips the offsets that it may have used since
-the backup: 10 million plus 10,000 per second, up to one billion. --skip raises
-that.
+the backup: a million per second, from ten million up to one billion. --skip
+raises that.
 
 At the end, the result is compared with the backup and every difference is
 listed. If a client's own stream could not be restored, the exit code is 1,

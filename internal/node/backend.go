@@ -42,6 +42,7 @@ func (n *Node) newHandlers(b backend) *api.Handlers {
 	b.Archive.Register(h)
 	b.LagLimits.Register(h)
 	c.replicas.Register(h)
+	c.recovery.Register(h)
 	c.failover.Register(h)
 	c.balancer.Register(h)
 	c.queues.Register(h)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -345,7 +346,7 @@ func TestControlLogRebuildLeavesLedgerEmpty(t *testing.T) {
 	}
 }
 
-// A restored origin ends with another record than its replica has at that offset, so it cannot fetch the later ones. The
+// A restored origin has acknowledged another record than its replica has at that offset, so it cannot fetch the later ones. The
 // replica keeps them until it is repaired.
 func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	t.Parallel()
@@ -364,6 +365,9 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	})
 	must.Get(0, err)(t)
 	cfg := w.cfgs["us-east"]
+	checkpoints := must.Get(checkpoint.OpenCheckpoints(filepath.Join(cfg.Data, "notes"), nil))(t)
+	must.NoError(t, checkpoints.Forget(id.Stream()))
+	must.NoError(t, checkpoints.Seen(id.Stream(), 1, 0))
 	must.Get(0, os.CopyFS(cfg.Data+"-copy", os.DirFS(cfg.Data)))(t)
 	cfg.Data += "-copy"
 	w.start("us-east")
@@ -380,8 +384,7 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	}
 	must.Get(w.nodes["eu-west"].Backend().Repair(t.Context(), api.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))(t)
 	w.awaitEvent("eu-west", "us-east", "continues in epoch")
-	epochEnd := must.Get(must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), id))(t).Extent(t.Context()))(t).Epochs.Latest().PrevEnd
-	if got, want := len(w.ledger("eu-west")), len(forged)-int(epochEnd); got != want {
-		t.Errorf("the ledger has %d records, want the %d after offset %d", got, want, epochEnd)
+	if got, want := len(w.ledger("eu-west")), len(forged); got != want {
+		t.Errorf("the ledger has %d records, want all %d that differ", got, want)
 	}
 }

@@ -106,6 +106,8 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
 			return c.master.Reserved(id, next)
 		}
+	} else { // a slave opens no log, and would never release them
+		cfg.HeldReads = recovery.OutdatedStreams(n.shared.DataDir, n.shared.Configured)
 	}
 	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
 	cfg.Catalog = n.catalog

@@ -77,7 +77,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.startCritical(n.unlessStalled(n.responder.serveConfirms))
 	g.startCritical(n.unlessStalled(n.responder.serveFetches))
 	g.startCritical(n.unlessStalled(c.status.ServeFailbackChecks))
-	g.startCritical(c.recovery.ServeFollowers)
+	g.startCritical(c.recovery.ServeBrokers)
 	g.start(n.newSupervisor().run)
 	g.start(c.failover.Run)
 	g.startCritical(c.status.Availability.Run)

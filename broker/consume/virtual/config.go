@@ -159,6 +159,8 @@ type Broker interface {
 	Repairing(part geo.CommitLog) bool
 	// Withheld returns the reason why clients may not read a stream at this broker, or "".
 	Withheld(stream string) string
+	// ReadsHeld reports whether clients may not read a stream until it has been recovered.
+	ReadsHeld(stream string) bool
 	// Reads reports whether the subscriber of an inbox may read a stream.
 	Reads(inbox, stream string) bool
 	// Teams returns a Caller for each team.

@@ -57,6 +57,9 @@ func (r *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
 		if reason := r.broker.Withheld(part.Stream()); reason != "" {
 			return nil, forbidden("%s", reason)
 		}
+		if r.broker.ReadsHeld(part.Stream()) {
+			return nil, errStarting
+		}
 	}
 	return parts, err
 }

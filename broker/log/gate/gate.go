@@ -30,6 +30,8 @@ type Config struct {
 	Server        func() *server.Server // returns the running server
 	// Shut lists the topics that are blocked from the start.
 	Shut []geo.Topic
+	// HeldReads lists the streams whose readers are held from the start; see Gate.HoldReads.
+	HeldReads []string
 	// Protected are the consumer names that are protected from the start; see Gate.Protect.
 	Protected []string
 	// SystemAccount names the account through which all JetStream requests pass.
@@ -60,6 +62,8 @@ type Gate struct {
 	// withheld are the streams that clients may not read, and withheldWhy the reason.
 	withheld    []string
 	withheldWhy atomic.Pointer[string]
+	// heldReads are the streams that clients cannot read yet.
+	heldReads map[string]bool
 }
 
 // New returns a Gate. Use Install to apply it to a server.
@@ -67,6 +71,10 @@ func New(cfg Config) *Gate {
 	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, virtual: map[string]bool{}}
 	for _, name := range cfg.Protected {
 		g.Protect(name)
+	}
+	g.heldReads = map[string]bool{}
+	for _, stream := range cfg.HeldReads {
+		g.heldReads[stream] = true
 	}
 	for _, topic := range cfg.Shut {
 		g.blocked[topic] = true

@@ -40,7 +40,7 @@ func (g *Gate) Withhold(streams []string, reason string) error {
 	}
 	for _, stream := range before {
 		if !slices.Contains(streams, stream) {
-			g.eachRead(stream, func(source, _ string) error { app.RemoveMapping(source); return nil })
+			g.removeReadMappings(app, stream)
 		}
 	}
 	return g.withhold(app)
@@ -56,8 +56,50 @@ func (g *Gate) Withheld(stream string) string {
 	return *g.withheldWhy.Load()
 }
 
-// withhold installs the mappings for withheld streams. The caller must hold g.mu.
+// HoldReads is like Withhold for one stream, but clients get "no responders", as from a server that is starting, and retry.
+func (g *Gate) HoldReads(stream string) error { return g.setReadsHeld(stream, true) }
+
+// ReleaseReads undoes HoldReads.
+func (g *Gate) ReleaseReads(stream string) error { return g.setReadsHeld(stream, false) }
+
+// ReadsHeld reports whether the readers of a stream are held.
+func (g *Gate) ReadsHeld(stream string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.heldReads[stream]
+}
+
+func (g *Gate) setReadsHeld(stream string, held bool) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.heldReads[stream] == held {
+		return nil
+	}
+	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
+	if err != nil {
+		return fmt.Errorf("hold or release the readers of %s: %w", stream, err)
+	}
+	if held {
+		g.heldReads[stream] = true
+	} else {
+		delete(g.heldReads, stream)
+		g.removeReadMappings(app, stream)
+	}
+	return g.withhold(app)
+}
+
+func (g *Gate) removeReadMappings(app *server.Account, stream string) {
+	g.eachRead(stream, func(source, _ string) error { app.RemoveMapping(source); return nil })
+}
+
+// withhold installs the mappings for held and withheld streams. The latter take precedence. The caller must hold g.mu.
 func (g *Gate) withhold(app *server.Account) error {
+	for stream := range g.heldReads {
+		err := g.eachRead(stream, func(source, destination string) error { return app.AddMapping(source, BlockedSubject+destination) })
+		if err != nil {
+			return fmt.Errorf("hold the readers of %s: %w", stream, err)
+		}
+	}
 	for _, stream := range g.withheld {
 		if err := g.eachRead(stream, app.AddMapping); err != nil {
 			return fmt.Errorf("withhold %s from clients: %w", stream, err)
@@ -71,7 +113,7 @@ func (g *Gate) withhold(app *server.Account) error {
 
 // overridesDomain reports whether some of the Gate's mappings must precede the server's own. The caller must hold g.mu.
 func (g *Gate) overridesDomain() bool {
-	return len(g.withheld) > 0 || len(g.virtual) > 0 || g.holdsMembers()
+	return len(g.withheld) > 0 || len(g.heldReads) > 0 || len(g.virtual) > 0 || g.holdsMembers()
 }
 
 // domainLast moves the server's own mappings for domain-qualified requests after geomq's more specific ones. The server

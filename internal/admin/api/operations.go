@@ -110,6 +110,13 @@ type RebuildRegionRequest struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
+// OpenRegionRequest opens those logs of Region that wait because no responding region has a record of them. It runs in Region.
+type OpenRegionRequest struct {
+	Region geo.Region `json:"region"`
+	Reason string     `json:"reason,omitempty"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
 // AddRegionRequest adds Region, whose nodes must be running, to the deployment. Any region may run it.
 type AddRegionRequest struct {
 	Region geo.Region `json:"region"`

@@ -15,6 +15,9 @@ func (DrainRegionRequest) Verb() string { return "region drain" }
 func (RebuildRegionRequest) Verb() string { return "region rebuild" }
 
 // Verb implements Operation.
+func (OpenRegionRequest) Verb() string { return "region open" }
+
+// Verb implements Operation.
 func (AddRegionRequest) Verb() string { return "region add" }
 
 // Verb implements Operation.
@@ -31,6 +34,9 @@ func (r DrainRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
 func (r RebuildRegionRequest) Dry() bool { return r.DryRun }
+
+// Dry implements Operation.
+func (r OpenRegionRequest) Dry() bool { return r.DryRun }
 
 // Dry implements Operation.
 func (r AddRegionRequest) Dry() bool { return r.DryRun }
@@ -56,6 +62,9 @@ func (r DrainRegionRequest) In() (geo.Region, error) {
 func (r RebuildRegionRequest) In() (geo.Region, error) {
 	return DrainRegionRequest{Region: r.Region, Without: r.Without}.In()
 }
+
+// In implements Operation.
+func (r OpenRegionRequest) In() (geo.Region, error) { return r.Region, checkRegion(r.Region) }
 
 // In implements Operation. Any region except Region, which cannot vote yet, can run the operation.
 func (r AddRegionRequest) In() (geo.Region, error) { return "", checkRegion(r.Region) }

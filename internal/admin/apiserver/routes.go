@@ -103,6 +103,7 @@ func (s *Server) operationTable() map[string]anyOperation {
 
 		"region/promote": operation[api.PromoteRequest]{role: users.Admin},
 		"region/rebuild": operation[api.RebuildRegionRequest]{role: users.Admin},
+		"region/open":    operation[api.OpenRegionRequest]{role: users.Admin},
 		"region/remove":  operation[api.RemoveRegionRequest]{role: users.Admin},
 		"region/add":     operation[api.AddRegionRequest]{role: users.Operate},
 		"region/drain":   operation[api.DrainRegionRequest]{role: users.Operate},

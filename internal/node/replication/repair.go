@@ -189,8 +189,8 @@ func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 	if err != nil {
 		return err
 	}
-	if r.copy.ID.Control() {
-		// Within an epoch, differences are records that compaction has replaced or that have not arrived yet.
+	if r.copy.ID.Control() && !r.copy.Link.Status().Cause.Contradicts() {
+		// Unless the copies have diverged, differences within an epoch are records that compaction has replaced or that have not arrived yet.
 		r.only = theirs.Epochs.Skipped().Intersect(r.extent.Range())
 		return nil
 	}

@@ -231,7 +231,7 @@ func (c *Controller) observe() {
 		c.evaluator.step(states.Seen{From: from, Ago: time.Since(at)})
 	}
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
-	if own.Serves && len(own.Behind) == 0 {
+	if own.Serves && len(own.Behind) == 0 && !slices.ContainsFunc(c.Workers.Logs(), isClosedOrigin) {
 		if err := c.DataDir.Marker.MarkCaughtUp(); err != nil {
 			c.Log.Warn("could not record that the region has caught up", "error", err)
 		}

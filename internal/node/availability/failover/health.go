@@ -71,9 +71,11 @@ func (c *closedLogs) fault(ready bool, all []*logs.Log) string {
 		return ""
 	}
 	for _, log := range all {
-		if log.IsOrigin() && !log.Opened() {
+		if isClosedOrigin(log) {
 			return fmt.Sprintf("%s has not opened within %s", log.ID, openTimeout)
 		}
 	}
 	return ""
 }
+
+func isClosedOrigin(log *logs.Log) bool { return log.IsOrigin() && !log.Opened() }

@@ -93,7 +93,7 @@ func (r *rebuild) refillProgress(ctx context.Context, log *logs.Log) (now refill
 	now.done = now.here == now.there
 	switch {
 	case log.IsOrigin():
-		// No region may have it, or it opens without the unreachable ones after open_wait.
+		// No region may have it, or it may open without the unreachable ones.
 		if now.done = log.Opened(); !now.done && now.there == 0 {
 			now.note = r.ctrl.Workers.Problem(log.ID)
 		}

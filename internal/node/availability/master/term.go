@@ -137,6 +137,7 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 	// have none, and the checkpoint has the higher ceiling.
 	own := f.Checkpoint
 	f.Margin, f.Checkpoint = vote.MinMargin, checkpoint.Bounds{}
+	f.Unverified = time.Time{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
 		f.Checkpoint = own
 	} else if used > vote.MinMargin {

@@ -22,6 +22,16 @@ func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *chec
 	}
 }
 
+// OutdatedStreams returns the region's own logs that may have messages which were deleted after this directory's state. Clients must not
+// read them until they have opened.
+func OutdatedStreams(dataDir *checkpoint.DataDir, configured logs.Configured) []string {
+	return slices.DeleteFunc(dataDir.Checkpoints.Streams(), func(stream string) bool {
+		id, err := geo.ParseCommitLog(stream)
+		_, named := configured.Named(id.Log)
+		return err != nil || !named || !dataDir.MayBeOutdated(stream)
+	})
+}
+
 // checkClusterUnclean marks a replicated log as unclean if it may have lost entries that only other brokers had
 // acknowledged, and reports whether it did.
 func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
@@ -87,7 +97,8 @@ func (origin *Origin) recall(ctx context.Context, held logs.Stored, bounds *chec
 	if err != nil || ceiling == 0 {
 		return err
 	}
-	stale := !origin.Pinned && (bounds.Stale || !bounds.Known)
+	// A queue with one copy may have passed its shared ceiling while the other brokers were unreachable.
+	stale := bounds.Stale || !bounds.Known
 	*bounds = checkpoint.Bounds{Known: true, Stale: stale, Seen: max(seen, bounds.Seen), Ceiling: max(ceiling, bounds.Ceiling), Flushed: bounds.Flushed && !bounds.Stale}
 	return nil
 }

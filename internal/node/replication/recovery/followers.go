@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -21,12 +22,16 @@ const (
 	maxRecoveredRequests = 1024
 )
 
-// ServeFollowers reports to the other brokers of a cluster which fenced logs this one has recovered, until ctx is
-// cancelled. It returns at once.
-func (m *Manager) ServeFollowers(ctx context.Context) error {
+// ServeBrokers answers the other brokers of a cluster until ctx is cancelled. It returns at once.
+func (m *Manager) ServeBrokers(ctx context.Context) error {
 	if !m.Role.SharesStreams() {
 		return nil
 	}
+	return errors.Join(m.serveFollowers(ctx), m.serveOverrides(ctx))
+}
+
+// serveFollowers reports which fenced logs this broker has recovered.
+func (m *Manager) serveFollowers(ctx context.Context) error {
 	subject := recoveredPrefix + m.Broker.Name()
 	return rpc.Serve(ctx, m.Broker.Conn(), subject, maxRecoveredRequests, func(msg *nats.Msg, stream string) {
 		origins := m.Workers.Origins()

@@ -156,6 +156,9 @@ func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 
 // repair restores the missing entries in place, or rebuilds the log if that is not possible.
 func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.Event, error) {
+	if step.Diverged.First > 0 {
+		return rec.rebuild(ctx, step)
+	}
 	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -205,8 +208,15 @@ func (rec *recovery) rebuild(ctx context.Context, step machine.Rebuild) (machine
 		return machine.Tick{Elapsed: rec.waited}, nil
 	}
 	l := rec.origin
-	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
-		l.ID, step.Missing.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
+	fault := fmt.Sprintf("is missing offsets %s in its middle", step.Missing.List())
+	if step.Diverged.First > 0 {
+		fault = fmt.Sprintf("has moved its diverged entries %s to the ledger", step.Diverged)
+		if _, _, err := l.Store.Records.CopyReadable(ctx, rec.held, step.Diverged, divergedReason); err != nil {
+			return nil, err
+		}
+	}
+	l.Event(control.LogRepaired, fmt.Sprintf("%s %s at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
+		l.ID, fault, l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
 	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
 		return nil, err
 	}
@@ -237,7 +247,7 @@ func (rec *recovery) confirmed(ctx context.Context, step machine.Rebuild) bool {
 		rec.machine.Step(replyEvent(region, state))
 	}
 	again, is := rec.machine.Decision().(machine.Rebuild)
-	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
+	return is && again.Diverged == step.Diverged && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
 // putBack restores entries from the ledger at their original offsets.

@@ -34,6 +34,8 @@ type Origin struct {
 	Tail           checkpoint.Tail // cached extent
 	AddedAtRuntime atomic.Bool     // the queue was added while the node was running and is not open yet
 	needsRecovery  atomic.Bool     // the open log must be recovered again
+	needsOperator  atomic.Bool     // recovery waits because nothing says where the log ended
+	overridden     atomic.Bool     // an operator has ended that wait
 	reopen         sys.Signal      // signals that Reopen has set needsRecovery
 	shared         atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
 	deleting       sync.Mutex      // held during a delete operation
@@ -65,6 +67,11 @@ func (origin *Origin) Close() {
 // first.
 func (origin *Origin) Open(ctx context.Context) bool {
 	origin.Close()
+	if origin.DataDir.MayBeOutdated(origin.ID.Stream()) {
+		// The log may have messages that were deleted since. Recovery fetches those deletions.
+		origin.fail(origin.manager.Broker.Gate().HoldReads(origin.ID.Stream()))
+	}
+	defer origin.releaseReads()
 	if !origin.awaitLoadable(ctx) {
 		return false
 	}
@@ -74,6 +81,12 @@ func (origin *Origin) Open(ctx context.Context) bool {
 		home = origin.Store.Placement.BrokerFor(ctx, origin.ID)
 	}
 	return ok && origin.create(ctx, home) && origin.awaitOpen(ctx, fresh)
+}
+
+func (origin *Origin) releaseReads() {
+	if err := origin.manager.Broker.Gate().ReleaseReads(origin.ID.Stream()); err != nil {
+		origin.Logger.Error("clients cannot read the log; restart the node", "error", err)
+	}
 }
 
 // Reopens reports, once, whether the open log must be recovered again.
@@ -151,7 +164,7 @@ func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
 		origin.fail(err)
 		return err
 	}
-	if !origin.DataDir.SharedSafe(origin.ID) {
+	if !origin.DataDir.SharedVerified(origin.ID) {
 		if err := origin.markClosed(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
 			origin.fail(err)
 			return err
@@ -222,7 +235,7 @@ func (origin *Origin) openedElsewhere(ctx context.Context, held logs.Stored) boo
 		origin.manager.Regions.AwaitAnswer(ctx) // if this node becomes the leader, it must know of a drain
 		return true
 	}
-	if origin.seenClosed || origin.DataDir.SharedSafe(origin.ID) || time.Since(origin.State().Began) > leaderFenceTimeout {
+	if origin.seenClosed || origin.DataDir.SharedVerified(origin.ID) || time.Since(origin.State().Began) > leaderFenceTimeout {
 		return true
 	}
 	led, err := held.LedFor(ctx)
@@ -338,6 +351,7 @@ func (origin *Origin) fail(err error) {
 
 // settled records that the log is open. fenced is the reason why it accepts no writes, if any.
 func (origin *Origin) settled(held logs.Stored, fenced string) {
+	origin.releaseReads()
 	origin.mu.Lock()
 	defer origin.mu.Unlock()
 	origin.Update(func(s *logs.State) {

@@ -103,6 +103,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 // run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
 // facts.
 func (rec *recovery) run(ctx context.Context) error {
+	defer rec.origin.needsOperator.Store(false)
 	if rec.machine.UncleanReason() != "" {
 		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
 		rec.showStep("waits for its broker to store the messages in flight")
@@ -133,12 +134,16 @@ func (rec *recovery) run(ctx context.Context) error {
 			continue
 		}
 		rec.report(decision)
+		wait, _ := decision.(machine.Wait)
+		rec.origin.needsOperator.Store(wait.NoRecord)
 		switch step := decision.(type) {
 		case machine.Wait:
 			if rec.isOutdated() {
 				return errRegionsChanged
 			}
 			event = rec.wait(ctx, step)
+		case machine.Compare:
+			event = rec.compare(ctx, step)
 		case machine.PullBack:
 			event, err = rec.pullBack(ctx, step)
 		case machine.NewEpoch:
@@ -227,6 +232,9 @@ func isWait(decision machine.Decision) bool {
 
 // wait queries the regions that have not replied and returns the first event.
 func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event {
+	if step.NoRecord && rec.origin.overridden.Swap(false) {
+		return machine.Override{}
+	}
 	for _, region := range step.For {
 		if q := rec.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
 			rec.ask(ctx, region)
@@ -295,7 +303,7 @@ func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool
 func replyEvent(region geo.Region, s mirror.HolderState) machine.Response {
 	return machine.Response{
 		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, LastDeleted: s.LastDeleted, Problem: s.Problem,
-		Ready: s.Ready, Scanned: s.Looked, Missing: s.Lacking, Heartbeat: s.Heard,
+		Ready: s.Ready, Scanned: s.Looked, Missing: s.Lacking, Heartbeat: s.HeardByLocalClock(time.Now()),
 	}
 }
 

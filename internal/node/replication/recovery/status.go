@@ -30,6 +30,8 @@ func (rec *recovery) show(decision machine.Decision) {
 			} else if step.Until > logs.StartupWait {
 				shown.State, shown.Until = "waiting", time.Now().Add(step.Until-rec.waited)
 			}
+		case machine.Compare:
+			shown.State = "asking"
 		case machine.PullBack:
 			shown.State = "pulling"
 			shown.From = step.From[0]

@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -46,6 +48,9 @@ type Checkpoint struct {
 	// Removed indicates that an operator removed the log, and it has not been open since.
 	Removed bool `json:"removed,omitempty"`
 }
+
+// isStale reports whether the log may have continued after the checkpoint for an unknown time.
+func (c Checkpoint) isStale() bool { return c.Reported || !c.RestoredFrom.IsZero() }
 
 // headroom returns the distance from the last offset to a new ceiling.
 func (c Checkpoint) headroom() geo.Offset {
@@ -145,6 +150,13 @@ func (c *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {
 	return s.checkpoint, s.ok
 }
 
+// Streams returns the logs for which a checkpoint was read, written or requested.
+func (c *Checkpoints) Streams() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.checkpoints))
+}
+
 // Seen reports a log's current last offset and its rate. It writes a new checkpoint if the log has none or is halfway
 // to its ceiling. A ceiling is never lowered. After an error the old checkpoint remains, and the log must not outrun
 // its Ceiling.
@@ -158,7 +170,7 @@ func (c *Checkpoints) Seen(stream string, end geo.Offset, ratePerSecond uint64) 
 	next := s.checkpoint
 	next.Peak = max(next.Peak, ratePerSecond)
 	end = min(end, maxOffset)
-	if s.ok && !s.checkpoint.Reported && s.checkpoint.RestoredFrom.IsZero() && !s.checkpoint.Removed && s.checkpoint.Flushed == c.flushed(stream) && end+next.headroom()/2 <= next.Ceiling {
+	if s.ok && !s.checkpoint.isStale() && !s.checkpoint.Removed && s.checkpoint.Flushed == c.flushed(stream) && end+next.headroom()/2 <= next.Ceiling {
 		s.checkpoint.Peak = next.Peak
 		return nil
 	}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"geomq/broker/server/datadir"
 	"geomq/geo"
+	"geomq/geo/saved"
 	"geomq/internal/sys"
 )
 
@@ -20,6 +22,8 @@ type DataDir struct {
 	// shared indicates that a majority of brokers stores every entry, so a log that was never open here may have been
 	// open elsewhere.
 	shared bool
+	// standalone indicates a copy that was restored beside its deployment, whose other regions it never reaches.
+	standalone bool
 	// copyGrowth is the geo.GrowthBound of a directory that this start found to be a copy, and bounded has the views
 	// whose checkpoints allow for it.
 	copyGrowth geo.Offset
@@ -62,9 +66,20 @@ func (d *DataDir) SharedSafe(log geo.CommitLog) bool {
 	return !d.Marker.MarkedUnclean(log.Stream()) && (d.Marker.Previous().Missing || !d.Marker.Unclean(log.Stream()))
 }
 
+// SharedVerified is like SharedSafe, but also requires that the volume cannot have been reverted, as those of all brokers may be.
+func (d *DataDir) SharedVerified(log geo.CommitLog) bool {
+	return d.SharedSafe(log) && d.Marker.Unverified(log.Stream()).IsZero()
+}
+
+// MayBeOutdated reports whether a log may have continued after the state that this directory has, and has not been open since.
+func (d *DataDir) MayBeOutdated(stream string) bool {
+	checkpoint, _ := d.Checkpoints.Checkpoint(stream)
+	return checkpoint.isStale() || !d.Marker.Unverified(stream).IsZero()
+}
+
 // Followed records that another broker has opened a clustered log.
 func (d *DataDir) Followed(log geo.CommitLog) error {
-	if !d.Marker.Unclean(log.Stream()) {
+	if !d.Marker.Unclean(log.Stream()) && d.Marker.Unverified(log.Stream()).IsZero() {
 		return nil
 	}
 	return d.Marker.Settle(log.Stream())
@@ -125,6 +140,8 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 		return nil, err
 	}
 	t := &DataDir{Marker: marker, Checkpoints: checkpoints, shared: shared}
+	_, err = os.Stat(filepath.Join(dir, saved.AbsentVoters))
+	t.standalone = err == nil
 	if marker.Previous().Restored {
 		t.copyGrowth = geo.GrowthBound(time.Since(marker.previousAt))
 	}
@@ -166,8 +183,10 @@ func (d *DataDir) FillFacts(f *Facts, alone bool) {
 		f.TailSafe = d.SharedSafe(f.Log)
 	}
 	checkpoint, known := d.Checkpoints.Checkpoint(f.Log.Stream())
-	f.Checkpoint = Bounds{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Reported || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
+	f.Checkpoint = Bounds{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.isStale(), Removed: checkpoint.Removed}
 	f.RestoredFrom = checkpoint.RestoredFrom
+	f.Unverified = d.Marker.Unverified(f.Log.Stream())
+	f.ProvablyNew = d.standalone || !d.Marker.MayLackLogs()
 	f.Now = time.Now()
 	f.Backup = checkpoint.Backup
 	f.Checkpoint.Flushed = checkpoint.Flushed && !d.Marker.MarkedUnclean(f.Log.Stream())

@@ -13,7 +13,10 @@
 //
 // A directory is considered a copy if its file "identity" has a different inode, creation time or modification time,
 // or if its volume has a different ID. For a volume without an ID, a different device number within one boot counts
-// instead. A volume that was reverted in place looks like the original; that case is detected by querying other regions.
+// instead. A directory is also a copy if its marker was copied over a newer one.
+//
+// A volume that was reverted in place looks like the original. That needs a new mount, so after one each log is unverified
+// until its recovery has queried the other regions.
 //
 // # Checkpoints
 //

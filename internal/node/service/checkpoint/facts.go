@@ -14,6 +14,9 @@ type Facts struct {
 	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
 	// empty or zero.
 	Fresh bool
+	// ProvablyNew is set if the data directory would have a checkpoint of any log that the region has ever opened. It matters only
+	// if there is none.
+	ProvablyNew bool
 	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise UncleanReason gives the reason as a
 	// clause ("its machine lost power"). The tail of a fresh log is never safe.
 	TailSafe      bool
@@ -38,6 +41,9 @@ type Facts struct {
 	// RestoredFrom is the time of the backup or disk image that the log comes from, or zero. A new epoch then skips
 	// geo.GrowthBound for the time between the log's last known state and Now.
 	RestoredFrom, Now time.Time
+	// Unverified is zero if the volume has stayed mounted since the log was last open. Otherwise it may have been reverted in place
+	// to a snapshot of that time or later, which only the other regions can reveal.
+	Unverified time.Time
 	// Backup means that the log comes from a backup and has not been open since.
 	Backup bool
 	// Hint is a number that no earlier recovery has used, e.g. the Unix time. It becomes the epoch number if some

@@ -74,9 +74,14 @@ func sysfsReusesInodes() bool {
 
 // mountID identifies the mount that holds dir. Kernels before 6.8 reuse their mount IDs, so it returns "" there.
 func mountID(dir string) string {
+	const zfsMagic = 0x2fc12fc1
 	var system unix.Statfs_t
-	if err := unix.Statfs(dir, &system); err == nil && system.Type == unix.TMPFS_MAGIC {
+	switch err := unix.Statfs(dir, &system); {
+	case err != nil:
+	case system.Type == unix.TMPFS_MAGIC:
 		return "tmpfs" // the marker does not outlive the page cache
+	case system.Type == zfsMagic:
+		return "" // a dataset can be rolled back while it is mounted
 	}
 	var stat unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &stat)
@@ -124,6 +129,10 @@ func volumeID(device string) string {
 
 // driverID returns the first of a device's volumeAttributes, or "".
 func driverID(device string) string {
+	// The iSCSI target tgt, which Longhorn uses, derives its IDs from the order in which volumes were attached.
+	if readAttribute(device, "device/vendor") == "IET" {
+		return ""
+	}
 	for _, name := range volumeAttributes {
 		if id := readAttribute(device, name); id != "" {
 			return strings.ToValidUTF8(id, "?") // it must survive encoding as JSON

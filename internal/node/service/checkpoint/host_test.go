@@ -62,3 +62,48 @@ func TestFailedSyncSurvivesCleanShutdown(t *testing.T) {
 	must.NoError(t, m.Settle(orders))
 	wantSafe(t, start(t, dir, "monday"), orders, true, "")
 }
+
+func TestLogIsUnverifiedAfterANewMountUntilItIsSettled(t *testing.T) {
+	dir := t.TempDir()
+	restart := func(mount string) *Marker {
+		m, err := openOn(dir, func(string) host { return host{"monday", mount, "a"} })
+		must.NoError(t, err)
+		must.NoError(t, m.MarkClean())
+		return m
+	}
+	must.NoError(t, restart("1").Settle(orders))
+	if since := restart("1").Unverified(orders); !since.IsZero() {
+		t.Errorf("the volume stayed mounted, but the log is unverified since %s", since)
+	}
+	since := restart("2").Unverified(orders)
+	if since.IsZero() {
+		t.Fatal("the log is verified after a new mount")
+	}
+	for _, mount := range []string{"2", "3"} {
+		if again := restart(mount).Unverified(orders); !again.Equal(since) {
+			t.Errorf("after an interrupted recovery, on mount %s: unverified since %s, want %s", mount, again, since)
+		}
+	}
+	must.NoError(t, restart("3").Settle(orders))
+	if since := restart("3").Unverified(orders); !since.IsZero() {
+		t.Errorf("the log was opened, but is unverified since %s", since)
+	}
+}
+
+func TestDirectoryMayLackLogsUntilItHasCaughtUp(t *testing.T) {
+	dir := t.TempDir()
+	for _, start := range []struct {
+		mount              string
+		mayLack, catchesUp bool
+	}{{"1", true, false}, {"1", true, true}, {"1", false, false}, {"2", true, false}, {"2", true, true}, {"2", false, false}} {
+		m, err := openOn(dir, func(string) host { return host{"monday", start.mount, "a"} })
+		must.NoError(t, err)
+		if got := m.MayLackLogs(); got != start.mayLack {
+			t.Fatalf("%+v: MayLackLogs is %v", start, got)
+		}
+		if start.catchesUp {
+			must.NoError(t, m.MarkCaughtUp())
+		}
+		must.NoError(t, m.MarkClean())
+	}
+}

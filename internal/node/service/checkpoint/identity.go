@@ -43,3 +43,10 @@ func identify(path string) (identity, error) {
 	i.Inode, i.Device = fileID(info)
 	return i, nil
 }
+
+// wasCopied reports whether a file was created after its last modification. A tool such as rsync does that when it reverts
+// only the files that have changed, which never include the identity.
+func wasCopied(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && birthTime(path) > info.ModTime().UnixNano()
+}

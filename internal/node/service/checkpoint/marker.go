@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -93,11 +92,16 @@ type record struct {
 	Settled       map[string]bool   `json:"settled"`
 	UncleanReason string            `json:"doubt"`
 	UncleanLogs   map[string]string `json:"doubted"`
+	// Unverified lists the logs that have not been opened since the volume was mounted again, with the time of the marker that was
+	// found then. The volume may be a snapshot of that time or later.
+	Unverified map[string]time.Time `json:"unverified,omitempty"`
 	// Owner is the region to which the directory belongs.
 	Owner string `json:"owner,omitempty"`
 	// New indicates that the directory started empty, and Whole that it has since caught up with the other regions.
 	New   bool `json:"new,omitempty"`
 	Whole bool `json:"whole,omitempty"`
+	// MayLackLogs indicates that the volume was mounted again or copied, and the region has not caught up since.
+	MayLackLogs bool `json:"may_lack_logs,omitempty"`
 	// NeedsRejoin indicates that the directory may be missing state that the node had committed with its cluster.
 	NeedsRejoin bool `json:"strange,omitempty"`
 }
@@ -112,6 +116,10 @@ func decodeRecord(body []byte) (record, error) {
 
 func (r record) clone() record {
 	r.Settled, r.UncleanLogs = maps.Clone(r.Settled), maps.Clone(r.UncleanLogs)
+	r.Unverified = maps.Clone(r.Unverified)
+	if r.Unverified == nil {
+		r.Unverified = map[string]time.Time{}
+	}
 	if r.Settled == nil {
 		r.Settled = map[string]bool{}
 	}
@@ -167,6 +175,7 @@ func (m *Marker) open() error {
 	host := m.hostOf(m.dir)
 	if !m.previous.Missing {
 		m.previous = prev.compare(host, id)
+		m.previous.Restored = m.previous.Restored || wasCopied(m.path())
 	}
 	m.previousAt = cmp.Or(prev.At, time.Now().UTC())
 	m.now = prev.clone()
@@ -180,6 +189,14 @@ func (m *Marker) open() error {
 	m.now.New = m.previous.Missing || catchingUp
 	if !m.now.New {
 		m.now.Whole = false
+	}
+	if m.now.New || m.previous.Restored || !m.previous.SameMount {
+		m.now.MayLackLogs = true
+	}
+	if !m.previous.SameMount {
+		for stream := range prev.Settled {
+			m.now.Unverified[stream] = cmp.Or(prev.Unverified[stream], m.previousAt)
+		}
 	}
 	if uncleanReason := m.previous.uncleanReason(); uncleanReason != "" {
 		m.now.NeedsRejoin = true
@@ -244,6 +261,13 @@ func (m *Marker) Unclean(stream string) bool {
 		return true
 	}
 	return m.now.UncleanReason != "" && !m.now.Settled[stream]
+}
+
+// Unverified returns Facts.Unverified for a log. Settle resets it.
+func (m *Marker) Unverified(stream string) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now.Unverified[stream]
 }
 
 // MarkedUnclean reports whether MarkUnclean was called for a log since its last Settle.
@@ -312,12 +336,23 @@ func (m *Marker) MarkRejoined() error {
 	return m.change(func(r *record) { r.NeedsRejoin = false })
 }
 
-// MarkCaughtUp records that a new directory has caught up with the other regions.
+// MayLackLogs reports whether the region may have opened logs of which this directory has no trace, because it is new or may be
+// a snapshot. That ends with MarkCaughtUp.
+func (m *Marker) MayLackLogs() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now.MayLackLogs
+}
+
+// MarkCaughtUp records that all logs of the region are open, and its replicas have caught up with the other regions.
 func (m *Marker) MarkCaughtUp() error {
-	if is, whole := m.New(); !is || whole {
+	if !m.MayLackLogs() {
 		return nil
 	}
-	return m.change(func(r *record) { r.Whole = true })
+	return m.change(func(r *record) {
+		r.Whole = r.New
+		r.MayLackLogs = false
+	})
 }
 
 // Settle records that logs have been recovered: whatever they may have lost was fetched back or skipped. It is called
@@ -330,15 +365,21 @@ func (m *Marker) Settle(streams ...string) error {
 		for _, stream := range streams {
 			r.Settled[stream] = true
 			delete(r.UncleanLogs, stream)
+			delete(r.Unverified, stream)
 		}
 	})
 }
 
-// settled reports whether all streams are settled and none was marked unclean since.
+// settled reports whether Settle would change nothing.
 func (m *Marker) settled(streams []string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.next == nil && !slices.ContainsFunc(streams, func(s string) bool { return !m.now.Settled[s] || m.now.UncleanLogs[s] != "" })
+	for _, s := range streams {
+		if !m.now.Settled[s] || m.now.UncleanLogs[s] != "" || !m.now.Unverified[s].IsZero() {
+			return false
+		}
+	}
+	return m.next == nil
 }
 
 // MarkUnclean records a reason why a log may have lost its tail after all. It is called before any repair starts, and

@@ -21,10 +21,10 @@ func TestRestoredLogSkipsItsUnknownGrowth(t *testing.T) {
 		floor  geo.Offset
 		number uint64
 	}{
-		"the holder is unreachable":      {time.Hour, Tick{time.Minute}, 46_000_100, hint},
-		"the holder has no copy":         {time.Hour, Response{Region: "eu-west"}, 46_000_100, hint},
-		"the holder was restored too":    {time.Hour, holder(nil), 46_000_100, hint},
-		"the holder followed the origin": {time.Hour, holder(&geo.LastHeartbeat{At: now.Add(-time.Minute), Last: 70_000}), 10_670_000, 2},
+		"the holder is unreachable":      {10 * time.Minute, Tick{time.Minute}, 610_000_100, hint},
+		"the holder has no copy":         {10 * time.Minute, Response{Region: "eu-west"}, 610_000_100, hint},
+		"the holder was restored too":    {10 * time.Minute, holder(nil), 610_000_100, hint},
+		"the holder followed the origin": {10 * time.Minute, holder(&geo.LastHeartbeat{At: now.Add(-time.Minute), Last: 70_000}), 70_070_000, 2},
 		"the backup is very old":         {10_000 * time.Hour, holder(nil), 1_000_000_100, hint},
 		"the clock is behind":            {-time.Hour, holder(nil), 10_000_100, hint},
 	} {

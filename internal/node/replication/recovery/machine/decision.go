@@ -18,6 +18,14 @@ type (
 	Wait struct {
 		Until time.Duration
 		For   []geo.Region
+		// NoRecord is set if nothing says where the log ended. An Override ends such a wait.
+		NoRecord bool
+		description
+	}
+	// Compare means to compare the origin's entries in Range with those in Region.
+	Compare struct {
+		Region geo.Region
+		Range  geo.Range
 		description
 	}
 	// PullBack means to fetch entries into the origin's fenced stream until it ends at Through. Entries must be on disk
@@ -72,6 +80,9 @@ type (
 	// After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
 	Rebuild struct {
 		Missing, Keep geo.Ranges
+		// Diverged are the offsets at which other regions have other entries, or zero. The origin's entries there stay
+		// in the ledger.
+		Diverged geo.Range
 		// From are the regions that have the remaining entries. They are queried again before anything is deleted.
 		From []geo.Region
 		description

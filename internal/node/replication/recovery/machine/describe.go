@@ -59,16 +59,24 @@ func (m *Machine) describeConfirmers(awaited []*holder) description {
 		"Start them or repair the network. To open it without those entries, run geomq log admit %[1]s.", m.facts.Log, m.why(), listFailures(awaited)))
 }
 
+func (m *Machine) describeNoRecord(awaited []*holder) description {
+	return description(fmt.Sprintf("%s is closed: this region has no copy of it, so it is new or its disk was lost. It waits without a time limit for %s, which may know where it ended. "+
+		"Start them or repair the network. To open it without them, run geomq region open %s.", m.facts.Log, listFailures(awaited), m.facts.Log.Origin))
+}
+
 func (m *Machine) describeWait(awaited []*holder, until time.Duration) description {
 	list := listFailures(awaited)
-	if m.uncleanReason == "" && !m.facts.Fresh {
+	if m.uncleanReason == "" && m.facts.Fresh && m.facts.ProvablyNew {
+		return description(fmt.Sprintf("%s is closed while it asks %s for a copy; the log is new, so it opens within %s even without an answer.", m.facts.Log, list, until))
+	}
+	if m.uncleanReason == "" && !m.facts.Fresh && !m.awaitsVerification() {
 		return description(fmt.Sprintf("%s is closed while it asks %s where its copy ends; the log's tail appears intact, so it opens within %s even without an answer.", m.facts.Log, list, until))
 	}
 	then := "it continues in a new epoch, and entries that only they have go to the ledger"
 	switch {
 	case m.facts.Migrating:
 		then = "it continues its migration"
-	case m.uncleanReason == "":
+	case m.uncleanReason == "" && m.facts.Fresh:
 		then = "it begins at offset 1"
 	}
 	return description(fmt.Sprintf("%s is closed: %s. It waits for %s, up to %s in total (open_wait), then %s. Start them or repair the network, and it opens as soon as they respond.", m.facts.Log, m.why(), list, until, then))
@@ -86,12 +94,8 @@ func (m *Machine) describePullBack(from []*holder, pull PullBack) description {
 }
 
 func (m *Machine) describeNewEpoch(d NewEpoch) description {
-	if d.Epoch.First == 1 && len(m.awaited()) == 0 {
-		return description(fmt.Sprintf("%s begins at offset 1 as epoch %d: %s.", m.facts.Log, d.Epoch.Number, d.Why))
-	}
 	if d.Epoch.First == 1 {
-		return description(fmt.Sprintf("%s begins at offset 1 as epoch %d: %s (%s). If one of them does have a copy, its link will halt with cause epochs, and the two are not merged.",
-			m.facts.Log, d.Epoch.Number, d.Why, names(m.awaited())))
+		return description(fmt.Sprintf("%s begins at offset 1 as epoch %d: %s.", m.facts.Log, d.Epoch.Number, d.Why))
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s continues in epoch %d at offset %d: %s.", m.facts.Log, d.Epoch.Number, d.Epoch.First, d.Why)
@@ -106,7 +110,7 @@ func (m *Machine) describeNewEpoch(d NewEpoch) description {
 	if n := d.Nowhere.Len(); n > 0 {
 		fmt.Fprintf(&b, " %d of them were in the middle of the log, at offsets %s.", n, list(d.Nowhere))
 	}
-	if missing, left := m.Left(); left != "" {
+	if missing, left := m.Left(); left != "" && len(missing) > 0 {
 		fmt.Fprintf(&b, " Offsets %s are missing in the middle of the log, %s.", list(missing), left)
 	}
 	if d.Retire.Len() > 0 {
@@ -123,13 +127,15 @@ func (m *Machine) describeNewEpoch(d NewEpoch) description {
 // replication. It therefore affects only the message, never the decision.
 func (m *Machine) blank() bool {
 	later := m.findHolder(func(h *holder) bool { return h.exists && !geo.FirstEpochs().Extends(h.extent.Epochs) })
-	return !m.facts.Checkpoint.Known && m.floor() == 0 && len(m.awaited()) == 0 && later == nil
+	return !m.facts.Checkpoint.Known && m.highestRecorded() == 0 && len(m.awaited()) == 0 && later == nil
 }
 
 func (m *Machine) describeLost(lost Lost) string {
 	switch {
 	case m.facts.Checkpoint.Removed && lost.AtMost == 0:
 		return "Nothing is missing except what an operator removed"
+	case m.isPrecaution():
+		return "If the volume is the original, no entry is missing"
 	case lost.Known && lost.AtMost == 0:
 		return "No acknowledged entry is missing"
 	case m.facts.Confirmers > 0:

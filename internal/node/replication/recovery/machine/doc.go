@@ -9,25 +9,30 @@
 //
 //   - A log accepts no writes until all regions have reported where their copies end, unless its tail is known to be
 //     intact or Facts.RecoveryTimeout has passed. Facts.Confirmers can extend that wait.
+//   - If neither the origin nor a responding region has a record of the log, it waits for all regions, unless it is provably new
+//     or an operator overrides that.
+//   - If an outdated origin ends with entries that differ from a replica's, and nothing shows that they were committed, they
+//     move to the ledger, and the log is fetched again.
 //   - Entries that a responding region has and the origin does not are first fetched at their original offsets.
 //   - If a log with a doubtful tail has gaps in the middle, they are filled from other regions. No entry that exists
 //     only at the origin is discarded, and only entries that no region has are written off.
 //   - If the tail may be lost, the log always continues in a new epoch. It starts after every offset that a region
 //     reported or the origin's checkpoint reserved, so no offset is reused. Entries that may have been acknowledged and
 //     are lost are counted.
+//   - If the checkpoint is missing or outdated, the epoch also skips geo.GrowthBound for the time since the last known end.
+//   - A volume that was mounted again may have been reverted to a snapshot, with its checkpoint. The log then trusts them only
+//     if all regions respond, and none has seen a later end.
 //   - The new epoch extends the longest table that is consistent with the origin's. If a region is unreachable or has
 //     diverged, the epoch number comes from Facts.Hint. Two incarnations of a log therefore never share an epoch: they
 //     conflict on first contact and are never merged.
-//
-// One case cannot be handled: the origin has lost the log and its checkpoint, and the only region with a copy is
-// unreachable for longer than RecoveryTimeout. The log then restarts at offset 1, and that region will reject it.
 //
 // # Usage
 //
 // The caller keeps the log closed, and queries the regions in Facts.Others until they respond. It passes every event to
 // Machine.Step and executes the Decision, whose outcome is the next event:
 //
-//	Wait      query again, tick     ▶ Response, NoResponse, Tick
+//	Wait      query again, tick     ▶ Response, NoResponse, Tick, Override
+//	Compare   fetch, compare        ▶ Compared
 //	PullBack  run a link            ▶ PulledBack or PullFailed
 //	NewEpoch  retire, record, skip  ▶ Executed
 //	Finish    skip                  ▶ Executed

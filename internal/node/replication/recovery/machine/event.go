@@ -67,6 +67,14 @@ type (
 	// PutBackDone reports that a PutBack has ended. Own is the stream's new extent. If it has not grown, the remaining
 	// entries stay in the ledger.
 	PutBackDone struct{ Own geo.Extent }
+	// Compared reports the result of a Compare: the highest offset with equal entries, and the lowest with different ones. Each
+	// is 0 if none was found.
+	Compared struct {
+		Region         geo.Region
+		Equal, Differs geo.Offset
+	}
+	// Override reports that an operator wants the log opened, although nothing says where it ended.
+	Override struct{}
 	// Tick reports the time since the Machine was created.
 	Tick struct{ Elapsed time.Duration }
 )
@@ -78,6 +86,8 @@ func (PullFailed) event()  {}
 func (Executed) event()    {}
 func (ScanResult) event()  {}
 func (PutBackDone) event() {}
+func (Compared) event()    {}
+func (Override) event()    {}
 func (Tick) event()        {}
 
 // Kept is a range of entries of one epoch that is saved outside the log.

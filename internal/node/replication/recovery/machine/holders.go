@@ -27,6 +27,8 @@ type holder struct {
 	// contradicts and conflict describe how the copy has diverged from the origin's log, as detected by a link and from
 	// the epoch tables, respectively.
 	contradicts, conflict string
+	// compared is the result of the Compare with it, or nil.
+	compared *Compared
 	// exhausted is set if a pull from it failed after the timeout.
 	exhausted bool
 }
@@ -165,8 +167,20 @@ func (m *Machine) tailLossEvidence() string {
 	if h := m.findHolder(func(h *holder) bool { return h.agrees() && h.deletions > m.facts.Deletions }); h != nil {
 		return fmt.Sprintf("it has records of %d deletions, but %s knows of %d", m.facts.Deletions, h.region, h.deletions)
 	}
+	if m.facts.Unverified.IsZero() {
+		return ""
+	}
+	if h := m.findHolder(func(h *holder) bool { return h.agrees() && h.heartbeat != nil && h.heartbeat.Last > m.own.Last }); h != nil {
+		return fmt.Sprintf("it ends at %d, but had reported offset %d to %s", m.own.Last, h.heartbeat.Last, h.region)
+	}
+	if m.awaitsVerification() && m.elapsed >= m.facts.RecoveryTimeout {
+		return mayBeReverted
+	}
 	return ""
 }
+
+// mayBeReverted is the reason why a log that seems intact waits for all regions, and begins an epoch if one does not respond.
+const mayBeReverted = "its volume was mounted again, and only the other regions can confirm that it is not an older snapshot"
 
 func (m *Machine) findHolder(is func(*holder) bool) *holder {
 	if at := slices.IndexFunc(m.holders, is); at >= 0 {

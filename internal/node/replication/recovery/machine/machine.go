@@ -81,6 +81,15 @@ func (m *Machine) Step(event Event) Decision {
 		m.onScan(e)
 	case PutBackDone:
 		m.putBackDone(e)
+	case Compared:
+		if h := m.holder(e.Region); h != nil {
+			h.compared = &e
+		}
+	case Override:
+		if m.hasNoRecord() {
+			m.uncleanReason = "this region has no copy of it, and an operator opened it without the regions that may have one"
+			m.elapsed = max(m.elapsed, m.facts.RecoveryTimeout)
+		}
 	case Tick:
 		m.elapsed = max(m.elapsed, e.Elapsed)
 	}
@@ -91,6 +100,12 @@ func (m *Machine) Step(event Event) Decision {
 // Decision returns the current decision.
 func (m *Machine) Decision() Decision {
 	if !m.made {
+		if compare, ok := m.compare(); ok {
+			return compare
+		}
+		if yield, ok := m.yield(); ok {
+			return yield
+		}
 		if repair, ok := m.repair(); ok {
 			return repair
 		}
@@ -132,7 +147,9 @@ func (m *Machine) MayHaveLostRecords() bool { return m.needsNewEpoch() }
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
 // IsNew reports whether neither the origin nor any region that has responded knows of an entry.
-func (m *Machine) IsNew() bool { return m.facts.Fresh && m.floor() == 0 }
+func (m *Machine) IsNew() bool {
+	return m.facts.Fresh && max(m.highestRecorded(), m.facts.Checkpoint.Ceiling) == 0
+}
 
 // Responders returns the regions that have responded.
 func (m *Machine) Responders() (resp []geo.Region) {
@@ -158,7 +175,7 @@ func (m *Machine) needsNewEpoch() bool {
 
 // timeout returns how long to wait for other regions.
 func (m *Machine) timeout() time.Duration {
-	if !m.facts.Migrating && (m.uncleanReason != "" || m.facts.Fresh) {
+	if m.inDoubt() || m.awaitsVerification() {
 		return m.facts.RecoveryTimeout
 	}
 	return m.facts.QueryTimeout
@@ -168,9 +185,12 @@ func (m *Machine) timeout() time.Duration {
 // stop waiting for a region.
 func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
 	awaited := m.awaited()
-	confirmers := slices.DeleteFunc(m.awaited(), func(h *holder) bool { return slices.Contains(m.facts.Nodes, h.region) })
-	if m.mayMissConfirmed(confirmers) {
-		return Wait{For: regions(awaited), description: m.describeConfirmers(confirmers)}, true
+	remote := slices.DeleteFunc(m.awaited(), func(h *holder) bool { return slices.Contains(m.facts.Nodes, h.region) })
+	if m.hasNoRecord() && len(remote) > 0 {
+		return Wait{For: regions(awaited), NoRecord: true, description: m.describeNoRecord(remote)}, true
+	}
+	if m.mayMissConfirmed(remote) {
+		return Wait{For: regions(awaited), description: m.describeConfirmers(remote)}, true
 	}
 	if timeout <= m.facts.QueryTimeout {
 		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.unanswered })
@@ -183,9 +203,19 @@ func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
 
 // mayMissConfirmed reports whether all regions that have confirmed a lost entry could be among the awaited ones.
 func (m *Machine) mayMissConfirmed(awaited []*holder) bool {
-	inDoubt := !m.facts.Migrating && (m.uncleanReason != "" || m.facts.Fresh)
-	return inDoubt && m.facts.Confirmers > 0 && len(awaited) >= m.facts.Confirmers
+	return m.inDoubt() && m.facts.Confirmers > 0 && len(awaited) >= m.facts.Confirmers
 }
+
+// inDoubt reports whether other regions may have entries that the origin has to fetch.
+func (m *Machine) inDoubt() bool {
+	if m.facts.Migrating {
+		return false
+	}
+	return m.uncleanReason != "" || m.facts.Fresh && !m.facts.ProvablyNew
+}
+
+// hasNoRecord reports whether the log may have had entries, although neither the origin nor a responding region knows it.
+func (m *Machine) hasNoRecord() bool { return m.inDoubt() && m.uncleanReason == "" }
 
 func (m *Machine) finish(through geo.Offset) Finish {
 	return Finish{Through: through, description: m.describeFinish(through)}

@@ -10,9 +10,11 @@ import (
 	"geomq/geo"
 )
 
-// TestRecoveryNeverReusesOffsets runs an origin through power failures, kills, restored images, wiped disks and
-// unreachable regions. It checks that:
+// TestRecoveryNeverReusesOffsets runs an origin through power failures, kills, and restored, reverted and wiped disks, each with
+// any set of reachable regions. It checks that:
 //
+//   - an offset is reused only if the log grew unseen by more than the jump, or no copy has a trace of its later history;
+//   - the log opens without an operator once all regions respond;
 //   - as long as the origin keeps its own disk and checkpoint, an acknowledged offset is never reused and no link
 //     halts, however much of the tail is lost;
 //   - entries that a responding region had are in the log afterwards;
@@ -33,6 +35,7 @@ func TestRecoveryNeverReusesOffsets(t *testing.T) {
 			"trim":      w.trim,
 			"away":      w.away,
 			"kill":      func(t *rapid.T) { w.open = false; w.run(t) },
+			"reboot":    func(t *rapid.T) { w.open, w.remounted = false, true; w.run(t) },
 			"power cut": func(t *rapid.T) { w.powerCut(t); w.run(t) },
 			"image":     func(*rapid.T) { w.image = w.disk.clone() },
 			"restore":   w.restore,
@@ -93,7 +96,7 @@ func (w *world) trim(t *rapid.T) {
 func (w *world) away(t *rapid.T) { h := w.draw(t); h.up = !h.up }
 
 func (w *world) powerCut(t *rapid.T) {
-	w.open, w.settled = false, false
+	w.open, w.settled, w.remounted = false, false, true
 	left := geo.Offset(rapid.Uint64Range(uint64(min(w.durable, w.log.last)), uint64(w.log.last)).Draw(t, "left"))
 	if left < w.log.last {
 		w.log.remove(geo.Range{First: left + 1, Last: w.log.last})
@@ -149,19 +152,14 @@ func (w *world) restore(t *rapid.T) {
 	w.run(t)
 }
 
-// rollback restores a disk image undetected. Recovery can succeed only if all other regions are reachable and caught
-// up.
+// rollback reverts the volume in place to an image of a stopped or a running node. The node sees only a new mount.
 func (w *world) rollback(t *rapid.T) {
-	if w.image == nil || !w.image.settled || !w.open || w.amnesia {
+	if w.image == nil {
 		return
 	}
-	for _, h := range w.holders {
-		h.up = true
-		if h.halted != "" || follow(t, w, h, w.log, 1<<40) != "" || h.last != w.log.last || len(h.table) != len(w.log.table) {
-			return
-		}
-	}
-	w.open, w.unsure, w.unnoticed, w.disk = false, true, true, w.image.clone()
+	w.open, w.unsure, w.disk = false, true, w.image.clone()
+	w.remounted = true
+	w.settled = w.settled && rapid.Bool().Draw(t, "stopped")
 	w.run(t)
 }
 
@@ -217,6 +215,8 @@ func (w *world) execute(t *rapid.T, m *Machine, d Decision) Decision {
 	switch d := d.(type) {
 	case Wait:
 		return m.Step(w.nextEvent(t, d))
+	case Compare:
+		return m.Step(w.compareTail(d))
 	case PullBack:
 		return m.Step(w.pull(t, d))
 	case NewEpoch:
@@ -241,9 +241,10 @@ func (w *world) execute(t *rapid.T, m *Machine, d Decision) Decision {
 
 // nextEvent returns a random event while the log waits.
 func (w *world) nextEvent(t *rapid.T, d Wait) Event {
-	h := w.holder(rapid.SampledFrom(d.For).Draw(t, "asked"))
+	h := w.holder(rapid.SampledFrom(d.For).Draw(t, "asked")) // fails if the log waits although all regions have responded
 	switch {
-	case w.unnoticed:
+	case d.NoRecord && !h.up && rapid.Bool().Draw(t, "override"):
+		return Override{}
 	case rapid.IntRange(0, 5).Draw(t, "late") == 0:
 		return Tick{d.Until}
 	case !h.up && rapid.IntRange(0, 3).Draw(t, "returns") > 0:
@@ -255,6 +256,20 @@ func (w *world) nextEvent(t *rapid.T, d Wait) Event {
 		resp.Missing = h.missing()
 	}
 	return resp
+}
+
+func (w *world) compareTail(d Compare) Compared {
+	result := Compared{Region: d.Region}
+	for o := d.Range.Last; o >= d.Range.First && result.Equal == 0; o-- {
+		own, here := w.log.entries[o]
+		theirs, there := w.holder(d.Region).entries[o]
+		if here && there && own == theirs {
+			result.Equal = o
+		} else if here && there {
+			result.Differs = o
+		}
+	}
+	return result
 }
 
 func (w *world) survey() ScanResult {
@@ -287,6 +302,9 @@ func (w *world) rebuild(t *rapid.T, m *Machine, d Rebuild) Decision {
 		w.ledger = map[geo.Offset]ledgerEntry{}
 	}
 	for o, id := range w.log.entries {
+		if d.Diverged.Contains(o) {
+			continue // it stays in the ledger
+		}
 		if d.Keep.Contains(o) {
 			w.ledger[o] = ledgerEntry{id, w.log.table.At(o)}
 		} else if !slices.ContainsFunc(d.From, func(r geo.Region) bool { return w.holder(r).entries[o] == id }) && !w.amnesia {
@@ -399,8 +417,11 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 			t.Fatalf("%s is ahead, but was not pulled from: %s", h.region, w)
 		}
 	}
-	if d.Epoch.First <= w.newest() && !w.unsure {
-		t.Fatalf("epoch at %d, %d was acknowledged: %s", d.Epoch.First, w.newest(), w)
+	if d.Epoch.First <= w.newest() && !w.reused {
+		if !w.unsure || w.newest() <= w.highestReported(m)+geo.GrowthBound(0) {
+			t.Fatalf("epoch at %d, %d was acknowledged: %s", d.Epoch.First, w.newest(), w)
+		}
+		w.reused = true
 	}
 	// An unreachable region may know epochs that conflict with this one.
 	silent := slices.ContainsFunc(m.awaited(), func(h *holder) bool { return w.holder(h.region).exists })
@@ -409,10 +430,30 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 	w.brittle = w.brittle || w.bare && silent
 }
 
+// highestReported returns the highest end among the origin's copy and those of the regions that have responded.
+func (w *world) highestReported(m *Machine) geo.Offset {
+	highest := w.log.last
+	for _, h := range m.holders {
+		highest = max(highest, h.extent.Last)
+	}
+	return highest
+}
+
+// hasTrace reports whether some region, reachable or not, has a later part of the log's history than the origin.
+func (w *world) hasTrace() bool {
+	return slices.ContainsFunc(w.holders, func(h *stored) bool {
+		sameHistory := h.table.Extends(w.log.table) && h.halted == ""
+		return h.exists && sameHistory && h.last > w.log.last
+	})
+}
+
 // admit opens the log, and checks that it has all entries of the responding regions.
 func (w *world) admit(t *rapid.T, m *Machine) {
 	if w.unsure && w.log.last < w.newest() {
-		w.amnesia = true // no responding region knew the lost entries
+		if w.hasTrace() && !w.reused {
+			t.Fatalf("the log opens at %d, but %d was acknowledged: %s", w.log.last+1, w.newest(), w)
+		}
+		w.amnesia, w.reused = true, true
 	}
 	missing, left := m.Left()
 	for _, r := range w.log.missing() {
@@ -445,7 +486,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 	if len(w.log.table) == 1 && w.unsure {
 		w.image = nil // an image of an earlier epoch 1 could be detected only by digests
 	}
-	w.open, w.settled, w.stale, w.unnoticed = true, true, false, false
+	w.open, w.settled, w.stale, w.remounted = true, true, false, false
 	w.promise()
 	if !w.amnesia {
 		w.unsure = false

@@ -82,29 +82,6 @@ func (m *Machine) mayRepeatRestore() bool {
 	return !m.facts.RestoredFrom.IsZero() && m.findHolder((*holder).agrees) == nil
 }
 
-// floor returns the highest offset that is used or reserved.
-func (m *Machine) floor() geo.Offset {
-	floor := max(m.own.Last, m.holes.last, m.table.Latest().First-1)
-	for _, h := range m.holders {
-		if h.known && h.exists && h.extent.Last < maxOffset {
-			floor = max(floor, h.extent.Last)
-		}
-		if h.lastDeleted < maxOffset { // a replica would drop a new entry at a deleted offset
-			floor = max(floor, h.lastDeleted)
-		}
-	}
-	if since := m.facts.RestoredFrom; !since.IsZero() {
-		if h := m.latestHeartbeat(); h != nil && h.heartbeat.At.After(since) && h.heartbeat.Last < maxOffset {
-			floor, since = max(floor, h.heartbeat.Last), h.heartbeat.At
-		}
-		floor += geo.GrowthBound(m.facts.Now.Sub(since))
-	}
-	if note := m.facts.Checkpoint; note.Known {
-		floor = max(floor, min(max(note.Seen, note.Ceiling), maxOffset))
-	}
-	return floor
-}
-
 // retired returns the origin's entries that an epoch unknown to it has excluded.
 func (m *Machine) retired() geo.Ranges {
 	if len(m.own.Epochs) == len(m.table) {
@@ -116,9 +93,14 @@ func (m *Machine) retired() geo.Ranges {
 
 // count bounds the acknowledged entries that no responding region has.
 func (m *Machine) count() Lost {
+	if m.isPrecaution() || m.facts.Fresh && m.uncleanReason == "" {
+		return Lost{Known: true}
+	}
 	note, end := m.facts.Checkpoint, m.kept()
 	if note.Removed {
 		note = checkpoint.Bounds{Known: true, Seen: end, Ceiling: end}
+	} else if m.isReverted() {
+		return Lost{}
 	}
 	if !note.Known || note.Stale || end > note.Ceiling {
 		return Lost{}
@@ -155,8 +137,10 @@ func (m *Machine) why() string {
 	switch {
 	case m.uncleanReason != "":
 		return m.uncleanReason
+	case !m.facts.Fresh && m.awaitsVerification():
+		return mayBeReverted
 	case len(m.awaited()) == 0:
 		return "it has a new master"
 	}
-	return "this region has no copy of it, and not every region has reported whether it has one"
+	return "it is new, and not every region has responded"
 }

@@ -58,16 +58,16 @@ func (o *origin) handle(line script.Line) []string {
 // fewer reports whether now is the same Wait for fewer regions, whose description is not repeated.
 func fewer(before, now Decision) bool {
 	a, _ := before.(Wait)
-	b, _ := now.(Wait)
-	return a.Until == b.Until && len(b.For) < len(a.For)
+	b, waits := now.(Wait)
+	return waits && a.Until == b.Until && len(b.For) < len(a.For)
 }
 
 // facts parses "origin 1..100 checkpoint=90..10090 unclean its machine lost power". Without "unclean", the tail is intact.
 // "origin new" has no stream.
 func facts(line script.Line) checkpoint.Facts {
 	f := checkpoint.Facts{
-		Migrating: line.Text("migrating", "") != "",
-		Log:       orders, Others: []geo.Region{"eu-west", "ap-south"}, QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second,
+		Migrating: line.Text("migrating", "") != "", ProvablyNew: line.Text("provably", "") != "",
+		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second,
 		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), MinEpoch: line.Number("minepoch", 0),
 	}
 	if line.At(1) == "new" {
@@ -81,6 +81,7 @@ func facts(line script.Line) checkpoint.Facts {
 	if text := line.Text("checkpoint", ""); text != "" {
 		r := script.Range(text)
 		f.Checkpoint = checkpoint.Bounds{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
+		f.Checkpoint.Stale = line.Text("stale", "") != ""
 	}
 	if line.Text("opened", "") != "" {
 		f.Opened = line.Epochs("opened")
@@ -99,6 +100,8 @@ func event(line script.Line) Event {
 	switch line.At(0) {
 	case "after":
 		return Tick{script.Duration(line.At(1))}
+	case "override":
+		return Override{}
 	case "fetched":
 		return PulledBack{extent(line, 1)}
 	case "executed":
@@ -118,6 +121,8 @@ func event(line script.Line) Event {
 		return NoResponse{region, line.From(2)}
 	case "fails":
 		return PullFailed{Region: region, Own: extent(line, 2), Contradicts: line.Text("permanent", "") != "", Reason: line.From(3)}
+	case "compared":
+		return Compared{Region: region, Equal: line.Offset("equal", 0), Differs: line.Offset("differs", 0)}
 	case "starts":
 		return Response{Region: region, Problem: line.From(2)}
 	}
@@ -147,6 +152,11 @@ func describe(decision Decision) (do string) {
 	switch d := decision.(type) {
 	case Wait:
 		do = fmt.Sprintf("wait until %v for %v", d.Until, d.For)
+		if d.NoRecord {
+			do = fmt.Sprintf("wait for %v or an operator", d.For)
+		}
+	case Compare:
+		do = fmt.Sprintf("compare %v with %s", d.Range, d.Region)
 	case PullBack:
 		do = fmt.Sprintf("fetch %d…%d from %v", d.First, d.Through, d.From)
 		if d.Table != nil {
@@ -164,6 +174,9 @@ func describe(decision Decision) (do string) {
 		do = fmt.Sprintf("write off %v", d.Offsets)
 	case Rebuild:
 		do = fmt.Sprintf("rebuild for %v, keeping %v, from %v", d.Missing, d.Keep, d.From)
+		if d.Diverged.First > 0 {
+			do += fmt.Sprintf(" diverged=%v", d.Diverged)
+		}
 	case PutBack:
 		do = fmt.Sprintf("append %v", d.Range)
 		if d.Table != nil {

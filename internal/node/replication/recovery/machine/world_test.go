@@ -70,11 +70,12 @@ func (c *stored) clone() *stored {
 
 // disk is the origin's durable state.
 type disk struct {
-	log     *stored
-	note    checkpoint.Bounds
-	settled bool       // the log has been open since its tail was last in doubt
-	durable geo.Offset // the offset through which the log survives a power failure
-	ledger  map[geo.Offset]ledgerEntry
+	log       *stored
+	note      checkpoint.Bounds
+	settled   bool       // the log has been open since its tail was last in doubt
+	remounted bool       // the volume was mounted again since the log was last open
+	durable   geo.Offset // the offset through which the log survives a power failure
+	ledger    map[geo.Offset]ledgerEntry
 }
 
 // ledgerEntry is an entry saved in the ledger.
@@ -99,13 +100,14 @@ type world struct {
 	published int
 	image     *disk
 	trimmed   geo.Offset // the highest first offset that the origin ever had
-	// unsure is set if the disk and checkpoint were replaced or rolled back, and amnesia if offsets were reused as a
-	// result.
+	// unsure is set if the disk and checkpoint were replaced or rolled back, and amnesia if copies may have conflicting
+	// epochs or entries as a result.
 	unsure, stale, amnesia bool
-	unnoticed              bool // the node has not detected a rollback
-	brittle                bool // a pull failure was injected, so entries may be missing
-	bare                   bool // the log was deleted for a rebuild, and has not been open since
-	hint                   uint64
+	// reused is set once the log has continued at offsets that it had used, which recovery could not know.
+	reused  bool
+	brittle bool // a pull failure was injected, so entries may be missing
+	bare    bool // the log was deleted for a rebuild, and has not been open since
+	hint    uint64
 }
 
 func newWorld() *world {
@@ -132,7 +134,7 @@ func (w *world) publish(t *rapid.T, n int) {
 		}
 		w.log.last++
 		w.published++
-		if was, taken := w.given[w.log.last]; taken && !w.amnesia {
+		if was, taken := w.given[w.log.last]; taken && !w.reused {
 			t.Fatalf("offset %d was used for entry %d and entry %d", w.log.last, was, w.published)
 		}
 		w.given[w.log.last], w.log.entries[w.log.last] = w.published, w.published
@@ -248,6 +250,9 @@ func (w *world) facts() checkpoint.Facts {
 		QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second, Margin: MinMargin, Hint: w.hint,
 	}
 	f.Checkpoint.Stale = w.stale
+	if w.remounted { // no time passes, so a log skips the minimum
+		f.Unverified, f.Now = snapshotAt, snapshotAt
+	}
 	f.Fresh = !w.log.exists || w.log.last == 0 && !w.note.Known && !w.settled
 	if !w.log.exists {
 		w.log.create(1, geo.FirstEpochs())
