@@ -254,7 +254,7 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 		revision, err = kv["ap-south"].Update(ctx, "color", []byte("green"), 1)
 		return err
 	})
-	if revision < 50_000 {
+	if revision < 10_000_000 {
 		t.Errorf("revisions continue at %d, which the old home may have used", revision)
 	}
 	w.start("us-east")

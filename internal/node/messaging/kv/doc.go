@@ -45,7 +45,7 @@
 // watcher. After the move, each region rebuilds KV_conf, which serves no reads until it is complete. Watchers notice
 // that their consumer is gone, and resume within 10 s. A move is refused while the new home's link is paused or halted.
 //
-// If the old home is lost, an operator declares that, and the new home skips 50,000 revisions. An automatic move would
+// If the old home is lost, an operator declares that, and the new home skips geo.GrowthBound. An automatic move would
 // create two homes in a partition. A vote would prevent that, but would lose acknowledged puts without consent. When
 // the old home returns, its unreplicated puts go to its ledger, because it is unknown whether these older values are
 // still wanted. If two regions are made the home at once, all regions choose the same definition.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -14,7 +15,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
-	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/node/service/lifecycle"
 	"geomq/internal/node/service/logs"
 )
@@ -282,14 +282,11 @@ func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent g
 
 // skipAhead starts an epoch far above any revision that a lost home may have assigned.
 func skipAhead(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs.Log) (geo.Offset, error) {
-	last := extent.Last
+	var heard geo.LastHeartbeat // without one, the time is the longest possible
 	if of.Link != nil {
-		status := of.Link.Status()
-		if head := status.LastHeartbeat(); head != nil {
-			last = max(last, head.Last)
-		}
+		heard = of.Link.Status().Heard
 	}
-	end := last + checkpoint.Margin
+	end := max(extent.Last, heard.Last) + geo.GrowthBound(time.Since(heard.At))
 	epoch := geo.Epoch{Number: extent.Epochs.Latest().Number + 1, PrevEnd: extent.Last, First: end + 1}
 	if err := log.SetEpochs(ctx, append(slices.Clone(extent.Epochs), epoch)); err != nil {
 		return 0, err
