@@ -25,7 +25,7 @@ type Config struct {
 	Data string
 	// Insecure allows unauthenticated listeners on non-loopback addresses.
 	Insecure bool
-	// UsersFile defines users and their permissions; see LoadUsers. If empty, all clients have the same access. Load
+	// UsersFile defines users and their permissions; see LoadUsers. If empty, no certificate has an admin role. Load
 	// resolves it relative to the configuration file.
 	UsersFile string
 	TLS       TLS

@@ -62,6 +62,8 @@ type GatewayTLS struct {
 	Cert, Key string
 	// ClientCA requires client certificates signed by this CA.
 	ClientCA string
+	// ClientCertOptional also accepts clients without a certificate, and Optional also accepts plaintext.
+	ClientCertOptional, Optional bool
 	// HandshakeFirst is for clients and backends that use TLS from the first byte.
 	HandshakeFirst bool
 	// BackendCA verifies backends instead of the system's CAs. BackendCert and BackendKey are the gateway's client
@@ -114,6 +116,8 @@ func (t *GatewayTLS) fields() section {
 		{"cert", textOf(&t.Cert), "none", "Certificate file for terminating clients' TLS at the gateway; without it TLS is passed through."},
 		{"key", textOf(&t.Key), "none", "Key file of cert."},
 		{"client_ca", textOf(&t.ClientCA), "none", "File of the CAs that must sign client certificates."},
+		{"client_cert_optional", flagOf(&t.ClientCertOptional), "", "With client_ca, also accept clients that have no certificate."},
+		{"optional", flagOf(&t.Optional), "", "With cert, also accept plaintext clients, while the nodes have tls.optional."},
 		{"handshake_first", flagOf(&t.HandshakeFirst), "", "TLS from the first byte, as used by servers with handshake_first: true."},
 		{"backend_ca", textOf(&t.BackendCA), "GEOMQ_CA, otherwise the system CAs", "File of CAs of backends and of the nodes in join."},
 		{"backend_cert", textOf(&t.BackendCert), "GEOMQ_CERT, if set", "Client certificate file presented to backends and nodes."},

@@ -33,7 +33,7 @@ type team struct {
 
 func (f *usersFile) fields() section {
 	return section{
-		{"unlisted", enumOf(&f.unlisted), string(unlistedAllow), "allow: unlisted clients have the same access as without a users file; refuse: only listed users may connect."},
+		{"unlisted", enumOf(&f.unlisted), string(unlistedRefuse), "refuse: only listed users may connect; allow: other clients may use every log, but their certificates have no admin role."},
 		{"users", items[users.User]{&f.users, "users", "- name: NAME", userFields}, "none", "The users that may log in."},
 		{"teams", items[team]{&f.teams, "teams", "- name: NAME", teamFields}, "none", "Groups of users with the same permissions."},
 	}
@@ -48,6 +48,7 @@ func userFields(u *users.User) section {
 		{"team", textOf(&u.Team), "none", "The user's team, which sets the user's rights at brokers."},
 		{"rights", enumOf(&u.Rights), string(users.RightsAll), "Rights at brokers of a user without a team. all: unrestricted; read: may only read logs; none: may not connect."},
 		{"admin", enumOf(&u.Admin), "none", "view: may read everything in the admin API; operate: may also run non-destructive operations; admin: may run all operations."},
+		{"forwards_logins", optionalFlagOf(&u.ForwardsLogins), "false", "Whether gateways with this user's certificate may log their clients in by certificate. They can then connect to brokers as any user who has one."},
 	}
 }
 
@@ -100,7 +101,7 @@ func (c *Config) CheckUsers() (ps Problems) {
 
 // ParseUsers parses a users file. The error is Problems.
 func ParseUsers(data []byte) (*users.Directory, error) {
-	f, d := usersFile{unlisted: unlistedAllow}, newDecoder()
+	f, d := usersFile{unlisted: unlistedRefuse}, newDecoder()
 	if len(data) > maxFile {
 		d.report("", 0, "the file is larger than 1MiB")
 		return nil, d.problems

@@ -23,6 +23,9 @@ func UsersSetting(d *users.Directory) Setting {
 			u.Rights = ""
 		}
 		entries = append(entries, fmt.Sprintf("user %q %q %q %q %q %q %q", u.Name, u.Password, u.NKey, u.Certificate, u.Team, u.Rights, u.Admin))
+		if u.ForwardsLogins {
+			entries = append(entries, fmt.Sprintf("user %q forwards logins", u.Name))
+		}
 	}
 	for _, t := range d.Teams() {
 		entries = append(entries, fmt.Sprintf("team %q %q %q %q %d", t.Name, sorted(t.Publish), sorted(t.Read), sorted(t.Groups), t.MaxBytes))
@@ -35,6 +38,17 @@ func UsersSetting(d *users.Directory) Setting {
 }
 
 func sorted[T ~string](list []T) []T { return slices.Sorted(slices.Values(list)) }
+
+// NoUsersWarning explains that nobody can administer a node that requires TLS and has no users file. For other nodes, it
+// returns "".
+func (c *Config) NoUsersWarning() string {
+	open := !c.TLS.On() || c.TLS.Optional || (c.Insecure && !c.TLS.Verify)
+	if open || c.UsersFile != "" {
+		return ""
+	}
+	return "there is no users_file, so no operator, standalone gateway or Prometheus can use the admin API: " +
+		"list their certificates with geomq user add NAME --certificate SUBJECT --admin ROLE"
+}
 
 // UsersWarnings reports the rights of teams that match no log of c. They are probably misspelt, but are not errors:
 // the log may be planned, or be configured only in other regions.

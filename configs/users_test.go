@@ -45,6 +45,9 @@ func TestUsersAreRead(t *testing.T) {
 	if d, err := ParseUsers([]byte("unlisted: allow")); err != nil || d.RefusesUnlisted() || len(d.Users()) != 0 {
 		t.Errorf("a file without users: %+v, %v", d, err)
 	}
+	if d, err := ParseUsers([]byte("users: [{name: ann, certificate: CN=ann}]")); err != nil || !d.RefusesUnlisted() {
+		t.Errorf("a file without the option unlisted: %+v, %v", d, err)
+	}
 	if _, err := ParseUsers([]byte("# nobody yet")); err == nil || !strings.Contains(err.Error(), "it is empty") {
 		t.Errorf("an empty file: %v", err)
 	}
@@ -147,11 +150,12 @@ func TestUsersSettingIgnoresFormattingAndOrder(t *testing.T) {
 		old, new string
 		same     bool
 	}{
-		{"users:", "# a comment\nunlisted: allow\nusers:", true},
+		{"users:", "# a comment\nunlisted: refuse\nusers:", true},
 		{"[X, Y]", "[Y, X]", true},
 		{"CN=a", "CN=a, rights: all", true},
 		{"{name: a, certificate: CN=a}, {name: b, certificate: CN=b, team: t}", "{name: b, certificate: CN=b, team: t}, {name: a, certificate: CN=a}", true},
-		{"users:", "unlisted: refuse\nusers:", false},
+		{"users:", "unlisted: allow\nusers:", false},
+		{"CN=a", "CN=a, forwards_logins: true", false},
 		{"CN=a", "CN=c", false},
 		{"CN=a", "CN=a, rights: read", false},
 		{"CN=a", "CN=a, admin: view", false},

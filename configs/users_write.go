@@ -48,6 +48,12 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 	return replaceFile(path, text)
 }
 
+// MarshalUsers returns the text of a users file for d, below a comment.
+func MarshalUsers(d *users.Directory, comment string) ([]byte, error) {
+	text, err := rewritten(nil, d)
+	return append([]byte(comment), text...), err
+}
+
 // lockDir takes an exclusive lock on a directory.
 func lockDir(path string) (release func(), err error) {
 	dir, err := os.Open(path)

@@ -45,6 +45,9 @@ func (g *Gateway) validateListeners(ps *Problems) {
 	} else if !clients.loopback() && !g.Insecure && g.TLS.BackendCert != "" && g.TLS.ClientCA == "" {
 		ps.add("listen", "%s can be reached from other machines, and any client would be authenticated by tls.backend_cert; "+
 			"set tls.client_ca to require client certificates, or set insecure: true inside a private network", quote(g.Listen))
+	} else if !clients.loopback() && !g.Insecure && (g.TLS.Optional || g.TLS.ClientCertOptional) {
+		ps.add("listen", "%s can be reached from other machines by clients without a certificate; "+
+			"remove tls.optional and tls.client_cert_optional, or set insecure: true inside a private network", quote(g.Listen))
 	}
 	admin, err := parseAddress(g.Admin)
 	switch {
@@ -109,6 +112,12 @@ func (t *GatewayTLS) validate(ps *Problems) {
 	pair(t.BackendCert, t.BackendKey, "tls.backend_cert", "tls.backend_key")
 	if t.ClientCA != "" && t.Cert == "" {
 		ps.add("tls.client_ca", "needs tls.cert: with TLS passthrough, the backends verify client certificates")
+	}
+	if t.Optional && t.Cert == "" {
+		ps.add("tls.optional", "needs tls.cert: with TLS passthrough, the backends decide whether clients may use plaintext")
+	}
+	if t.ClientCertOptional && t.ClientCA == "" {
+		ps.add("tls.client_cert_optional", "needs tls.client_ca; without it, no client is asked for a certificate")
 	}
 }
 

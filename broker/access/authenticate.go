@@ -41,11 +41,11 @@ func (auth *Authenticator) authenticate(d *users.Directory, c server.ClientAuthe
 // byCertificate authenticates a client without a password or an nkey.
 func (auth *Authenticator) byCertificate(d *users.Directory, v attempt) (user *users.User, reason string) {
 	user = d.BySubject(v.certificate)
-	if v.forwarded != nil && !v.forwarded.Trusted {
+	if v.isUntrusted(d) {
 		// Either certificate may be the client's: the statement is from a standalone gateway, or from the client itself.
 		// Treating the client as unlisted is safe unless that would lift a restriction.
 		if restricted(user) || (user != nil && d.RefusesUnlisted()) {
-			return nil, "a standalone gateway that terminates TLS cannot forward a certificate login; use a password or an nkey, or remove tls.cert from the gateway"
+			return nil, "a standalone gateway that terminates TLS cannot forward a certificate login unless its user has forwards_logins; use a password or an nkey, or remove tls.cert from the gateway"
 		}
 		if peer := d.BySubject(v.peer); restricted(peer) && !d.RefusesUnlisted() {
 			return nil, "the backend_cert of the gateway belongs to the restricted user " + peer.Name + "; use a password or an nkey, or give the gateway an unlisted backend_cert"
@@ -61,6 +61,11 @@ func (auth *Authenticator) byCertificate(d *users.Directory, v attempt) (user *u
 		return nil, "this broker requires a certificate and the gateway received none; present one and set tls.client_ca at the gateway, or use a password or an nkey"
 	}
 	return nil, ""
+}
+
+// isUntrusted reports whether the client's certificate is known only from a statement that any client could have sent.
+func (a attempt) isUntrusted(d *users.Directory) bool {
+	return a.forwarded != nil && !a.forwarded.Trusted && !d.ForwardsLogins(a.peer)
 }
 
 func restricted(u *users.User) bool { return u != nil && !u.Unrestricted() }

@@ -296,6 +296,9 @@ func (auth *Authenticator) remainsValid(in login, directory *users.Directory) bo
 		user, reason := auth.byCertificate(directory, in.visit)
 		return user == nil && reason == ""
 	}
+	if in.visit.user == "" && in.visit.isUntrusted(directory) { // a certificate login through a gateway that is no longer trusted
+		return false
+	}
 	current, listed := directory.User(in.user.Name)
 	current.Admin = in.user.Admin // Admin applies only to operations
 	return listed && current == *in.user

@@ -12,7 +12,7 @@
 // mistyped password is noticed.
 //
 // Behind a gateway that terminates TLS, the connection's certificate is the gateway's and is not used as a login. The
-// client's certificate is used instead if a node's gateway has signed it; see users.Forwarded.
+// client's certificate is used instead if the gateway is a node's, or its user forwards logins; see users.Forwarded.
 //
 // The server's options are never reloaded, because that would drop the gate's mappings.
 //

@@ -32,7 +32,8 @@ keep ca.key secret: anyone who has it can issue valid certificates.
 A node's certificate must list every host name and address at which others reach
 it. Clients need no --host. geomq commands read their certificate from
 GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. Nodes load a renewed certificate without a
-restart, and geomq status warns 30 days before one expires.
+restart, and geomq status warns 30 days before one expires. A certificate has an
+admin role only if the users file lists it; see geomq user add.
 
 --p12 also writes NAME.p12 for browsers. Import it with the printed password,
 and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With

@@ -19,8 +19,8 @@ func TestRenewedCertificatesAreReloaded(t *testing.T) {
 	succeed(t, "init", "--dir", dir, "--region", "us=a.example.com")
 	succeed(t, "cert", "foreign", "--dir", filepath.Join(dir, "other"))
 	node, client := identityIn(t, filepath.Join(dir, "us-1"), "node"), identityIn(t, filepath.Join(dir, "client"), "client")
-	if out := succeed(t, "cert", "--renew", dir, "--days", "10", "--host", "g.example.com"); strings.Count(out, "valid until") != 2 {
-		t.Errorf("want the node's and the client's certificate:\n%s", out)
+	if out := succeed(t, "cert", "--renew", dir, "--days", "10", "--host", "g.example.com"); strings.Count(out, "valid until") != 4 {
+		t.Errorf("want the certificates of the node, the operator, backups and Prometheus:\n%s", out)
 	}
 	if state := node.State(); state.Refused != nil || time.Until(state.Until) > 10*24*time.Hour {
 		t.Errorf("not reloaded: %+v", state)

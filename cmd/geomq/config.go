@@ -104,6 +104,9 @@ type usersReview struct {
 }
 
 func reviewUsers(cfg *configs.Config) (usersReview, error) {
+	if warning := cfg.NoUsersWarning(); warning != "" {
+		return usersReview{Warnings: []configs.Problem{{Path: "tls", Text: warning}}}, nil
+	}
 	if cfg.UsersFile == "" {
 		return usersReview{}, nil
 	}
@@ -133,7 +136,7 @@ func (r usersReview) lines() (lines []string) {
 		lines = append(lines, unrestrictedLine(r.Unrestricted))
 	}
 	if r.allowsUnlisted {
-		lines = append(lines, "clients that are not in the users file have all rights; to refuse them, set unlisted: refuse")
+		lines = append(lines, "clients that are not in the users file have all rights at brokers; to refuse them, set unlisted: refuse")
 	}
 	return lines
 }

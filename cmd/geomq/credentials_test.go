@@ -56,14 +56,18 @@ func (w withNodes) Regions() []api.Region {
 	return []api.Region{{Name: w.name, Configured: true, Nodes: w.Peers()}}
 }
 
-// startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.
+// startTLSAdmin starts an admin API that requires a certificate from the CA in dir, with the name client or gateway.
 func startTLSAdmin(t *testing.T, dir string) (url string) {
 	t.Helper()
 	id, err := certs.Load(newCertificate(t, dir, "node", certs.MaxLifetime, "127.0.0.1"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startAdmin(t, apiserver.Config{Identity: id, Verify: true})
+	listed := must.Get(users.New([]users.User{
+		{Name: "ann", Certificate: "CN=client", Admin: users.Admin},
+		{Name: "gateway", Certificate: "CN=gateway", Admin: users.View},
+	}, nil, true))(t)
+	return startAdmin(t, apiserver.Config{Identity: id, Verify: true, Users: func() *users.Directory { return listed }})
 }
 
 // startAdmin starts an admin API with the given configuration.
@@ -94,7 +98,7 @@ func TestRejectedCertificateIsReportedAsSuch(t *testing.T) {
 		want string
 	}{
 		"another authority's certificate": {variables(wrong), node + " rejected the client certificate"},
-		"no certificate":                  {map[string]string{caEnv: wrong.CA}, node + ": this node requires a client certificate"},
+		"no certificate":                  {map[string]string{caEnv: wrong.CA}, node + ": anonymous at 127.0.0.1 is not in the users file"},
 		"an authority that isn't theirs":  {nil, "the certificate of " + node + " is not trusted"},
 	} {
 		for _, addresses := range []string{node, "http://127.0.0.1:1," + node} {

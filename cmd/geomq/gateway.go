@@ -51,8 +51,8 @@ be reachable, or listed explicitly (--backend). Both can also be set in -c FILE;
 see configs/examples/gateway.yaml. A user and password in a backend's URL are
 used for health checks. TLS is passed through unless the file gives the gateway
 a certificate. Its client certificate for nodes and brokers comes from the file,
-or from GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. If the nodes have a users file, it
-logs in as GEOMQ_USER, who needs the role view. Metrics and status are at
+or from GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. It logs in to nodes with that
+certificate or as GEOMQ_USER, and its user needs the role view. Metrics and status are at
 --admin.
 
 SIGHUP reloads the file without closing any connection. Changes to the brokers
@@ -90,10 +90,11 @@ and routing preferences take effect; changes that need a restart are reported.`,
 				}
 				return cfg, err
 			}
-			env, err := a.gatewayEnv(cfg, filepath.Dir(f.file))
+			login, err := a.login()
 			if err != nil {
 				return err
 			}
+			env := gatewayEnv{dir: filepath.Dir(f.file), login: login}
 			return runGateway(cmd.Context(), cfg, env, reload, log)
 		},
 	}
@@ -170,19 +171,6 @@ type gatewayEnv struct {
 	dir   string             // base of relative paths
 	login apiclient.Login    // for nodes
 	self  func() api.Gateway // valid once the gateway listens
-	node  *configs.Config    // the local node, if the gateway has its certificate
-}
-
-// gatewayEnv returns the inputs of the gateway with the configuration cfg. One that has the certificate of the local node
-// authenticates itself and its clients like that node's embedded gateway.
-func (a *app) gatewayEnv(cfg *configs.Gateway, dir string) (gatewayEnv, error) {
-	login, err := a.login()
-	env := gatewayEnv{dir: dir, login: login}
-	if node := a.localNode(); node != nil && node.TLS.Cert == resolvePath(dir, cfg.TLS.Cert) {
-		env.node = node
-		env.login.Now = a.nodeSecret()
-	}
-	return env, err
 }
 
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
@@ -242,7 +230,7 @@ func advertisedAddress(ctx context.Context, listen string, advertise []string) s
 }
 
 func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gateway.Config, error) {
-	tls, backend, err := gatewayTLS(cfg.TLS, env)
+	tls, backend, err := gatewayTLS(cfg.TLS, env.dir)
 	if err != nil {
 		return gateway.Config{}, err
 	}
@@ -255,7 +243,7 @@ func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gate
 	}
 	directory, err := gatewayDirectory(cfg, tls, env, log)
 	return gateway.Config{
-		Listen: cfg.Listen, Directory: directory, TLS: tls, Advertise: cfg.Advertise, Log: log,
+		Listen: cfg.Listen, Directory: directory, TLS: tls, Login: env.login.Authorize, Advertise: cfg.Advertise, Log: log,
 		ProbeEvery: cfg.Probe, DialTimeout: cfg.DialTimeout, MaxConnections: cfg.MaxConnections,
 		Terms: gateway.Options{
 			Region: cfg.Region, Prefer: cfg.Prefer, Stay: cfg.Failback == configs.FailbackManual,
@@ -280,21 +268,16 @@ func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, env gatewayEnv, log
 }
 
 // gatewayTLS reads the files that t names. backend is the identity towards nodes, if t has one.
-func gatewayTLS(t configs.GatewayTLS, env gatewayEnv) (result gateway.TLS, backend *certs.Identity, err error) {
-	dir := env.dir
-	result = gateway.TLS{HandshakeFirst: t.HandshakeFirst}
+func gatewayTLS(t configs.GatewayTLS, dir string) (result gateway.TLS, backend *certs.Identity, err error) {
+	result = gateway.TLS{HandshakeFirst: t.HandshakeFirst, Optional: t.Optional}
 	if t.Cert != "" {
 		own, err := certs.Load(certs.Files{Cert: resolvePath(dir, t.Cert), Key: resolvePath(dir, t.Key), CA: resolvePath(dir, t.ClientCA)})
 		if err != nil {
 			return result, nil, fmt.Errorf("tls.cert, tls.key and tls.client_ca: %w", err)
 		}
 		clients := certs.ClientPolicy(t.ClientCA != "")
-		if node := env.node; node != nil {
-			result.Secret = env.login.Now
-			result.Optional = node.TLS.Optional
-			if !node.TLS.Verify && node.UsersFile != "" && t.ClientCA != "" {
-				clients = certs.Known // users may still log in by certificate
-			}
+		if t.ClientCertOptional {
+			clients = certs.Known
 		}
 		result.Server = own.Server(clients)
 	}

@@ -42,16 +42,17 @@ log is unavailable while the machine is down. Two form a master and a slave, and
 three or more form a cluster. A deployment of two regions needs a witness, a
 node at a third site that only votes.
 
-With --users, a new deployment refuses clients that the users file does not
-list. init adds the users of your certificate, of the gateways and of the
-RocketMQ access key to that file if they are missing.
+A new deployment has a users file that lists you, the gateways, backup jobs,
+Prometheus and the RocketMQ access key. Other certificates of the CA are
+applications: they can use every log, but have no admin role. With --users, init
+adds its users to that file instead, and all other clients are refused.
 
 To add regions, witnesses or hosts, run init again with them. New nodes get the
 same CA, gossip key and users file. The files of existing nodes are not changed.
 
 The directory "authority" holds the CA's private key. No node needs it, so keep
 it secret. "client" holds a certificate for you, and sourcing "env" makes geomq
-commands use it.`,
+commands use it. "backup" and "prometheus" hold the certificates of those users.`,
 		Example: `  geomq init --region us-east=10.0.1.5
   geomq init --region us-east=a1.example.com,a2.example.com,a3.example.com --region eu-west=b1.example.com
   geomq init --region shanghai=10.1.0.5 --region hangzhou=10.2.0.5 --witness office=10.3.0.5 --log PAYMENTS='payments.>,refunds.>'
@@ -80,7 +81,7 @@ commands use it.`,
 	cmd.Flags().BoolVar(&w.rocketMQ, "rocketmq", false, "accept RocketMQ clients on port 9876, with a generated access key and a log RMQ for rmq.>")
 	cmd.Flags().StringVar(&w.rocketMQUser, "rocketmq-user", "", "`USER` in the users file whose rights the RocketMQ access key has (default geomq-app)")
 	cmd.Flags().StringArrayVar(&w.gateways, "gateway", nil, "`REGION=HOSTS` of standalone gateways, which the nodes' certificates then cover; may be repeated")
-	cmd.Flags().StringVar(&w.gatewayTLS, "gateway-tls", "", "`MODE` of new standalone gateways: terminate, or passthrough (the default with a users file)")
+	cmd.Flags().StringVar(&w.gatewayTLS, "gateway-tls", "", "`MODE` of new standalone gateways: terminate, or passthrough (the default with --users)")
 	cmd.Flags().BoolVar(&w.nodeGateways, "node-gateways", false, "run a gateway in each new node, on port 4223")
 	cmd.Flags().StringVar(&w.users, "users", "", "users `FILE` to give each node; geomq user add creates it")
 	cmd.Flags().StringVar(&w.webhook, "alerts", "", "webhook `URL` that receives the alerts of new nodes")
@@ -130,6 +131,7 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	}
 	if err == nil {
 		sheet.ExistingGateways = len(gatewayHosts) > 0
+		sheet.GatewaysAdmitUnlisted = layout.GatewaysAdmitUnlisted(w.dir, existing)
 		plan, err = layout.New(sheet, existing)
 	}
 	if errors.Is(err, layout.ErrSpec) {

@@ -61,7 +61,7 @@ func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 
 func TestInitListsTheUsersThatItNeeds(t *testing.T) {
 	dir, source := t.TempDir(), filepath.Join(t.TempDir(), "users.yaml")
-	const original = "# ours\nusers: [{name: operator, certificate: CN=somebody}]\n"
+	const original = "# ours\nunlisted: allow\nusers: [{name: operator, certificate: CN=somebody}]\n"
 	if err := os.WriteFile(source, []byte(original), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestInitListsTheUsersThatItNeeds(t *testing.T) {
 		for _, u := range listed.Users() {
 			roles[u.Certificate] = string(u.Admin)
 		}
-		want := map[string]string{"CN=somebody": "", "CN=operator": "admin", "CN=gateway": "view", "": ""}
+		want := map[string]string{"CN=somebody": "", "CN=operator": "admin", "CN=backup": "admin", "CN=prometheus": "view", "CN=gateway": "view", "": ""}
 		if !maps.Equal(roles, want) || listed.RefusesUnlisted() != refuses {
 			t.Errorf("%s has the roles %v; refuses unlisted clients: %v", file, roles, listed.RefusesUnlisted())
 		}

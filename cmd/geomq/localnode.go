@@ -53,11 +53,11 @@ func (a *app) withNodeLogin(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// nodeSecret returns a function that returns the local node's current secret, or nil if that node has no users file.
+// nodeSecret returns a function that returns the local node's current secret, or nil if that node needs no login.
 // The function follows a rotation of the gossip key, and keeps the last secret while the configuration is invalid.
 func (a *app) nodeSecret() func() []byte {
 	node := a.localNode()
-	if node == nil || node.UsersFile == "" {
+	if node == nil || (node.UsersFile == "" && !node.TLS.On()) {
 		return nil
 	}
 	var mu sync.Mutex

@@ -55,21 +55,13 @@ func TestHealthCheckLogsInAsLocalNodeButOperationsDoNot(t *testing.T) {
 	contains(t, newCLI(env).run(t.Context(), "region", "drain", "us-east", "--yes", "--admin", url).err, "is not in the users file")
 }
 
-func TestGatewayWithNodeCertificateFollowsGossipKey(t *testing.T) {
+func TestNodeLoginFollowsGossipKey(t *testing.T) {
 	dir := t.TempDir()
-	c := newCLI(writeLocalNode(t, dir, "127.0.0.1:0", firstKey))
-	other, err := c.gatewayEnv(&configs.Gateway{TLS: configs.GatewayTLS{Cert: "gateway.crt"}}, dir)
-	if err != nil || other.login.Now != nil {
-		t.Errorf("a gateway with its own certificate must not get the node's secret: %v", err)
-	}
-	env, err := c.gatewayEnv(&configs.Gateway{TLS: configs.GatewayTLS{Cert: "node.crt"}}, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	secret := newCLI(writeLocalNode(t, dir, "127.0.0.1:0", firstKey)).nodeSecret()
 	writeLocalNode(t, dir, "127.0.0.1:0", secondKey)
 	must.Eventually(t, testkit.RequestTimeout, func() error {
 		want, err := secondKey.Derived()
-		if !bytes.Equal(env.login.Now(), want) {
+		if !bytes.Equal(secret(), want) {
 			return errors.New("the secret is not that of the new key")
 		}
 		return err

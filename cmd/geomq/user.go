@@ -195,6 +195,7 @@ and read every log, and delete consumers), read (can only read logs) or none
 	cmd.Flags().StringVar(&u.Certificate, "certificate", "", "full `SUBJECT` of the user's certificate, e.g. CN=billing")
 	cmd.Flags().StringVar(&u.NKey, "nkey", "", "the user's public nkey (`KEY`), which starts with U")
 	cmd.Flags().StringVar(&limit, "rights", "", "`RIGHTS` at brokers of a user without a team: all, read or none")
+	cmd.Flags().BoolVar(&u.ForwardsLogins, "forwards-logins", false, "trust gateways with this certificate to log their clients in by certificate")
 	ignoreCase(cmd, "admin", "rights")
 	cmd.MarkFlagsMutuallyExclusive("certificate", "nkey")
 	cmd.MarkFlagsMutuallyExclusive("team", "rights")
@@ -210,6 +211,9 @@ func rights(u users.User) string {
 	}
 	if u.Team != "" {
 		team = ", in team " + u.Team
+	}
+	if u.ForwardsLogins {
+		team += ", and may forward its clients' certificate logins"
 	}
 	return role + team
 }
@@ -333,7 +337,7 @@ func newUserLs(a *app) *cobra.Command {
 			for _, r := range rows {
 				t.Row(term.Text(r.Name), term.Text(cmp.Or(r.Team, term.None)), term.Text(cmp.Or(string(r.Rights), term.None)), term.Text(cmp.Or(string(r.Admin), term.None)), term.Text(strings.Join(r.Login, ", ")))
 			}
-			text := "Clients that are not listed have all rights (unlisted: allow)."
+			text := "Clients that are not listed have all rights at brokers (unlisted: allow)."
 			if directory.RefusesUnlisted() {
 				text = "Clients that are not listed are refused (unlisted: refuse)."
 			}

@@ -121,6 +121,7 @@ func TestUserAddLimitsOnlyViewersByDefault(t *testing.T) {
 func TestConfigCheckReviewsTheUsersFile(t *testing.T) {
 	config := writeConfig(t, validConfig+"\nusers_file: users.yaml\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n")
 	const text = `
+unlisted: allow
 teams:
   - {name: shop, publish: [orders.eu.>, order.>], read: [ORDERS, ORDERS-DLQ, ORDER], groups: [BILLING]}
   - {name: idle, groups: [AUDIT]}

@@ -7,8 +7,8 @@
 region: us-east
 data: /var/lib/geomq
 
-# These addresses are local only. Listening on others requires certificates:
-# geomq cert --help
+# These addresses are local only. Listening on others requires certificates and a users file:
+# geomq init --help
 listen:
   nats: 127.0.0.1:4222      # clients
   gossip: 127.0.0.1:7946    # nodes of other regions

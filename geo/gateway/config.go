@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 )
 
@@ -16,6 +17,9 @@ type Config struct {
 	Directory Directory
 	Terms     Options
 	TLS       TLS
+	// Login, if set, adds credentials to a readiness request. A node reports its logs and throttles only to a gateway that
+	// logs in, either this way or with the certificate of TLS.Backend.
+	Login func(*http.Request) error
 	// Advertise lists the host:port of this and other gateways, sent to clients as connect_urls. A client that knows
 	// two addresses reconnects at once; with one, it first waits 2 s by default. If Advertise is empty, local clients
 	// get two names for this gateway, and other clients none.
@@ -45,7 +49,7 @@ type TLS struct {
 	// certificate to backends; see users.Forwarded.
 	Server *tls.Config
 	// Secret returns the deployment's current secret, which signs that subject. If Secret is nil, brokers
-	// do not accept certificate logins through a gateway that has Server set.
+	// accept certificate logins through a gateway that has Server set only if its user forwards logins.
 	Secret func() []byte
 	// HandshakeFirst starts TLS before the INFO line, like the NATS option handshake_first. If Server is set and
 	// Backend is not, it applies only to clients.

@@ -35,7 +35,7 @@ func (g *Gateway) watchReady(ctx context.Context, b Backend, report func(Event))
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	defer client.CloseIdleConnections()
-	poller := readyPoller{client: client, address: strings.TrimSuffix(b.Admin, "/") + "/readyz"}
+	poller := readyPoller{client: client, login: g.cfg.Login, address: strings.TrimSuffix(b.Admin, "/") + "/readyz"}
 	every := readyInterval
 	for ctx.Err() == nil {
 		clients, moving := g.clientsReport(b.Name)
@@ -69,6 +69,7 @@ func (g *Gateway) indexLogs() {
 // readyPoller requests the readiness of one backend, and its report whenever that has changed.
 type readyPoller struct {
 	client  *http.Client
+	login   func(*http.Request) error // may be nil
 	address string
 	report  *serving.Report
 	version string // of report
@@ -117,6 +118,11 @@ func (p *readyPoller) get(ctx context.Context, query string, header http.Header)
 		return nil, nil, err
 	}
 	request.Header = header
+	if p.login != nil {
+		if err := p.login(request); err != nil {
+			return nil, nil, err
+		}
+	}
 	response, err := p.client.Do(request)
 	if err != nil {
 		return nil, nil, err

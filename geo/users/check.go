@@ -100,6 +100,9 @@ func (u User) check(ps *Problems, at string) {
 	if u.Certificate != "" && !strings.Contains(u.Certificate, "=") {
 		ps.add(at+".certificate", "%s is not a certificate subject; use the form CN=%s", clip(u.Certificate), clip(u.Certificate))
 	}
+	if u.ForwardsLogins && u.Certificate == "" {
+		ps.add(at+".forwards_logins", "needs a certificate; add the subject of the gateways' tls.backend_cert")
+	}
 	switch {
 	case !slices.Contains([]Rights{"", RightsAll, RightsRead, RightsNone}, u.Rights):
 		ps.add(at+".rights", "%s is unknown; use all, read or none", clip(string(u.Rights)))

@@ -30,14 +30,15 @@
 //
 // A gateway that terminates TLS connects to the broker with its own certificate, and reports the subject of its
 // client's certificate in a [Forwarded] statement. A node's gateway signs the subject and the connection's nonce with a
-// secret derived from the gossip key. A standalone gateway runs beside applications and must not have that key. Its
-// statement is unsigned, and any client could send the same, so it never logs a user in and never lifts a restriction.
+// secret derived from the gossip key. A standalone gateway must not have that key, so its statement is unsigned. Brokers
+// trust it only if the gateway's own certificate belongs to a user with ForwardsLogins. Otherwise any client could send
+// the same, so it never logs a user in and never lifts a restriction.
 //
-// An unsigned statement can only restrict: a client without a password or an nkey is refused if its certificate belongs
+// An untrusted statement can only restrict: a client without a password or an nkey is refused if its certificate belongs
 // to a user without all rights. Every such client is refused if the gateway's own certificate belongs to a user like
-// that. To admit unlisted clients, the gateway therefore needs a tls.backend_cert that is not in the users file.
+// that. To admit unlisted clients, the gateway therefore needs a tls.backend_cert that is unlisted or has all rights.
 //
-// Certificate logins through a standalone gateway need TLS passthrough. A node's gateway does not pass TLS through,
+// Certificate logins through other standalone gateways need TLS passthrough. A node's gateway does not pass TLS through,
 // because clients would see another host's certificate, and the gateway could neither slow publishers nor wait for
 // their acknowledgements.
 //

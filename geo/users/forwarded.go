@@ -15,7 +15,7 @@ type Forwarded struct {
 	// Subject is that of the client's verified certificate, or empty if the client presented none.
 	Subject string
 	// Trusted reports that a node of the deployment signed the statement for this connection. Any client can send an
-	// untrusted statement, so it must never add rights.
+	// unsigned statement, so it must add no rights unless its sender is a user with ForwardsLogins.
 	Trusted bool
 }
 

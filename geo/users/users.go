@@ -57,6 +57,9 @@ type User struct {
 	Rights Rights
 	// Admin is the user's administrative role.
 	Admin Role
+	// ForwardsLogins marks the certificate of gateways whose Forwarded statements brokers trust. Its holder can connect to
+	// brokers as any user who has a certificate.
+	ForwardsLogins bool
 }
 
 // Unrestricted reports whether the user has all rights at brokers.
@@ -137,6 +140,10 @@ func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 // RefusesUnlisted reports whether only listed users may connect.
 func (d *Directory) RefusesUnlisted() bool { return d != nil && d.refuse }
 
+// LimitsApplications reports whether the file has teams or read-only users. Their limits mean nothing while unlisted
+// clients are admitted, because a client can omit its password.
+func (d *Directory) LimitsApplications() bool { return len(d.BrokerTeams()) > 0 }
+
 // Users returns all users in file order.
 func (d *Directory) Users() []User {
 	if d == nil {
@@ -205,6 +212,12 @@ func (d *Directory) BySubject(name string) *User {
 		return nil
 	}
 	return d.byCertificate[subject(name)]
+}
+
+// ForwardsLogins reports whether brokers trust the Forwarded statements of the holder of a certificate.
+func (d *Directory) ForwardsLogins(subject string) bool {
+	u := d.BySubject(subject)
+	return u != nil && u.ForwardsLogins
 }
 
 // BySignature returns the user of nkey if signature is its signature of nonce, and nil otherwise.

@@ -32,6 +32,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 	"geomq/internal/tool/importer"
 )
@@ -123,7 +124,7 @@ func TestAccessMatrix(t *testing.T) {
 					}
 				})
 			}
-			t.Run(unlisted+"/"+id.name+"/admin API", func(t *testing.T) { f.checkRole(t, id, unlisted) })
+			t.Run(unlisted+"/"+id.name+"/admin API", func(t *testing.T) { f.checkRole(t, id) })
 		}
 		t.Run(unlisted+"/crafted CONNECT", f.checkCraftedLogins)
 	}
@@ -232,7 +233,7 @@ func newAccessFixture(t *testing.T) *accessFixture {
 		}
 	}
 	f.identities = append(f.identities,
-		accessIdentity{name: "unlisted", method: "unlisted", tls: anonymous, rights: allRights, role: users.Admin},
+		accessIdentity{name: "unlisted", method: "unlisted", tls: anonymous, rights: allRights},
 		accessIdentity{name: "wrong password", method: "password", tls: anonymous, user: "full", password: "guess"})
 	f.writeUsers(t, "allow")
 	f.deployment = newDeployment(t, func(c *configs.Config) { f.configure(t, c) }, "us-east")
@@ -439,11 +440,9 @@ func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) 
 }
 
 // checkRole sends the admin API one request for each role.
-func (f *accessFixture) checkRole(t *testing.T, id accessIdentity, unlisted string) {
+func (f *accessFixture) checkRole(t *testing.T, id accessIdentity) {
 	if id.key != nil { // HTTP has no nkey login, so only the unlisted certificate counts
-		if id.role = ""; unlisted == "allow" {
-			id.role = users.Admin
-		}
+		id.role = ""
 	}
 	adminClient, err := apiclient.Login{User: id.user, Password: id.password}.Client(f.nodes["us-east"].Admin(), id.tls)
 	if err != nil {
@@ -520,6 +519,41 @@ func TestTerminatingGatewaySeesCertificatesOnlyWithClientCA(t *testing.T) {
 	if _, err := reader.at(unverifying)(t); err != nil {
 		t.Errorf("without client_ca, the client should count as unlisted: %v", err)
 	}
+}
+
+func TestOnlyATrustedGatewayForwardsCertificateLogins(t *testing.T) {
+	t.Parallel()
+	const listed = `teams: [{name: shop}]
+users: [{name: member, team: shop, certificate: CN=member}, {name: edge, certificate: CN=edge, forwards_logins: %t}, {name: other, certificate: CN=other}]
+`
+	f := newGatewayFixture(t, fmt.Sprintf(listed, true))
+	f.setUnlisted(t, "refuse")
+	through := func(name string) string {
+		own := f.certificate(t, name)
+		return f.startGateway(t, gateway.TLS{Backend: own.Client(), Server: own.Server(certs.RequireClientCert)})
+	}
+	trusted, untrusted := through("edge"), through("other")
+	member, stranger := accessIdentity{tls: f.certificate(t, "member").Client()}, accessIdentity{tls: f.certificate(t, "stranger").Client()}
+	if _, err := member.at(untrusted)(t); err == nil {
+		t.Error("a gateway without forwards_logins has logged a user in")
+	}
+	if _, err := stranger.at(trusted)(t); err == nil {
+		t.Error("an unlisted certificate was accepted")
+	}
+	nc := must.Get(member.at(trusted)(t))(t)
+	reply := must.Get(nc.Request("$JS.API.STREAM.INFO.ORDERS@us-east", nil, startTimeout))(t)
+	if !strings.Contains(string(reply.Data), "team shop may not read") {
+		t.Errorf("got %.100s, want the team's refusal", reply.Data)
+	}
+
+	f.users = fmt.Sprintf(listed, false)
+	f.writeUsers(t, "refuse")
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		if nc.IsConnected() {
+			return errors.New("the login has outlasted the trust in its gateway")
+		}
+		return nil
+	})
 }
 
 func TestImportStopsWithoutThePublishRight(t *testing.T) {

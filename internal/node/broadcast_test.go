@@ -134,7 +134,7 @@ func expectStored(t testing.TB, js jetstream.JetStream, origin geo.Region, want 
 func writeBroadcastUsers(t *testing.T, file, shopRights string) {
 	t.Helper()
 	hash := quickHash(t, "secret")
-	text := fmt.Sprintf("users:\n- {name: shop, team: shop, password: %[1]s}\n- {name: other, team: other, password: %[1]s}\n"+
+	text := fmt.Sprintf("unlisted: allow\nusers:\n- {name: shop, team: shop, password: %[1]s}\n- {name: other, team: other, password: %[1]s}\n"+
 		"- {name: audit, rights: read, password: %[1]s}\nteams:\n- {name: shop, %[2]s}\n- {name: other}\n", hash, shopRights)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

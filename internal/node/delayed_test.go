@@ -265,7 +265,7 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	t.Parallel()
 	hash := quickHash(t, "x")
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	text := fmt.Sprintf("teams:\n  - {name: shop, publish: [orders.paid.>]}\n  - {name: mail, publish: [orders.sent.>]}\nusers:\n  - {name: ann, team: shop, password: %[1]s}\n  - {name: bob, team: mail, password: %[1]s}\n", hash)
+	text := fmt.Sprintf("unlisted: allow\nteams:\n  - {name: shop, publish: [orders.paid.>]}\n  - {name: mail, publish: [orders.sent.>]}\nusers:\n  - {name: ann, team: shop, password: %[1]s}\n  - {name: bob, team: mail, password: %[1]s}\n", hash)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -289,7 +289,8 @@ func TestFetchHonoursTeamPermissions(t *testing.T) {
 	t.Parallel()
 	hash := quickHash(t, "secret")
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	text := fmt.Sprintf(`users:
+	text := fmt.Sprintf(`unlisted: allow
+users:
   - {name: ann, team: shop, password: %s}
   - {name: bob, team: stock, password: %[1]s}
 teams:

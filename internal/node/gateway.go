@@ -5,6 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/gateway"
+	"geomq/internal/admin/apiclient"
 	"geomq/internal/node/service/peers"
 )
 
@@ -17,7 +18,7 @@ func newGateway(n *Node) (*gateway.Gateway, error) {
 	secure.Secret = n.secret
 	g, err := gateway.New(gateway.Config{
 		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.config()),
-		TLS: secure, Log: n.log,
+		TLS: secure, Login: apiclient.Login{Now: n.secret}.Authorize, Log: n.log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listen.gateway: %w", err)

@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -52,7 +51,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	w := newDeployment(t, func(c *configs.Config) {
 		files := issue(t, caDir, "us-east-1", c.Region, certs.MaxLifetime)
 		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
-		c.Gossip.Key = configs.GossipKey(base64.StdEncoding.EncodeToString(make([]byte, 32)))
+		withViewer(t, "us-east-2")(c)
 	}, "us-east")
 	east := w.nodes["us-east"]
 	own := identityOf(t, issue(t, caDir, "us-east-2", "us-east", certs.MaxLifetime))

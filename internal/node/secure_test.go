@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -20,12 +22,22 @@ import (
 	"geomq/internal/tool/lab"
 )
 
+// withViewer returns a change that gives nodes a users file in which the certificate CN=name has the role view.
+func withViewer(t *testing.T, name string) func(*configs.Config) {
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	text := fmt.Sprintf("unlisted: allow\nusers: [{name: viewer, certificate: CN=%s, admin: view}]\n", name)
+	must.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	return func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }
+}
+
 // With mTLS in two regions, a client with a certificate publishes through a gateway and reads in the other region. A
 // client without one can only check readiness.
 func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 	t.Parallel()
 	dataDir := t.TempDir()
+	listApp := withViewer(t, "app")
 	w := newDeployment(t, func(c *configs.Config) {
+		listApp(c)
 		files, err := certs.Create(dataDir, string(c.Region), []string{"127.0.0.1"})
 		if err != nil {
 			t.Fatal(err)

@@ -230,9 +230,9 @@ func TestTeamCannotReachAnotherTeam(t *testing.T) {
 // The classes of HTTP routes. Patterns are relative to /api/v1/ unless they begin with a slash.
 var (
 	// publicRoutes hold no data, or are open to everybody by design.
-	publicRoutes = strings.Fields("/healthz /readyz /metrics /login /{$}")
+	publicRoutes = strings.Fields("/healthz /readyz /login /{$}")
 	// roleRoutes are refused to a user without a role.
-	roleRoutes = strings.Fields(`/ /debug/pprof/{name} status desk lags links digests digests/copy ledger ledger/entry events reach durables/{name} later/backlog
+	roleRoutes = strings.Fields(`/ /metrics /debug/pprof/{name} status desk lags links digests digests/copy ledger ledger/entry events reach durables/{name} later/backlog
 		backup backup/stream backup/messages do/backup/done do/ledger/republish do/failover do/failback do/drill do/broker/drain do/broker/evacuate do/broker/remove
 		do/log/purge do/log/delete do/log/repair do/log/admit do/log/even do/log/queues do/log/retire do/log/remove do/log/take
 		do/link/accept-gap do/link/pause do/link/set do/bucket/create do/bucket/move do/bucket/delete

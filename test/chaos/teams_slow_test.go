@@ -28,7 +28,7 @@ func TestSlowTeamSurvivesBrokerFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := fmt.Sprintf("users: [{name: anna, password: %s, team: shop}]\nteams: [{name: shop, publish: [orders.>], read: [ORDERS]}]\n", hash)
+	text := fmt.Sprintf("unlisted: allow\nusers: [{name: anna, password: %s, team: shop}]\nteams: [{name: shop, publish: [orders.>], read: [ORDERS]}]\n", hash)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

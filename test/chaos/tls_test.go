@@ -61,7 +61,12 @@ func startRollout(t *testing.T, configure func(*rollout, *configs.Config), regio
 	for name, file := range map[string]string{"GEOMQ_CERT": files.Cert, "GEOMQ_KEY": files.Key, "GEOMQ_CA": files.CA} {
 		t.Setenv(name, file)
 	}
+	users := filepath.Join(t.TempDir(), "users.yaml")
+	if err := os.WriteFile(users, []byte("unlisted: allow\nusers: [{name: ann, certificate: CN=client, admin: admin}]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	c.regions = StartRegions(t, Options{Regions: regions, Secure: client.Client(), Configure: func(cfg *configs.Config) {
+		cfg.UsersFile, cfg.Gossip.Key = users, "MDEyMzQ1Njc4OWFiY2RlZg=="
 		cfg.Failover.DownAfter = 15 * time.Second // longer than a restart on a busy machine
 		cfg.Logs = append(cfg.Logs, configs.Log{Name: "AUDIT", Topics: []geo.Topic{"audit.>"}})
 		configure(c, cfg)

@@ -66,7 +66,8 @@ func TestAccessKeysOverTLS(t *testing.T) {
 	must.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	must.NoError(t, os.WriteFile(file, []byte(`
-users: [{name: ann, password: "`+hash+`"}, {name: bob, password: "`+hash+`", team: shop}]
+unlisted: allow
+users: [{name: operator, certificate: CN=operator, admin: admin}, {name: ann, password: "`+hash+`"}, {name: bob, password: "`+hash+`", team: shop}]
 teams: [{name: shop, publish: [rmq.carts.>], read: [RMQ], groups: [shop--carts], create_groups: true}]
 `), 0o600))
 	d := launch(t, lab.Options{Topology: oneRegion, TLS: true, Configure: func(c *configs.Config) {

@@ -45,7 +45,7 @@ func TestSlowJavaSendTimeoutsCoverStalledRegion(t *testing.T) {
 }
 
 func TestSlowJavaTLSSettingsVerifyTheNode(t *testing.T) {
-	key := configs.AccessKey{Key: "shop", Secret: "the-secret-of-the-shop"}
+	key := configs.AccessKey{Key: "shop", Secret: "the-secret-of-the-shop", User: lab.ClientUser}
 	d := launch(t, lab.Options{Topology: oneRegion, TLS: true, Configure: func(c *configs.Config) {
 		c.RocketMQ.AccessKeys = []configs.AccessKey{key}
 	}})

@@ -9,6 +9,7 @@ node: us-east-1
 regions: [us-east, eu-west]   # the same list on every node
 data: /var/lib/geomq
 tls: {cert: us-east-1.crt, key: us-east-1.key, ca: ca.crt}   # relative to this file
+users_file: example.users
 
 listen:
   nats: 0.0.0.0:4222

@@ -9,6 +9,7 @@ node: ap-south-1
 regions: [us-east, eu-west, ap-south]   # the same list on every node
 data: /var/lib/geomq
 tls: {cert: ap-south-1.crt, key: ap-south-1.key, ca: ca.crt}   # relative to this file
+users_file: example.users
 
 # 0.0.0.0 is every address of the machine, so the advertised addresses are required.
 listen:

@@ -9,6 +9,7 @@ regions: [shanghai, hangzhou]   # the same lists on every node
 witnesses: [office]
 data: /var/lib/geomq
 tls: {cert: office-1.crt, key: office-1.key, ca: ca.crt}   # relative to this file
+users_file: example.users
 
 listen:
   nats: 0.0.0.0:4222        # the regions' links, no clients

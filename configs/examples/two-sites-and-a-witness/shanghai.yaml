@@ -11,6 +11,7 @@ regions: [shanghai, hangzhou]   # the same list on every node
 witnesses: [office]
 data: /var/lib/geomq
 tls: {cert: shanghai-1.crt, key: shanghai-1.key, ca: ca.crt}   # relative to this file
+users_file: example.users
 
 listen:
   nats: 0.0.0.0:4222

@@ -13,7 +13,9 @@ type Unlisted struct {
 	Node   string     `json:"node"`
 	// Refuses means that the node rejects unlisted clients.
 	Refuses bool `json:"refuses"`
-	// Unrestricted lists the users with full permissions at brokers.
+	// Harmless means that the node admits unlisted clients, and that its users file has no limits that they could bypass.
+	Harmless bool `json:"harmless,omitempty"`
+	// Unrestricted lists the users with full permissions at brokers, unless Harmless is set.
 	Unrestricted []string `json:"unrestricted,omitempty"`
 	// Came lists accepted clients and Refused lists rejected ones, both newest first.
 	Came    []UnlistedClient `json:"came"`

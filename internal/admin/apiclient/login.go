@@ -48,21 +48,31 @@ type authTransport struct {
 // RoundTrip implements http.RoundTripper.
 func (t authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if t.login.User != "" {
-		r.SetBasicAuth(t.login.User, t.login.Password)
-	}
-	if secret := t.login.secret(); secret != nil {
-		var body []byte
-		if r.GetBody != nil {
-			again, err := r.GetBody()
-			if err != nil {
-				return nil, err
-			}
-			if body, err = io.ReadAll(again); err != nil {
-				return nil, err
-			}
-		}
-		r.Header.Set(api.NodeHeader, api.Signature(secret, r.Method, r.URL.RequestURI(), r.Header.Get(api.UserHeader), body))
+	if err := t.login.Authorize(r); err != nil {
+		return nil, err
 	}
 	return t.Transport.RoundTrip(r)
+}
+
+// Authorize adds l's credentials to r. It omits a password that would reach another machine in plaintext.
+func (l Login) Authorize(r *http.Request) error {
+	if l.User != "" && (r.URL.Scheme == "https" || api.IsLoopback(r.URL.Host)) {
+		r.SetBasicAuth(l.User, l.Password)
+	}
+	secret := l.secret()
+	if secret == nil {
+		return nil
+	}
+	var body []byte
+	if r.GetBody != nil {
+		again, err := r.GetBody()
+		if err != nil {
+			return err
+		}
+		if body, err = io.ReadAll(again); err != nil {
+			return err
+		}
+	}
+	r.Header.Set(api.NodeHeader, api.Signature(secret, r.Method, r.URL.RequestURI(), r.Header.Get(api.UserHeader), body))
+	return nil
 }

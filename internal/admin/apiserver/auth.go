@@ -66,7 +66,11 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) (caller, e
 		if u, ok := listed.User(by); ok {
 			return listedCaller(listed, u), nil
 		}
-		a, err := s.unlistedCaller(listed, by)
+		// A node without a users file names its caller by the subject of the certificate.
+		if u := listed.BySubject(by); u != nil {
+			return listedCaller(listed, *u), nil
+		}
+		a, err := s.unlistedCaller(listed, r, by)
 		a.known = true // the forwarding node is authenticated
 		return a, err
 	}
@@ -74,13 +78,23 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) (caller, e
 		return s.byPassword(listed, r, name, password)
 	}
 	if !hasClientCert(r) {
-		return s.unlistedCaller(listed, "anonymous at "+hostOf(r.RemoteAddr))
+		return s.unlistedCaller(listed, r, "anonymous at "+hostOf(r.RemoteAddr))
 	}
 	shown := r.TLS.VerifiedChains[0][0]
 	if u := listed.ByCertificate(shown); u != nil {
 		return listedCaller(listed, *u), nil
 	}
-	return s.unlistedCaller(listed, shown.Subject.String())
+	return caller{}, s.unlistedCertificateError(listed, shown.Subject.String())
+}
+
+// unlistedCertificateError explains the refusal of a certificate that belongs to no user. Applications have
+// certificates from the same CA, so a certificate alone never grants a role.
+func (s *Server) unlistedCertificateError(listed *users.Directory, subject string) error {
+	add := fmt.Sprintf("geomq user add NAME --certificate %q --admin ROLE", subject)
+	if listed == nil {
+		return unauthenticatedError{fmt.Sprintf("the certificate %s has no admin role, because %s has no users file: create one with %s, and set users_file on every node", subject, s.name(), add)}
+	}
+	return unauthenticatedError{fmt.Sprintf("the certificate %s is not in the users file of %s: log in with a user name and password (GEOMQ_USER and GEOMQ_PASSWORD), or list it with %s", subject, s.name(), add)}
 }
 
 func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, password string) (caller, error) {
@@ -94,13 +108,27 @@ func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, pass
 	return listedCaller(listed, *u), nil
 }
 
-// unlistedCaller handles a caller who is not in the users file. Such callers have full access unless the file refuses
-// them.
-func (s *Server) unlistedCaller(listed *users.Directory, name string) (caller, error) {
-	if listed.RefusesUnlisted() {
-		return caller{}, unauthenticatedError{fmt.Sprintf("%s is not in the users file of %s, which refuses unlisted users: log in with a user name and password (GEOMQ_USER and GEOMQ_PASSWORD), or with a listed certificate", name, s.name())}
+// unlistedCaller handles a caller who presents no credentials, or whom the forwarding node has admitted but this node
+// does not list. Such a caller is an administrator if the API is open, and is refused otherwise.
+func (s *Server) unlistedCaller(listed *users.Directory, r *http.Request, name string) (caller, error) {
+	const login = "log in with a user name and password (GEOMQ_USER and GEOMQ_PASSWORD), or with a listed certificate (GEOMQ_CERT and GEOMQ_KEY)"
+	switch {
+	case listed.RefusesUnlisted():
+		return caller{}, unauthenticatedError{fmt.Sprintf("%s is not in the users file of %s, which refuses unlisted users: %s", name, s.name(), login)}
+	case s.isOpen(r):
+		return caller{name: name, role: users.Admin}, nil
+	case listed == nil:
+		return caller{}, unauthenticatedError{fmt.Sprintf("%s has no admin role, because %s has no users file: create one with geomq user add, set users_file on every node, and %s", name, s.name(), login)}
 	}
-	return caller{name: name, role: users.Admin}, nil
+	return caller{}, unauthenticatedError{fmt.Sprintf("%s is not in the users file of %s, so it has no admin role: %s", name, s.name(), login)}
+}
+
+// isOpen reports whether r needs no login: it is plaintext on a loopback listener, or the node is configured as insecure.
+func (s *Server) isOpen(r *http.Request) bool {
+	if s.cfg.Verify {
+		return false
+	}
+	return s.cfg.Insecure || (r.TLS == nil && onLoopback(s.listener.Addr()))
 }
 
 // name returns the node's name as region/node.
@@ -167,7 +195,7 @@ func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
 		result.Team = a.team.Name
 	}
 	for path, op := range s.operations {
-		if op.offeredTo(a) && s.trusts(r, a) {
+		if op.offeredTo(a) {
 			result.Orders = append(result.Orders, path)
 		}
 	}

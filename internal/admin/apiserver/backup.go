@@ -14,7 +14,7 @@ import (
 func backupQuery[F any](s *Server, serve func(http.ResponseWriter, *http.Request, F) error) http.HandlerFunc {
 	serveHere := query(s, serve)
 	return func(w http.ResponseWriter, r *http.Request) {
-		if s.requireAdmin(w, r, "making a backup", "backups") && !s.elsewhere(w, r) {
+		if s.requireAdmin(w, r, "making a backup") && !s.elsewhere(w, r) {
 			serveHere(w, r)
 		}
 	}

@@ -33,10 +33,11 @@ type Config struct {
 	// Names lists the accepted host names besides IP addresses, "localhost" and the names in the certificate.
 	// Requests for other names are rejected.
 	Names []string
-	// Insecure allows operations without a client certificate on a non-loopback listener.
+	// Insecure makes every caller without credentials an administrator, unless Verify is set or the users file refuses
+	// unlisted callers. Without it, that applies only to plaintext on a loopback listener.
 	Insecure bool
-	// Identity, if set, enables TLS for the server and for requests to other nodes. Verify requires a client
-	// certificate for everything except health checks and metrics.
+	// Identity, if set, enables TLS for the server and for requests to other nodes. Verify requires a login for
+	// everything except health checks.
 	Identity *certs.Identity
 	Verify   bool
 	// Optional accepts both TLS and plaintext.

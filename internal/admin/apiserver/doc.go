@@ -3,7 +3,7 @@
 // have registered in api.Handlers. New fails unless each route has exactly one.
 //
 //	GET /healthz                         liveness
-//	GET /readyz                          503 and the reason until the node is ready
+//	GET /readyz                          503 until the node is ready, with the reason for a caller who has a role
 //	GET /readyz?gateway=true             also 200 while its gateway has failed over
 //	GET /metrics                         Prometheus metrics
 //	GET /                                the dashboard
@@ -49,12 +49,16 @@
 // operation again completes it. With "dry_run" the steps are only planned. An operation is cancelled when its client
 // disconnects. It waits up to 3 s for a log that has no leader, and is refused after that.
 //
-// If there is a users file, each operation requires a role. On a non-loopback listener it also requires a login, a
-// client certificate or insecure: true. To prevent cross-site request forgery, it must have the Geomq-Verb header and
+// Each operation requires a role. To prevent cross-site request forgery, it must also have the Geomq-Verb header and
 // the content type application/json. Browsers send these cross-site only after a preflight request, which gets a 405. A
 // foreign Origin is also rejected. The region that runs an operation authorizes it with its own users file.
 //
-// Backups and profiles require the role admin, and have the same conditions as operations on a non-loopback listener.
+// # Access
+//
+// Roles come from the users file, and a certificate that it does not list has none. A caller without credentials is an
+// administrator over plaintext on a loopback listener, or with Config.Insecure, unless the file refuses unlisted callers.
+// Only /healthz and /readyz need no role, and then name no log, topic or group. /readyz?logs=true and /metrics require the
+// role view. Backups and profiles require the role admin.
 //
 // # Teams
 //

@@ -7,10 +7,10 @@ import (
 	"mime"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 
 	"geomq/geo/certs"
+	"geomq/geo/serving"
 	"geomq/geo/users"
 	"geomq/internal/admin/api"
 )
@@ -32,7 +32,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !isOperation && r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
 			api.WriteError(w, http.StatusMethodNotAllowed, api.CodeMethod, "this part of the API is read-only: use GET or HEAD")
-		case slices.Contains(openPaths, r.URL.Path):
+		case isProbe(r):
 			next.ServeHTTP(w, r)
 		default:
 			if a, ok := s.admit(w, r); ok {
@@ -60,24 +60,19 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
 	}
 	var unauthenticated unauthenticatedError
 	switch {
-	case errors.As(err, &unauthenticated):
+	case errors.As(err, &unauthenticated) && s.users() != nil:
 		requireLogin(w, err.Error())
+	case errors.As(err, &unauthenticated): // no login could succeed
+		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, err.Error())
 	case err != nil:
 		fail(w, err)
-	case s.cfg.Verify && !hasClientCert(r) && !a.known:
-		const text = "this node requires a client certificate signed by its CA; geomq reads one from GEOMQ_CERT and GEOMQ_KEY"
-		if s.users() != nil {
-			requireLogin(w, text+", or a user name and password from GEOMQ_USER and GEOMQ_PASSWORD")
-		} else {
-			api.WriteError(w, http.StatusForbidden, api.CodeForbidden, text)
-		}
 	case !a.role.Covers(users.View) && !s.admitsTeam(r, a):
 		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, s.denyReason(a, users.View, "reading this"))
 	default:
 		if !a.role.Covers(users.View) {
 			w.Header().Set(teamHeader, "1")
 		}
-		reason := s.forbids(r, a)
+		reason := forbids(r)
 		if !strings.HasPrefix(r.URL.Path, api.OperationPath) || reason == "" {
 			return a, true
 		}
@@ -86,48 +81,41 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
 	return a, false
 }
 
-// openPaths need no authentication, also at a Server from NewMonitor. They are for monitoring and reveal no message data.
-var openPaths = []string{"/healthz", "/readyz", "/metrics"}
+// isProbe reports whether r is a health check, which needs no login. Its handler must name no log, topic or group unless
+// mayView is true.
+func isProbe(r *http.Request) bool {
+	return r.URL.Path == "/healthz" || (r.URL.Path == "/readyz" && !r.URL.Query().Has(serving.Parameter))
+}
+
+// mayView reports whether the sender of a probe has the role view.
+func (s *Server) mayView(w http.ResponseWriter, r *http.Request) bool {
+	a, err := s.authenticate(w, r)
+	return err == nil && a.role.Covers(users.View)
+}
 
 // hasClientCert reports whether the caller presented a verified certificate.
 func hasClientCert(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
-// forbids returns why the operation in r is rejected regardless of a's role, or "".
-func (s *Server) forbids(r *http.Request, a caller) string {
+// forbids returns why the operation in r is rejected regardless of the caller's role, or "".
+func forbids(r *http.Request) string {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
 	case r.Header.Get(api.OperationHeader) == "" || kind != "application/json":
 		return "operations require the headers Geomq-Verb: 1 and Content-Type: application/json, to prevent cross-site requests"
 	case !api.SameSite(r):
 		return "cross-site operations are not allowed"
-	case !s.trusts(r, a):
-		return s.untrustedReason("operations")
 	}
 	return ""
 }
 
 // requireAdmin restricts a read-only route like a destructive operation. If the caller is refused, it responds and
-// returns false. The response names the action, such as "making a backup", or its results, such as "backups".
-func (s *Server) requireAdmin(w http.ResponseWriter, r *http.Request, action, results string) bool {
-	by := callerOf(r.Context())
-	reason := s.denyReason(by, users.Admin, action)
-	if reason == "" && !s.trusts(r, by) {
-		reason = s.untrustedReason(results)
-	}
+// returns false. The response names the action, such as "making a backup".
+func (s *Server) requireAdmin(w http.ResponseWriter, r *http.Request, action string) bool {
+	reason := s.denyReason(callerOf(r.Context()), users.Admin, action)
 	if reason != "" {
 		api.WriteError(w, http.StatusForbidden, api.CodeForbidden, reason)
 	}
 	return reason == ""
-}
-
-// untrustedReason explains the refusal of a caller for whom trusts is false.
-func (s *Server) untrustedReason(refused string) string {
-	return fmt.Sprintf("this node listens on the non-loopback address %s and you presented no certificate: %s there require tls.verify or insecure: true in its configuration", s.Addr(), refused)
-}
-
-// trusts reports whether the caller is authenticated, local, or allowed by Insecure.
-func (s *Server) trusts(r *http.Request, a caller) bool {
-	return s.cfg.Insecure || a.known || hasClientCert(r) || onLoopback(s.listener.Addr())
 }
 
 func onLoopback(address net.Addr) bool {

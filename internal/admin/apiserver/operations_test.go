@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -81,31 +80,6 @@ func TestCrossSiteOperationsAreRejected(t *testing.T) {
 	}
 	if code, answer := fetch(t, s, "OPTIONS", "/api/v1/do/log/purge", ""); code != 405 || strings.Contains(answer, "Access-Control") {
 		t.Errorf("a preflight: %d %s", code, answer)
-	}
-}
-
-// exposed is a listener with a non-loopback address.
-type exposed struct{ net.Listener }
-
-func (exposed) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5), Port: 8300} }
-
-func TestNonLoopbackOperationsRequireAuthOrInsecure(t *testing.T) {
-	op, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://10.0.0.5:8300"+api.PathOf(purge.Verb()), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	op.Header.Set("Content-Type", "application/json")
-	op.Header.Set(api.OperationHeader, "1")
-	s := &Server{listener: exposed{}}
-	if reason := s.forbids(op, caller{}); !strings.Contains(reason, "10.0.0.5:8300") || !strings.Contains(reason, "insecure: true") {
-		t.Errorf("%q", reason)
-	}
-	if reason := s.forbids(op, caller{known: true}); reason != "" {
-		t.Errorf("from an authenticated user: %q", reason)
-	}
-	s.cfg.Insecure = true
-	if reason := s.forbids(op, caller{}); reason != "" {
-		t.Errorf("with insecure: true: %q", reason)
 	}
 }
 

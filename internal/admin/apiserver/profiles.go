@@ -14,7 +14,7 @@ import (
 // A node records one CPU profile at a time. With seconds=30, the profiles heap and allocs show the change during that
 // period. goroutine?debug=2 has the stacks of all goroutines as text, and trace?seconds=1 is an execution trace.
 func (s *Server) serveProfile(w http.ResponseWriter, r *http.Request) {
-	if !s.requireAdmin(w, r, "profiling", "profiles") {
+	if !s.requireAdmin(w, r, "profiling") {
 		return
 	}
 	profileHandler(r.PathValue("name")).ServeHTTP(w, r)

@@ -36,7 +36,10 @@ func TestOnlyAdministratorsFetchProfiles(t *testing.T) {
 		s.http.Handler.ServeHTTP(response, request)
 
 		want := http.StatusForbidden
-		if user == "root" {
+		switch user {
+		case "":
+			want = http.StatusUnauthorized
+		case "root":
 			want = http.StatusOK
 		}
 		served := strings.HasPrefix(response.Body.String(), "heap profile")

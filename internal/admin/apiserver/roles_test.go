@@ -103,7 +103,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 		route = strings.TrimPrefix(route, api.Prefix)
 		may := []string{"viewer", "operator", "root"}
 		switch {
-		case path == "/healthz", path == "/readyz", path == "/metrics":
+		case path == "/healthz", path == "/readyz":
 			may = []string{"", "app", "viewer", "operator", "root"}
 		case route == "reach": // only for nodes
 			may = nil
@@ -182,7 +182,7 @@ func TestDenialNamesAuthorizedUsers(t *testing.T) {
 	}
 }
 
-// Unlisted callers keep access until the file refuses them. A removed user is rejected immediately.
+// Plaintext callers on loopback keep access until the file refuses them. A removed user is rejected immediately.
 func TestUsersFileRollout(t *testing.T) {
 	file, b := newTestUsers(t, false, allRoles), &operator{node: orders("us-east", 5)}
 	s := serve(t, b, file.configure)

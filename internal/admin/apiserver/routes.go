@@ -11,7 +11,7 @@ import (
 	"geomq/internal/admin/api"
 )
 
-// readRoute is a route that changes nothing. It requires the role view, unless its path is in openPaths.
+// readRoute is a route that changes nothing. It requires the role view, unless the request is a probe; see isProbe.
 type readRoute struct {
 	serve http.HandlerFunc
 	// teams also admits a team's user who has no role. The handler must then show only what visibleTo allows.

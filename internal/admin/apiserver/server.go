@@ -61,16 +61,6 @@ func New(cfg Config) (*Server, error) {
 	return s.open(routes)
 }
 
-// NewMonitor returns a Server that serves pages to callers who may read the admin API of cfg.
-func NewMonitor(cfg Config, pages http.Handler) (*Server, error) {
-	cfg, err := cfg.withDefaults()
-	if err != nil {
-		return nil, err
-	}
-	s := &Server{cfg: cfg}
-	return s.open(pages)
-}
-
 // open opens the listener, and returns s.
 func (s *Server) open(handler http.Handler) (*Server, error) {
 	listener, err := net.Listen("tcp", s.cfg.Listen)

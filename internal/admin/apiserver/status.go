@@ -36,11 +36,18 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, "ready: the gateway sends clients to another region\n")
 			return
 		}
-		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, err.Error())
+		reason := "the node is not ready; log in to see the reason, or run geomq status"
+		if s.mayView(w, r) {
+			reason = err.Error()
+		}
+		api.WriteError(w, http.StatusServiceUnavailable, api.CodeNotReady, reason)
 		return
 	}
-	for _, throttle := range s.cfg.Backend.Brakes() {
-		w.Header().Add(gateway.ThrottleHeader, throttle.String())
+	throttles := s.cfg.Backend.Brakes()
+	if len(throttles) > 0 && s.mayView(w, r) { // a throttle names its topic
+		for _, throttle := range throttles {
+			w.Header().Add(gateway.ThrottleHeader, throttle.String())
+		}
 	}
 	if elected {
 		w.Header().Set(gateway.LeaseHeader, left.String())

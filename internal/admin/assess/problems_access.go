@@ -16,13 +16,13 @@ const (
 	refusedWindow = 10 * time.Minute
 )
 
-// unlistedProblems reports the clients that are rejected, or would be with unlisted: refuse.
+// unlistedProblems reports the clients that are rejected, or that bypass the limits of teams and read-only users.
 func unlistedProblems(u *api.Unlisted, now time.Time) (all []api.Problem) {
 	add := func(format string, args ...any) {
 		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Region: u.Region, Node: u.Node, Text: fmt.Sprintf("%s/%s ", u.Region, u.Node) + fmt.Sprintf(format, args...)})
 	}
 	switch {
-	case u.Refuses:
+	case u.Refuses, u.Harmless:
 	case len(u.Came) == 0:
 		add("accepts unlisted users; none connected in the last 24 h: set unlisted: refuse once that is true of all nodes")
 	default:

@@ -20,6 +20,7 @@ func TestUnlistedClientsAreReported(t *testing.T) {
 	}{
 		{api.Unlisted{}, []string{"none connected in the last 24 h: set unlisted: refuse"}},
 		{api.Unlisted{Came: []api.UnlistedClient{app, app, app, app, app, app}}, []string{`"old app" from 10.0.0.7 with certificate "CN=shop", "old app"`, "and 1 more"}},
+		{api.Unlisted{Harmless: true, Came: []api.UnlistedClient{app}}, nil},
 		{api.Unlisted{Refuses: true, Refused: []api.UnlistedClient{long}}, nil},
 		{api.Unlisted{Refuses: true, Refused: []api.UnlistedClient{lost, long}}, []string{`recently rejected: 10.0.0.8 as "billing" (no user has this name and password)`}},
 	} {

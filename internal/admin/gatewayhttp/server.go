@@ -112,10 +112,22 @@ func guard(next http.Handler) http.Handler {
 			http.Error(w, "use an IP address or localhost as the host", http.StatusMisdirectedRequest)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			http.Error(w, "this API is read-only: use GET or HEAD", http.StatusMethodNotAllowed)
+		case r.URL.Path == "/status" && !fromThisMachine(r):
+			http.Error(w, "the status names logs, so it is served only to the gateway's own machine", http.StatusForbidden)
 		default:
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// fromThisMachine reports whether r came from a loopback address, or from the address that received it.
+func fromThisMachine(r *http.Request) bool {
+	remote, err := netip.ParseAddrPort(r.RemoteAddr)
+	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if err != nil || !ok {
+		return false
+	}
+	return remote.Addr().IsLoopback() || remote.Addr().Unmap() == local.AddrPort().Addr().Unmap()
 }
 
 func allowedHost(host string) bool {

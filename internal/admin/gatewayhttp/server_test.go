@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -115,5 +117,26 @@ func TestForeignHostsAndWritesAreRejected(t *testing.T) {
 	}
 	if code, _ := get(t, base+"/status", func(r *http.Request) { r.Method = http.MethodPost }); code != http.StatusMethodNotAllowed {
 		t.Errorf("POST: %d", code)
+	}
+}
+
+func TestStatusIsServedOnlyToTheGatewaysMachine(t *testing.T) {
+	local := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5), Port: 8310})
+	for _, c := range []struct {
+		from, path string
+		want       int
+	}{
+		{"127.0.0.1:5000", "/status", http.StatusOK},
+		{"10.0.0.5:5000", "/status", http.StatusOK},
+		{"10.0.0.9:5000", "/status", http.StatusForbidden},
+		{"10.0.0.9:5000", "/readyz", http.StatusOK},
+	} {
+		request := httptest.NewRequestWithContext(local, http.MethodGet, "http://10.0.0.5:8310"+c.path, nil)
+		request.RemoteAddr = c.from
+		response := httptest.NewRecorder()
+		guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response, request)
+		if response.Code != c.want {
+			t.Errorf("%+v: got %d", c, response.Code)
+		}
 	}
 }

@@ -179,7 +179,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	parallel.Deploy(t, 1)
 	cfg := singleRegion(t)
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
-	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must.Get(users.Hash("secret"))(t))
+	listed := fmt.Sprintf("unlisted: allow\nusers:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must.Get(users.Hash("secret"))(t))
 	if err := os.WriteFile(cfg.UsersFile, []byte(listed), 0o600); err != nil {
 		t.Fatal(err)
 	}

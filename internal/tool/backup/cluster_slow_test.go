@@ -26,7 +26,7 @@ import (
 func TestSlowClusterIsRestored(t *testing.T) {
 	parallel.Deploy(t, 3)
 	listed := filepath.Join(t.TempDir(), "users.yaml")
-	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must.Get(users.Hash("secret"))(t))
+	text := fmt.Sprintf("unlisted: allow\nusers: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must.Get(users.Hash("secret"))(t))
 	if err := os.WriteFile(listed, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 	cfg := singleRegion(t)
 	cfg.Logs[0].Retention.MaxAge = time.Hour
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
-	listed := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop}]\n", must.Get(users.Hash("secret"))(t))
+	listed := fmt.Sprintf("unlisted: allow\nusers: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop}]\n", must.Get(users.Hash("secret"))(t))
 	if err := os.WriteFile(cfg.UsersFile, []byte(listed), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -230,7 +230,8 @@ func (s geomqSystem) createGroup(ctx context.Context, name string) error {
 func (s geomqSystem) command(ctx context.Context, args ...string) error {
 	n := s.t.Nodes[0]
 	cmd := exec.CommandContext(ctx, s.t.cfg.Program, append(args, "--yes", "--admin", n.Admin)...)
-	cmd.Env = []string{"HOME=" + filepath.Dir(n.Config.Data), "GEOMQ_CERT=" + n.Config.TLS.Cert, "GEOMQ_KEY=" + n.Config.TLS.Key, "GEOMQ_CA=" + n.Config.TLS.CA}
+	files := s.t.ClientFiles
+	cmd.Env = []string{"HOME=" + filepath.Dir(n.Config.Data), "GEOMQ_CERT=" + files.Cert, "GEOMQ_KEY=" + files.Key, "GEOMQ_CA=" + files.CA}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("geomq %s: %w: %s", strings.Join(args, " "), err, out)
 	}

@@ -150,7 +150,7 @@ func TestManySubjectsInOwnRegionAreANotice(t *testing.T) {
 }
 
 func TestUsersFileThatAllowsUnlistedClientsIsReported(t *testing.T) {
-	for policy, want := range map[string]State{"": Notice, "unlisted: allow": Notice, "unlisted: refuse": OK} {
+	for policy, want := range map[string]State{"": OK, "unlisted: allow": OK, "unlisted: allow\nteams: [{name: shop}]": Notice, "unlisted: refuse": OK} {
 		chk := &checker{Config: Config{Node: node()}}
 		chk.Node.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
 		if err := os.WriteFile(chk.Node.UsersFile, []byte(policy+"\nusers: [{name: ann, certificate: CN=ann}]\n"), 0o600); err != nil {

@@ -47,8 +47,11 @@ func (chk *checker) files() {
 	}
 }
 
-// users warns about a users file that admits unlisted clients.
+// users warns if nobody can use the admin API, or if unlisted clients can bypass the limits in the users file.
 func (chk *checker) users() {
+	if warning := chk.Node.NoUsersWarning(); warning != "" {
+		chk.add("users", Problem, "%s", warning)
+	}
 	file := chk.Node.UsersFile
 	if file == "" {
 		return
@@ -58,8 +61,10 @@ func (chk *checker) users() {
 	case err != nil: // the configuration check reports it
 	case listed.RefusesUnlisted():
 		chk.add("users", OK, "only the users in %s may connect", file)
+	case !listed.LimitsApplications():
+		chk.add("users", OK, "%s admits unlisted clients as applications", file)
 	default:
-		chk.add("users", Notice, "%s allows unlisted clients, so a client that omits its password is an administrator and can use every log: "+
+		chk.add("users", Notice, "%s allows unlisted clients, so a client that omits its password can use every log: "+
 			"add the clients that geomq status reports as unlisted, then write unlisted: refuse", file)
 	}
 }

@@ -2,8 +2,11 @@ package lab
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,7 +24,8 @@ type Options struct {
 	Program string
 	// Dir is the parent of the deployment's temporary directory. The default is os.TempDir.
 	Dir string
-	// TLS makes all nodes require mTLS.
+	// TLS makes all nodes require mTLS. They get a gossip key, and a users file that makes ClientUser an administrator
+	// and admits other clients as applications.
 	TLS bool
 	// Proxy routes the links between regions through Deployment.Proxies, to the first node of the source region. Gossip,
 	// admin requests and clients bypass the proxies.
@@ -30,14 +34,18 @@ type Options struct {
 	Configure func(*configs.Config)
 }
 
+// ClientUser is the user whose certificate Deployment.ClientTLS presents.
+const ClientUser = "operator"
+
 // Route is a direction of replication: Sink pulls from Source.
 type Route struct{ Sink, Source geo.Region }
 
 // Deployment runs one `geomq server` process per node.
 type Deployment struct {
-	Nodes     []*Node          // in the order of Topology.Regions
-	Proxies   map[Route]*Proxy // empty without Options.Proxy
-	ClientTLS *tls.Config      // nil without Options.TLS
+	Nodes       []*Node          // in the order of Topology.Regions
+	Proxies     map[Route]*Proxy // empty without Options.Proxy
+	ClientTLS   *tls.Config      // nil without Options.TLS
+	ClientFiles certs.Files      // of ClientTLS
 
 	program  string
 	dir      string
@@ -91,6 +99,13 @@ func (d *Deployment) configure(o Options) error {
 }
 
 func (d *Deployment) enableTLS(cfgs []*configs.Config) error {
+	usersFile := filepath.Join(d.dir, "users.yaml")
+	listed := fmt.Sprintf("unlisted: allow\nusers: [{name: %s, certificate: CN=%[1]s, admin: admin}]\n", ClientUser)
+	if err := os.WriteFile(usersFile, []byte(listed), 0o600); err != nil {
+		return err
+	}
+	key := make([]byte, 32)
+	rand.Read(key) // never fails
 	for _, c := range cfgs {
 		files := certs.In(d.dir, c.Node)
 		err := certs.Issue(d.dir, files, certs.Bearer{Name: c.Node, Hosts: []string{"127.0.0.1"}, Region: c.Region, Life: certs.MaxLifetime})
@@ -98,8 +113,10 @@ func (d *Deployment) enableTLS(cfgs []*configs.Config) error {
 			return err
 		}
 		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
+		c.UsersFile = usersFile
+		c.Gossip.Key = configs.GossipKey(base64.StdEncoding.EncodeToString(key))
 	}
-	files, err := certs.Create(d.dir, "client", nil)
+	files, err := certs.Create(d.dir, ClientUser, nil)
 	if err != nil {
 		return err
 	}
@@ -107,6 +124,7 @@ func (d *Deployment) enableTLS(cfgs []*configs.Config) error {
 	if err != nil {
 		return err
 	}
+	d.ClientFiles = files
 	d.ClientTLS, d.http.Transport = client.Client(), &http.Transport{TLSClientConfig: client.Client()}
 	return nil
 }

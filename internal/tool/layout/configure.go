@@ -78,7 +78,7 @@ func (p *Plan) inherit(n *node) {
 	}
 	if model := p.usersModel(); model != nil {
 		c.UsersFile = model.UsersFile
-	} else if p.spec.UsersFile != "" {
+	} else if p.newDeployment() {
 		c.UsersFile = usersFile
 	}
 	if model := p.existing(func(c *configs.Config) bool { return c.Alerts.Webhook != "" }); model != nil {

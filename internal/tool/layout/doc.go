@@ -10,8 +10,9 @@
 //   - Each configuration passes configs.Validate, and each certificate covers its hosts.
 //   - Existing nodes and their files are not changed. New nodes get the same CA, gossip key, users file, failover
 //     settings, RocketMQ settings, alerts and max_payload.
-//   - A new deployment with a users file refuses unlisted clients, and lists its operator (CN=operator, with the role
-//     admin), its gateways (CN=gateway, with view) and its access key.
+//   - A new deployment has a users file. It lists the operator and backup jobs (CN=operator and CN=backup, with the role
+//     admin), Prometheus and the gateways (CN=prometheus and CN=gateway, with view), and the access key. If the file was
+//     given, unlisted clients are refused. Otherwise they are applications without a role.
 //   - All errors in a Spec are reported at once.
 //   - Keys are readable only by their owner. The CA key is in no node's directory.
 //

@@ -39,13 +39,13 @@ func ParseGatewayTLS(text string) (GatewayTLS, error) {
 	return mode, nil
 }
 
-// terminatesTLS reports whether new gateways terminate TLS. With a users file, the operator logs in by certificate, and
-// applications may too.
+// terminatesTLS reports whether new gateways terminate TLS. With a users file that was given, the operator logs in to
+// brokers by certificate, and applications may too.
 func (p *Plan) terminatesTLS() bool {
 	if p.spec.GatewayTLS != "" {
 		return p.spec.GatewayTLS == TerminateTLS
 	}
-	return p.spec.UsersFile == "" && p.usersModel() == nil
+	return p.spec.UsersFile == "" && (p.usersModel() == nil || p.spec.GatewaysAdmitUnlisted)
 }
 
 // The two TLS sections of a gateway's file.

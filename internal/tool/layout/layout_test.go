@@ -124,7 +124,7 @@ func TestKeysArePrivate(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		secret := strings.Contains(string(text), "PRIVATE KEY") || strings.HasSuffix(path, gossipFile)
+		secret := strings.Contains(string(text), "PRIVATE KEY") || strings.HasSuffix(path, gossipFile) || strings.HasSuffix(path, usersFile)
 		if secret {
 			secrets++
 		}
@@ -136,7 +136,7 @@ func TestKeysArePrivate(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil || secrets != 7 {
+	if err != nil || secrets != 11 {
 		t.Errorf("%d secrets, %v", secrets, err)
 	}
 }
@@ -346,7 +346,10 @@ func TestNewNodesInheritUsersAndSharedSettings(t *testing.T) {
 		}
 	}
 	for _, node := range []string{"us-east-1", "eu-west-1"} {
-		put(node, configFile, "users_file: users.yaml\nbroker: {max_payload: 4MiB}\nfailover: {failback: manual}\n", os.O_APPEND)
+		put(node, configFile, "broker: {max_payload: 4MiB}\nfailover: {failback: manual}\n", os.O_APPEND)
+		if err := os.Remove(filepath.Join(dir, node, usersFile)); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	// Without a copy of the file, the new node must fail to start.

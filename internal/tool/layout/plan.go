@@ -34,7 +34,7 @@ func (p *Plan) Advice() (all []string) {
 		if model := p.usersModel(); model != nil {
 			add("New nodes have users_file: %s. Before you start one, make sure that it has the same file as the running nodes.", model.UsersFile)
 		} else {
-			add("New nodes have no users_file, like the files here. If the running nodes have one, add it first: a node without it lets every client use all logs.")
+			add("New nodes have no users_file, like the files here. Add one first: without it, no operator can log in, and every client can use all logs.")
 		}
 	}
 	for _, region := range p.sites() {

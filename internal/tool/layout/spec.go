@@ -41,8 +41,10 @@ type Spec struct {
 	// Gateways are the machines of standalone gateways, by the region that they prefer.
 	Gateways []Site
 	// GatewayTLS is what new standalone gateways do with their clients' TLS. If empty, they terminate it unless the
-	// deployment has a users file.
+	// deployment was given a users file.
 	GatewayTLS GatewayTLS
+	// GatewaysAdmitUnlisted is the result of the function of that name for the existing nodes.
+	GatewaysAdmitUnlisted bool
 	// ExistingGateways reports whether earlier runs have written standalone gateways; see GatewayHosts.
 	ExistingGateways bool
 	// NodeGateways gives each new node with logs a gateway listener.
@@ -50,6 +52,7 @@ type Spec struct {
 	// Data is the data directory of new nodes. If empty, it is that of geomq's packages.
 	Data string
 	// UsersFile is the path of a users file to copy to new nodes. A new deployment adds the users that it needs to it.
+	// If empty, a new deployment gets a file that lists these users, and admits other clients as applications.
 	UsersFile string
 	// Webhook receives the alerts of new nodes. If empty, they get the alert settings of existing nodes.
 	Webhook configs.Secret

@@ -15,8 +15,51 @@ import (
 	"geomq/geo/users"
 )
 
-// The subjects of the certificates that a Plan issues to clients.
-const operatorSubject, gatewaySubject = "CN=operator", "CN=gateway"
+// The users of the certificates that a Plan issues to clients.
+var (
+	operatorUser   = users.User{Name: "operator", Certificate: "CN=operator", Admin: users.Admin}
+	backupUser     = users.User{Name: "backup", Certificate: "CN=backup", Admin: users.Admin, Rights: users.RightsNone}
+	prometheusUser = users.User{Name: "prometheus", Certificate: "CN=prometheus", Admin: users.View, Rights: users.RightsNone}
+	gatewayUser    = users.User{Name: "gateway", Certificate: "CN=gateway", Admin: users.View, Rights: users.RightsNone}
+)
+
+// defaultUsersComment begins the users file of a deployment that was given none.
+const defaultUsersComment = `# The same on every node. Other certificates of the CA are applications: they can use every log, but have no admin role.
+# To admit only listed applications, add them with geomq user add, and write unlisted: refuse.
+`
+
+// hasDefaultUsers reports whether the Plan generates the users file.
+func (p *Plan) hasDefaultUsers() bool { return p.newDeployment() && p.spec.UsersFile == "" }
+
+// defaultUsers returns the users file of a deployment that was given none.
+func (p *Plan) defaultUsers() ([]byte, error) {
+	list, err := withCredentials(p.requiredUsers())
+	if err != nil {
+		return nil, err
+	}
+	listed, err := users.New(list, nil, false)
+	if err != nil {
+		return nil, err
+	}
+	return configs.MarshalUsers(listed, defaultUsersComment)
+}
+
+// GatewaysAdmitUnlisted reports whether the existing nodes in dir accept unlisted clients through a gateway that
+// terminates TLS, as those with the generated users file do. It is false if their users file cannot be read.
+func GatewaysAdmitUnlisted(dir string, existingConfigs []*configs.Config) bool {
+	for _, c := range existingConfigs {
+		if c.UsersFile == "" {
+			continue
+		}
+		listed, err := configs.LoadUsers(filepath.Join(dir, c.Node, c.UsersFile))
+		if err != nil || listed.RefusesUnlisted() {
+			return false
+		}
+		gateway := listed.BySubject(gatewayUser.Certificate)
+		return gateway != nil && gateway.Unrestricted()
+	}
+	return false
+}
 
 // newDeployment reports whether the Plan has no nodes of an earlier run.
 func (p *Plan) newDeployment() bool {
@@ -60,12 +103,19 @@ type requiredUser struct {
 // requiredUsers returns the users that this run's certificates and access key log in as.
 func (p *Plan) requiredUsers() (all []requiredUser) {
 	if p.newDeployment() {
-		operator := users.User{Name: "operator", Certificate: operatorSubject, Admin: users.Admin}
-		all = append(all, requiredUser{operator, "the certificate in " + client + "/"})
+		all = append(all,
+			requiredUser{operatorUser, "the certificate in " + client + "/"},
+			requiredUser{backupUser, "backup jobs"},
+			requiredUser{prometheusUser, "Prometheus"})
 	}
-	if len(p.gateways) > 0 {
-		gateway := users.User{Name: "gateway", Certificate: gatewaySubject, Admin: users.View, Rights: users.RightsNone}
-		all = append(all, requiredUser{gateway, "the gateways"})
+	switch {
+	case p.hasDefaultUsers():
+		// Gateways may be added later. Brokers refuse the unlisted clients of one that has fewer rights than they do.
+		unrestricted := gatewayUser
+		unrestricted.Rights = ""
+		all = append(all, requiredUser{unrestricted, "the gateways"})
+	case len(p.gateways) > 0:
+		all = append(all, requiredUser{gatewayUser, "the gateways"})
 	}
 	if p.newDeployment() && p.spec.RocketMQ {
 		all = append(all, requiredUser{users.User{Name: cmp.Or(p.spec.RocketMQUser, accessKey)}, "the RocketMQ access key"})
@@ -118,6 +168,10 @@ func (p *Plan) UsersAdvice(dir string) (all []string, err error) {
 	if len(p.gateways) == 0 && !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.isNew }) {
 		return nil, nil
 	}
+	if p.hasDefaultUsers() {
+		add("Each node's %s lists you, the gateways, backup jobs and Prometheus. Other certificates of the CA can use every log, but have no admin role.", usersFile)
+		return all, nil
+	}
 	source, listed, err := p.currentUsers(dir)
 	if err != nil || listed == nil {
 		return nil, err
@@ -148,7 +202,7 @@ func (p *Plan) UsersAdvice(dir string) (all []string, err error) {
 		}
 	}
 	if p.newDeployment() && !listed.RefusesUnlisted() {
-		add("%s lets unlisted clients in as administrators, so the nodes' copies have unlisted: refuse. Write that into %[1]s too before you copy it again.", source)
+		add("%s lets unlisted clients use every log, so the nodes' copies have unlisted: refuse. Write that into %[1]s too before you copy it again.", source)
 	}
 	return all, nil
 }
@@ -168,16 +222,12 @@ func (p *Plan) addRequiredUsers() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	var added []users.User
+	added, err := withCredentials(missing)
+	if err != nil {
+		return err
+	}
 	var commands []string
 	for _, r := range missing {
-		if r.Certificate == "" {
-			// The access key needs no password, but every user must have a credential. This password is not kept.
-			if r.Password, err = users.Hash(rand.Text()); err != nil {
-				return err
-			}
-		}
-		added = append(added, r.User)
 		commands = append(commands, r.command(source))
 	}
 	err = configs.ChangeUsers(source, func(d *users.Directory) (*users.Directory, error) {
@@ -189,13 +239,30 @@ func (p *Plan) addRequiredUsers() error {
 	return nil
 }
 
+// withCredentials returns the entries of required users for a users file.
+func withCredentials(required []requiredUser) (list []users.User, err error) {
+	for _, r := range required {
+		if r.Certificate == "" {
+			// The access key needs no password, but every user must have a credential. This password is not kept.
+			if r.Password, err = users.Hash(rand.Text()); err != nil {
+				return nil, err
+			}
+		}
+		list = append(list, r.User)
+	}
+	return list, nil
+}
+
 // copyUsers copies the current users file to name in a new node's directory. If there is no copy, the new node does
 // not start until it is given one.
-func (p *Plan) copyUsers(dir, into, name string) error {
+func (p *Plan) copyUsers(d *staging, into, name string) error {
 	if !filepath.IsLocal(name) {
 		return nil
 	}
-	source, listed, err := p.currentUsers(dir)
+	if d.defaultUsers != nil {
+		return write(filepath.Join(into, name), d.defaultUsers, 0o600)
+	}
+	source, listed, err := p.currentUsers(d.dir)
 	if err != nil || listed == nil {
 		return err
 	}

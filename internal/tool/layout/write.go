@@ -58,7 +58,7 @@ func Read(dir string) (existingConfigs []*configs.Config, err error) {
 	return existingConfigs, nil
 }
 
-// Write creates the directories of new nodes in dir, and those of the CA and the operator if they are missing. It
+// Write creates the directories of new nodes in dir, and those of the CA and the clients if they are missing. It
 // overwrites only PortsFile and EnvFile, and changes the users file of the Spec as UsersAdvice describes.
 func (p *Plan) Write(dir string) error {
 	if err := p.addRequiredUsers(); err != nil {
@@ -97,6 +97,8 @@ type staging struct {
 	dir, stage string
 	keys       string   // the CA's directory
 	made       []string // directories in stage
+
+	defaultUsers []byte // the generated users file, if any
 }
 
 func (p *Plan) generate(d *staging) error {
@@ -106,6 +108,11 @@ func (p *Plan) generate(d *staging) error {
 	gateways, err := p.writeGateways(d)
 	if err != nil {
 		return err
+	}
+	if p.hasDefaultUsers() {
+		if d.defaultUsers, err = p.defaultUsers(); err != nil {
+			return err
+		}
 	}
 	for _, n := range p.nodes {
 		if !n.isNew {
@@ -122,17 +129,27 @@ func (p *Plan) generate(d *staging) error {
 		}
 		into := filepath.Join(d.stage, name)
 		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644),
-			p.copyUsers(d.dir, into, n.config.UsersFile), writeAlertSecrets(into, n.config.Alerts)); err != nil {
+			p.copyUsers(d, into, n.config.UsersFile), writeAlertSecrets(into, n.config.Alerts)); err != nil {
 			return err
 		}
 	}
 	if err := p.writeSecrets(d); err != nil {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(d.dir, client)); err == nil {
-		return nil
+	return d.issueClientCertificates()
+}
+
+// issueClientCertificates creates the missing directories of the operator, backup jobs and Prometheus.
+func (s *staging) issueClientCertificates() error {
+	for dir, bearer := range map[string]string{client: operatorUser.Name, backupUser.Name: backupUser.Name, prometheusUser.Name: prometheusUser.Name} {
+		if _, err := os.Stat(filepath.Join(s.dir, dir)); err == nil {
+			continue
+		}
+		if err := s.issueCertificate(dir, dir+".key", dir+".crt", certs.Bearer{Name: bearer, Life: certs.MaxLifetime}); err != nil {
+			return err
+		}
 	}
-	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.MaxLifetime})
+	return nil
 }
 
 // authority locates the CA directory, or creates it for a new deployment.
