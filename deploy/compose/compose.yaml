@@ -3,10 +3,13 @@
 #   docker compose up -d --wait
 #   docker compose exec us-east-1 geomq status
 #
-# Applications connect with TLS to localhost:4222 (us-east), 4223 (eu-west) or 4224 (ap-south), and present the certificate
-# that this command copies:
+# Applications connect with TLS to localhost:4222 (us-east), 4223 (eu-west) or 4224 (ap-south). These commands create
+# a certificate for one. It can use every log, but has no admin role:
 #
-#   docker compose cp us-east-1:/etc/geomq/client .
+#   docker compose run --rm init cert app --dir /data/authority
+#   for file in app.crt app.key ca.crt; do docker compose cp us-east-1:/etc/geomq/authority/$file .; done
+#
+# The directories client, backup and prometheus in /etc/geomq have the certificates of the operator, backup jobs and Prometheus.
 #
 # deploy/release builds the image; GEOMQ_IMAGE names another one. For regions on several machines run `geomq init`
 # yourself: the volume "deployment" also has the CA's key, which must not be on any of them.
@@ -16,14 +19,14 @@ x-geomq: &geomq
   image: ${GEOMQ_IMAGE:-geomq:0.5.0}
   restart: unless-stopped
   depends_on: {init: {condition: service_completed_successfully}}
-  environment: &environment
-    GEOMQ_CERT: /etc/geomq/client/client.crt
-    GEOMQ_KEY: /etc/geomq/client/client.key
-    GEOMQ_CA: /etc/geomq/client/ca.crt
 
 x-node: &node
   <<: *geomq
-  environment: {<<: *environment, GEOMQ_ADMIN: "https://localhost:8300"}
+  environment: # for the operator's commands
+    GEOMQ_ADMIN: https://localhost:8300
+    GEOMQ_CERT: /etc/geomq/client/client.crt
+    GEOMQ_KEY: /etc/geomq/client/client.key
+    GEOMQ_CA: /etc/geomq/client/ca.crt
   healthcheck: # the node responds
     test: [CMD, /usr/bin/geomq, region, ls]
     start_period: 1m
@@ -32,6 +35,10 @@ x-node: &node
 
 x-gateway: &gateway
   <<: *geomq
+  environment: # all gateways log in as the same user
+    GEOMQ_CERT: /etc/geomq/gateway.us-east/gateway.crt
+    GEOMQ_KEY: /etc/geomq/gateway.us-east/gateway.key
+    GEOMQ_CA: /etc/geomq/gateway.us-east/ca.crt
   volumes: ["deployment:/etc/geomq:ro,nocopy"]
   healthcheck:
     test: [CMD, /usr/bin/geomq, gateway, status, --admin, "http://localhost:8310"]

@@ -36,7 +36,7 @@ func TestSlowChartOptionsReachManifests(t *testing.T) {
 	for name, wants := range map[string][]string{
 		"StatefulSet us-east":        {`"disk":"ssd"`, "dedicated", `"high"`, "example.com/owner", `"TZ"`, `"/roots"`, `{"name":"roots"}`, "2026-geomq-users", "GEOMQ_WATCH_CONFIG"},
 		"ConfigMap us-east":          {"users_file: users.yaml"},
-		"Secret 2026-geomq-users":    {"users: []"},
+		"Secret 2026-geomq-users":    {"unlisted: allow"},
 		"Service us-east-1":          {"198.51.100.0/24", "198.51.100.7", "4222"},
 		"Service us-east-1-udp":      {"198.51.100.0/24", "198.51.100.7", `"ports":[{"name":"gossip-udp","port":7946,"protocol":"UDP"}]`},
 		"NetworkPolicy 2026":         {"203.0.113.0/24", "4223", "namespaceSelector"},
@@ -65,7 +65,7 @@ func TestSlowChartPlatformSettingsReachManifests(t *testing.T) {
 		"ConfigMap us-east":           {"nats: us-east-1.example.com:443", "https://[2001:db8::7]:8300", `\nhome_after: 1m`},
 		"Service us-east-1":           {`"port":443,"targetPort":4222`, `"example.com/subnet":"b"`, "example.com/nlb", "Local"},
 		"PodDisruptionBudget us-east": {`"maxUnavailable":0`},
-		"ServiceMonitor 2026":         {`"honorLabels":true`, `{"key":"root.pem","name":"roots"}`},
+		"ServiceMonitor 2026":         {`"honorLabels":true`, `{"key":"root.pem","name":"roots"}`, `"keySecret":{"key":"tls.key","name":"scraper"}`},
 	} {
 		for _, want := range wants {
 			if !strings.Contains(all[name], want) {
@@ -77,6 +77,39 @@ func TestSlowChartPlatformSettingsReachManifests(t *testing.T) {
 		if strings.Contains(all[name], unwanted) {
 			t.Errorf("%s contains %s", name, unwanted)
 		}
+	}
+}
+
+func TestSlowChartListsItsUsersUnlessItWasGivenSome(t *testing.T) {
+	values := parsed(t, releases["a switch to TLS"])
+	certified(t, values)
+	all := manifests(t, values)
+	for name, wants := range map[string][]string{
+		"Secret 2026-geomq-users": {"unlisted: allow", "CN=operator, admin: admin", "CN=backup, admin: admin", "CN=prometheus, admin: view", "CN=gateway, admin: view"},
+		"ConfigMap us-east":       {"users_file: users.yaml", "client_cert_optional: true", `\n  optional: true\n  backend_cert`},
+		"CronJob us-east-backup":  {`{"key":"tls.key","path":"tls.key"}],"name":"archiver"`},
+	} {
+		for _, want := range wants {
+			if !strings.Contains(all[name], want) {
+				t.Errorf("%s does not contain %s: %s", name, want, all[name])
+			}
+		}
+	}
+	maps.Copy(values, parsed(t, "users: {secret: people}"))
+	if secret, generated := manifests(t, values)["Secret 2026-geomq-users"]; generated {
+		t.Errorf("a release with its own users has %s", secret)
+	}
+}
+
+func TestSlowChartGatewaysGetNoSecretsOfNodes(t *testing.T) {
+	want := `[{"name":"configuration","projected":{"defaultMode":288,"sources":[` +
+		`{"configMap":{"items":[{"key":"us-east-gateway.yaml","path":"us-east-gateway.yaml"}],"name":"us-east"}},` +
+		`{"secret":{"items":[{"key":"tls.crt","path":"tls.crt"},{"key":"tls.key","path":"tls.key"}],"name":"edge"}},` +
+		`{"secret":{"items":[{"key":"ca.crt","path":"ca.crt"}],"name":"2026-geomq"}}]}}]`
+	values := parsed(t, releases["RocketMQ"])
+	certified(t, values)
+	if pods := manifests(t, values)["Deployment us-east-gateway"]; !strings.Contains(pods, `"volumes":`+want) {
+		t.Errorf("the gateways' volumes are not %s: %s", want, pods)
 	}
 }
 
@@ -109,6 +142,7 @@ run: {us-east: {brokers: 1}}
 certificate: {crt: a, key: a, ca: a}
 gossip: {key: a}
 users: {file: a}
+gateways: {certificateSecret: a}
 rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
 		maps.Copy(values, parsed(t, change))
 		return manifests(t, values)["StatefulSet us-east"]

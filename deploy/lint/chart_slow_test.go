@@ -78,7 +78,7 @@ func parsed(t *testing.T, text string) (values map[string]any) {
 
 // releases are realistic chart values.
 var releases = map[string]string{
-	"a region": `{regions: [us-east], run: {us-east: {brokers: 1}}, certificate: {secret: cert}, gossip: {secret: key}}`,
+	"a region": `{regions: [us-east], run: {us-east: {brokers: 1}}, certificate: {secret: cert}, gossip: {secret: key}, gateways: {certificateSecret: edge}}`,
 	"a region of three that others reach": `
 regions: [us-east, eu-west, ap-south]
 run: {us-east: {brokers: 3, addresses: [us-east-1.example.com, us-east-2.example.com, 198.51.100.7]}}
@@ -88,7 +88,7 @@ image: {repository: registry.example.com/geomq, tag: "1.2", pullSecrets: [pull]}
 config: {status: {tolerance: 10s}, broker: {max_store: 90GiB}}
 storage: {class: fast}
 logs: [{name: ORDERS, topics: [orders.>], confirm: {regions: 1, timeout: 1s, fallback: async}}]
-monitoring: {enabled: true, labels: {release: prometheus}}`,
+monitoring: {enabled: true, certificateSecret: scraper, labels: {release: prometheus}}`,
 	"names that YAML takes for other types": `
 regions: ["no", "null"]
 witnesses: ["y"]
@@ -97,7 +97,7 @@ image: {pullSecrets: ["on"]}
 storage: {class: "123", size: "1000000000"}
 gossip: {secret: "off"}
 certificate: {secret: "true"}
-monitoring: {enabled: true}`,
+monitoring: {enabled: true, certificateSecret: "yes"}`,
 	"RocketMQ": `
 regions: [us-east]
 witnesses: ["y"]
@@ -107,7 +107,7 @@ rocketmq: {enabled: true, secret: keys, accessKeys: [{key: orders-app}], network
 	"users, pod settings, network restrictions and backups to S3": `
 regions: [us-east]
 run: {us-east: {brokers: 1, addresses: [198.51.100.7]}}
-users: {file: "users: []"}
+users: {file: "unlisted: allow"}
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]
 priorityClassName: high
@@ -140,7 +140,12 @@ disruptionBudget: {maxUnavailable: 0}
 podLabels: {team: shop}
 serviceAccountName: brokers
 userID: platform
-monitoring: {enabled: true}`,
+monitoring: {enabled: true, certificateSecret: scraper}`,
+	"a switch to TLS": `
+regions: [us-east]
+run: {us-east: {brokers: 1}}
+config: {insecure: true, tls: {optional: true, verify: false}}
+backup: {enabled: true, address: "s3://backups/geomq", certificateSecret: archiver}`,
 	"a restore": `
 regions: [us-east]
 run: {us-east: {brokers: 3, restore: [--rejoin]}}
@@ -161,7 +166,7 @@ certificate: {crt: "", key: "", ca: ""}
 monitoring: {enabled: true}`,
 }
 
-// certified adds a certificate and a gossip key to values, and returns a directory that has both as a pod sees them.
+// certified adds certificates and a gossip key to values, and returns a directory that has both as a pod sees them.
 func certified(t *testing.T, values map[string]any) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -174,6 +179,9 @@ func certified(t *testing.T, values map[string]any) (dir string) {
 	write(t, filepath.Join(dir, "users.yaml"), "users: [{name: ann, certificate: CN=ann, admin: admin}]\n")
 	if _, set := values["gossip"]; !set {
 		values["gossip"] = map[string]any{"key": read(t, filepath.Join(dir, "gossip.key"))}
+	}
+	if _, set := values["gateways"]; !set {
+		values["gateways"] = map[string]any{"certificateSecret": "edge"}
 	}
 	if _, set := values["certificate"]; !set {
 		values["certificate"] = map[string]any{
@@ -198,6 +206,11 @@ func TestSlowChartRendersValidManifests(t *testing.T) {
 			all, err := rendered(values)
 			if err != nil {
 				t.Fatal(err)
+			}
+			for _, o := range all {
+				if data, _ := o["stringData"].(map[string]any); data["users.yaml"] != nil {
+					write(t, filepath.Join(dir, "users.yaml"), data["users.yaml"].(string))
+				}
 			}
 			nodes := 0
 			for _, o := range all {
@@ -292,6 +305,9 @@ func TestSlowChartRejectsInvalidValues(t *testing.T) {
 		one + "gossip: {secret: b}":                                                      "there is no certificate",
 		one + "certificate: {secret: a}":                                                 "there is no gossip key",
 		one + "gossip: {secret: b}, certificate: {crt: text}":                            "needs certificate.key",
+		secrets + one + "gateway: true":                                                  "gateways.certificateSecret is empty",
+		secrets + one + "monitoring: {enabled: true}":                                    "monitoring.certificateSecret is empty",
+		secrets + one + "backup: {enabled: true, address: 's3://b', secret: aws}":        "backup.certificateSecret is empty",
 		secrets + "regions: [us-east]":                                                   "run is empty",
 		secrets + "regions: [us-east], run: {us-east: {brokers: 2}}":                     "brokers",
 		secrets + "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a, b]}}":  "has 1 brokers and 2 addresses",

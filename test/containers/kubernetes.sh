@@ -46,22 +46,26 @@ start_worker() {
   python3 -u "$ROOT/test/containers/worker.py" >worker.log 2>&1 &
 }
 
-# create_credentials REGION... writes certificates, a gossip key and a users file, which does not list the nodes. The
-# scenario logs in by certificate, and the Secret login has an administrator's password.
+# create_credentials REGION... writes certificates, a gossip key and a users file, which lists neither the nodes nor
+# the gateways. The scenario logs in by certificate, and the Secret login has an administrator's password.
 create_credentials() {
   local region password hosts="localhost,*.lb.test,$machine"
   for region; do hosts+=",*.$region.geomq.svc,$region-clients.geomq.svc"; done
   geomq cert tls --host "$hosts" --dir certs
-  geomq cert app --dir certs
+  geomq cert gateway --host "$hosts" --dir certs
+  geomq cert operator --dir certs
   openssl rand -base64 32 >gossip.key
   password=$(openssl rand -hex 16)
-  geomq user add app --certificate CN=app --admin admin --file users.yaml
+  geomq user add app --certificate CN=operator --admin admin --file users.yaml
   geomq user add archiver --admin admin --password-stdin --file users.yaml <<<"$password"
   kubectl create secret generic login --from-literal GEOMQ_USER=archiver --from-literal "GEOMQ_PASSWORD=$password"
   kubectl create secret generic gossip --from-file gossip.key
-  kubectl create secret generic users --from-file users.yaml
-  export GEOMQ_CERT=$PWD/certs/app.crt GEOMQ_KEY=$PWD/certs/app.key GEOMQ_CA=$PWD/certs/ca.crt
+  kubectl create secret tls gateway --cert certs/gateway.crt --key certs/gateway.key
+  export GEOMQ_CERT=$PWD/certs/operator.crt GEOMQ_KEY=$PWD/certs/operator.key GEOMQ_CA=$PWD/certs/ca.crt
 } >/dev/null
+
+# list_gateways adds the gateways to the users file, as docs/kubernetes.md does.
+list_gateways() { run_manual forwards-logins; }
 
 create_backup_claim() {
   kubectl create -f - <<END

@@ -73,7 +73,8 @@ gossip:
   secret: ""                # a Secret with gossip.key; or its content:
   key: ""                   # --set-file gossip.key=gossip.key
 
-# The users file, the same in all releases; see geomq user add.
+# The users file, the same in all releases; see geomq user add. Without one, a release with TLS lists CN=operator, CN=gateway,
+# CN=backup and CN=prometheus, and admits other certificates as applications. Your own file must list those that you use.
 users:
   secret: ""                # a Secret with users.yaml; or its content:
   file: ""                  # --set-file users.file=users.yaml
@@ -94,6 +95,7 @@ config: {}                  # {status: {tolerance: 10s}}
 gateway: true
 gateways:
   replicas: 2               # pods per region. 0 uses the gateways inside the brokers' pods, which fail with those pods
+  certificateSecret: ""     # with TLS, a Secret with tls.crt and tls.key: geomq cert gateway --host us-east-clients.geomq.svc
   resources:                # the default limits are those of the brokers
     requests: {cpu: 100m, memory: 128Mi}
   join: []                  # admin URLs in other regions; by default, port 8300 of the hosts in `join`. Set it if those use other ports
@@ -144,7 +146,7 @@ topologySpreadConstraints: [] # [{maxSkew: 1, topologyKey: topology.kubernetes.i
 priorityClassName: ""
 podAnnotations: {}          # also for the job that checks the configuration
 
-# For all pods that read the nodes' configuration: brokers, gateways, and the jobs of upgrades and restores.
+# For brokers, gateways, and the jobs of upgrades and restores.
 extraEnv: []                # [{name: WEBHOOK, valueFrom: {secretKeyRef: {name: alerts, key: url}}}], for ${WEBHOOK} in config
 extraVolumes: []
 extraVolumeMounts: []
@@ -156,7 +158,8 @@ backup:
   address: ""               # s3://bucket/prefix, or /backups with a claim
   claim: ""                 # a PersistentVolumeClaim to mount at /backups
   keep: 14                  # backups per region; 0 keeps all
-  secret: ""                # a Secret with environment variables: AWS_*, and with a users file an administrator's GEOMQ_USER and GEOMQ_PASSWORD
+  certificateSecret: ""     # with TLS, a Secret with tls.crt and tls.key: geomq cert backup
+  secret: ""                # a Secret with environment variables: AWS_*, and instead of the certificate an administrator's GEOMQ_USER and GEOMQ_PASSWORD
   serviceAccountName: ""    # for a web identity instead of AWS keys
   extraEnv: []              # for the jobs of backups and restores: [{name: AWS_REGION, value: eu-west-1}]
   deadlineSeconds: 82800    # a backup fails after 23 hours, so that the next one can start
@@ -165,4 +168,5 @@ backup:
 # For the Prometheus Operator. One Prometheus must scrape all regions, because a failed region cannot report.
 monitoring:
   enabled: false
+  certificateSecret: ""     # with TLS, a Secret with tls.crt and tls.key: geomq cert prometheus
   labels: {}                # the labels by which your Prometheus selects monitors and rules

@@ -1,7 +1,7 @@
 # helm upgrade refuses unsafe changes of size, and accepts the steps of the manual. No pod runs, so hooks are off.
 . "$ROOT/test/containers/kubernetes.sh"
 start_control_plane
-echo '{regions: [us-east], certificate: {secret: tls}, gossip: {secret: gossip}, backup: {address: "s3://backups"}}' >values.yaml
+echo '{regions: [us-east], certificate: {secret: tls}, gossip: {secret: gossip}, gateways: {certificateSecret: gateway}, backup: {address: "s3://backups"}}' >values.yaml
 resize() { upgrade --no-hooks --set "run.us-east.brokers=$1" "${@:2}" >/dev/null; }
 
 step "a single broker"

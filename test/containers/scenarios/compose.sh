@@ -13,8 +13,9 @@ step "start"
 docker-compose up -d --wait 2>compose.log
 if grep -i warn compose.log; then exit 1; fi
 await no_warnings docker-compose exec -T us-east-1 geomq status
-docker-compose cp us-east-1:/etc/geomq/client .
-export GEOMQ_CERT=client/client.crt GEOMQ_KEY=client/client.key GEOMQ_CA=client/ca.crt
+docker-compose run --rm -T init cert app --dir /data/authority
+for file in app.crt app.key ca.crt; do docker-compose cp "us-east-1:/etc/geomq/authority/$file" .; done
+export GEOMQ_CERT=app.crt GEOMQ_KEY=app.key GEOMQ_CA=ca.crt
 start_traffic tls://localhost:4222 10s
 
 step "kill us-east"

@@ -1,4 +1,4 @@
-# The container of docs/install.md starts, passes its health check and stops cleanly, with and without a users file.
+# The container of docs/install.md starts, passes its health check and stops cleanly, with the generated users and with others.
 . "$ROOT/test/containers/lib.sh"
 build_image bin/geomq "$GEOMQ_IMAGE"
 ip address add 10.77.9.1/32 dev lo

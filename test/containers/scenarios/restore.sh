@@ -4,6 +4,8 @@ build_image bin/geomq "$GEOMQ_IMAGE"
 start_control_plane
 start_worker
 create_credentials us-east eu-west
+list_gateways
+kubectl create secret generic users --from-file users.yaml
 create_backup_claim
 kubectl create secret tls tls --cert certs/tls.crt --key certs/tls.key
 kubectl create secret generic ca --from-file root.pem=certs/ca.crt
@@ -30,7 +32,7 @@ write_values() {
 run: {us-east: {brokers: $1, addresses: [$2]}}
 loadBalancer: {enabled: true, udp: false}
 join: ["$machine:30946"]
-gateways: {join: ["https://$machine:30830"]}
+gateways: {certificateSecret: gateway, join: ["https://$machine:30830"]}
 backup: {enabled: true, address: /backups, claim: backups, secret: login}
 END
 }

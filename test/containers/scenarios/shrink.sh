@@ -11,6 +11,7 @@ regions: [us-east]
 run: {us-east: {brokers: 4}}
 certificate: {secret: tls}
 gossip: {secret: gossip}
+gateways: {certificateSecret: gateway}
 END
 export GEOMQ_ADMIN=https://us-east-1.us-east.geomq.svc:8300
 clients=tls://us-east-clients.geomq.svc:4222

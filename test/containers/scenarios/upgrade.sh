@@ -33,11 +33,17 @@ await geomq pub orders.created first --nats tls://$clients:4222 # a Service gets
 start_traffic tls://$clients:4222 10s
 
 step "upgrade"
-helm upgrade geomq "$CHART" --reuse-values --set image.tag=test --wait --timeout 15m
+# The old gateways have the nodes' certificate. They keep serving, because the new ones are unready until they are listed.
+geomq user add nodes --certificate CN=tls --admin view --rights all --file users.yaml
+helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway --set-file users.file=users.yaml --timeout 15m
+for region in us-east eu-west ap-south; do kubectl rollout status statefulset $region --timeout 5m; done
+list_gateways
+helm upgrade geomq "$CHART" --reuse-values --set-file users.file=users.yaml --wait --timeout 15m
 await regions_up 3
 await publishes_in us-east
 check_traffic
-await no_warnings run_notes
+only_rejections() { run_notes >status.log && ! grep '^!' status.log | grep -v 'recently rejected'; } # of the new gateways
+await only_rejections
 # Each broker must have been ready again before the next one stopped.
 awk '$2 !~ /^(us-east|eu-west|ap-south)-[0-9]$/ { next }
   $3 == "stopping" { if (away) overlap = 1; away = $2; restarts++ }

@@ -52,7 +52,8 @@ rocketmq:
   {{- with $values.rocketmq.accessKeys }}
   access_keys:
     {{- range . }}
-    - {{ merge (dict "secret_file" (printf "/etc/geomq-rocketmq/%s" .key)) . | toJson }}
+    {{- $user := ternary (dict "user" "rocketmq") (dict) (eq (include "geomq.hasDefaultUsers" $.root) "true") }}
+    - {{ merge (dict "secret_file" (printf "/etc/geomq-rocketmq/%s" .key)) . $user | toJson }}
     {{- end }}
   {{- end }}
   {{- end }}
@@ -140,13 +141,17 @@ insecure: true # probes and Prometheus reach the admin port without a login
 join: {{ ($values.gateways).join | default $seeds | concat $join | uniq | toJson }}
 {{- with $node.tls }}
 tls:
-  cert: {{ .cert | quote }}
-  key: {{ .key | quote }}
-  {{- if or (dig "verify" true .) $node.users_file }}
+  cert: tls.crt
+  key: tls.key
   client_ca: {{ .ca | quote }}
+  {{- if not (dig "verify" true .) }}
+  client_cert_optional: true
   {{- end }}
-  backend_cert: {{ .cert | quote }}
-  backend_key: {{ .key | quote }}
+  {{- if .optional }}
+  optional: true
+  {{- end }}
+  backend_cert: tls.crt
+  backend_key: tls.key
   backend_ca: {{ .ca | quote }}
 {{- end }}
 {{- with omit ($node.gateway | default dict) "elsewhere" }}
@@ -166,6 +171,18 @@ tls:
 {{- end }}
 {{- end }}
 
+{{/* The users file of a release that was given none. It depends on no value, because all releases need the same one. */}}
+{{- define "geomq.defaultUsers" -}}
+# Other certificates of the CA are applications: they can use every log, but have no admin role.
+unlisted: allow
+users:
+  - {name: operator, certificate: CN=operator, admin: admin}
+  - {name: backup, certificate: CN=backup, admin: admin, rights: none}
+  - {name: prometheus, certificate: CN=prometheus, admin: view, rights: none}
+  - {name: gateway, certificate: CN=gateway, admin: view, forwards_logins: true}
+  - {name: rocketmq, certificate: CN=rocketmq} # the user of all access keys
+{{ end }}
+
 {{/* The Secrets with inline values. Arguments: root, name and optionally annotations. */}}
 {{- define "geomq.secrets" }}
 {{- $values := .root.Values }}
@@ -184,7 +201,7 @@ stringData:
   gossip.key: {{ . | quote }}
   {{- end }}
 {{- end }}
-{{- with ($values.users).file }}
+{{- with ternary (include "geomq.defaultUsers" .) ($values.users).file (eq (include "geomq.hasDefaultUsers" .root) "true") }}
 ---
 apiVersion: v1
 kind: Secret

@@ -25,7 +25,13 @@ app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 geomq/region: {{ .region | quote }}
 {{- end }}
 
-{{- define "geomq.hasUsers" }}{{ if or (.Values.users).secret (.Values.users).file }}true{{ end }}{{ end }}
+{{- define "geomq.wasGivenUsers" }}{{ if or (.Values.users).secret (.Values.users).file }}true{{ end }}{{ end }}
+
+{{/* Whether nodes have a users file. With TLS they need one, because an unlisted certificate has no admin role. */}}
+{{- define "geomq.hasUsers" }}{{ or (include "geomq.wasGivenUsers" .) (include "geomq.tls" .) }}{{ end }}
+
+{{/* Whether the chart generates the users file. */}}
+{{- define "geomq.hasDefaultUsers" }}{{ if not (include "geomq.wasGivenUsers" .) }}{{ include "geomq.tls" . }}{{ end }}{{ end }}
 
 {{- define "geomq.runsHooks" }}{{ if ne (toString .Values.upgradeJobs) "false" }}true{{ end }}{{ end }}
 

@@ -33,7 +33,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The environment variables that give commands the nodes' certificate. */}}
+{{/* The environment variables that give commands the certificate in /etc/geomq. */}}
 {{- define "geomq.certificateEnv" }}
 {{- if include "geomq.tls" $ }}
 - {name: GEOMQ_CERT, value: /etc/geomq/tls.crt}
@@ -107,11 +107,12 @@ topologySpreadConstraints:
 {{- end }}
 {{- end }}
 
-{{/* The sources of a projected volume with the certificate's files. Arguments as for geomq.ca. */}}
+{{/* The sources of a projected volume with a certificate's files. Arguments as for geomq.ca, and optionally secret, which
+replaces the nodes' certificate. */}}
 {{- define "geomq.certificateSources" }}
 {{- $ca := include "geomq.ca" . | fromJson -}}
 - secret:
-    name: {{ .root.Values.certificate.secret | default .own | quote }}
+    name: {{ .secret | default .root.Values.certificate.secret | default .own | quote }}
     items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
 - secret:
     name: {{ $ca.name | quote }}
@@ -143,7 +144,7 @@ suffix of the chart's own ConfigMap and Secrets.
       {{- end }}
       {{- if include "geomq.hasUsers" .root }}
       - secret:
-          name: {{ $values.users.secret | default (print $own "-users") | quote }}
+          name: {{ ($values.users).secret | default (print $own "-users") | quote }}
           items: [{key: users.yaml, path: users.yaml}]
       {{- end }}
 {{- if include "geomq.hasAccessKeys" . }}

@@ -58,7 +58,7 @@ spec:
               projected:
                 defaultMode: 0440
                 sources:
-                  {{- include "geomq.certificateSources" (dict "root" $ "own" (include "geomq.secret" $)) | nindent 18 }}
+                  {{- include "geomq.certificateSources" (dict "root" $ "own" (include "geomq.secret" $) "secret" $backup.certificateSecret) | nindent 18 }}
             {{- end }}
             {{- with $backup.claim }}
             - {name: backups, persistentVolumeClaim: {claimName: {{ . | quote }}}}

@@ -47,8 +47,6 @@ spec:
           args: [gateway, -c, /etc/geomq/{{ $region }}-gateway.yaml]
           env:
             {{- include "geomq.configEnv" $ | nindent 12 }}
-            # With a node's credentials, the gateway needs no user, and clients can log in by certificate.
-            - {name: GEOMQ_NODE_CONFIG, value: /etc/geomq/{{ $region }}-1.yaml}
           {{- if semverCompare ">=1.30.0-0" $.Capabilities.KubeVersion.Version }}
           # The gateway accepts connections until the Service has dropped its pod.
           lifecycle:
@@ -71,9 +69,25 @@ spec:
           {{- /* A namespace with a quota on limits rejects pods that have none. */}}
           resources: {{ merge (deepCopy $resources) (pick ($.Values.resources | default dict) "limits") | toJson }}
           volumeMounts:
-            {{- include "geomq.configMounts" $at | nindent 12 }}
+            - {name: configuration, mountPath: /etc/geomq, readOnly: true}
+            {{- range $.Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
-        {{- include "geomq.configVolumes" $at | nindent 8 }}
+        # Gateways get none of the nodes' secrets. The nodes' files are left out too, because `config` may contain some.
+        - name: configuration
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap:
+                  name: {{ $region | quote }}
+                  items: [{key: {{ $region }}-gateway.yaml, path: {{ $region }}-gateway.yaml}]
+              {{- if include "geomq.tls" $ }}
+              {{- include "geomq.certificateSources" (dict "root" $ "own" (include "geomq.secret" $) "secret" ($.Values.gateways).certificateSecret) | nindent 14 }}
+              {{- end }}
+        {{- range $.Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
 {{- if dig "enabled" true ($.Values.disruptionBudget | default dict) }}
 ---
 apiVersion: policy/v1

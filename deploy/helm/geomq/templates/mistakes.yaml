@@ -66,17 +66,29 @@
 {{- fail "rocketmq.secret is empty: name the Secret that has the secret key of each of rocketmq.accessKeys" }}
 {{- end }}
 {{- end }}
-{{- $users := include "geomq.hasUsers" . }}
+{{- $users := include "geomq.wasGivenUsers" . }}
+{{- $tls := include "geomq.tls" . }}
 {{- if (.Values.backup).enabled }}
 {{- with .Values.backup }}
 {{- if not (or (hasPrefix "s3://" .address) (and .claim (regexMatch "^/backups(/|$)" .address))) }}
 {{- fail "backup.address must be s3://BUCKET/PREFIX, or /backups with backup.claim: other paths do not outlive the job" }}
 {{- end }}
-{{- if and $users (not .secret) }}
-{{- fail "backup.secret is empty: with a users file, name a Secret with an administrator's GEOMQ_USER and GEOMQ_PASSWORD" }}
+{{- if and $users (not .secret) (not (and $tls .certificateSecret)) }}
+{{- fail "backup.secret is empty: name a Secret with an administrator's GEOMQ_USER and GEOMQ_PASSWORD, or one with an administrator's certificate in backup.certificateSecret" }}
+{{- end }}
+{{- if and $tls (not $users) (not .certificateSecret) }}
+{{- fail "backup.certificateSecret is empty: name a Secret with a certificate for CN=backup. See docs/kubernetes.md#certificates-and-users" }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- if regexMatch `^v?0\.[0-4]\.\d+(@|$)` (toString .Values.image.tag) }}
 {{- fail (printf "image.tag is %s, which this chart cannot run: upgrade to 0.5.0 with the chart of that release first" .Values.image.tag) }}
+{{- end }}
+{{- if and $tls .Values.monitoring.enabled (not .Values.monitoring.certificateSecret) }}
+{{- fail "monitoring.certificateSecret is empty: name a Secret with a certificate for CN=prometheus. See docs/kubernetes.md#certificates-and-users" }}
+{{- end }}
+{{- range $region, $_ := .Values.run }}
+{{- if and $tls (include "geomq.gateways" (dict "root" $ "region" $region)) (not ($.Values.gateways).certificateSecret) }}
+{{- fail "gateways.certificateSecret is empty: name a Secret with a certificate for CN=gateway. See docs/kubernetes.md#certificates-and-users" }}
+{{- end }}
 {{- end }}

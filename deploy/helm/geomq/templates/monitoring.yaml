@@ -23,6 +23,9 @@ spec:
         serverName: {{ include "geomq.host" (dict "root" $ "region" (keys $.Values.run | sortAlpha | first) "number" 1) }}
         ca:
           secret: {{ include "geomq.ca" (dict "root" $ "own" (include "geomq.secret" $)) }}
+        cert:
+          secret: {name: {{ .certificateSecret | quote }}, key: tls.crt}
+        keySecret: {name: {{ .certificateSecret | quote }}, key: tls.key}
       {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
