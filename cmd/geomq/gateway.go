@@ -52,7 +52,7 @@ see configs/examples/gateway.yaml. A user and password in a backend's URL are
 used for health checks. TLS is passed through unless the file gives the gateway
 a certificate. Its client certificate for nodes and brokers comes from the file,
 or from GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. It logs in to nodes with that
-certificate or as GEOMQ_USER, and its user needs the role view. Metrics and status are at
+certificate or as GEOMQ_USER, who needs the role view. Metrics and status are at
 --admin.
 
 SIGHUP reloads the file without closing any connection. Changes to the brokers

@@ -161,7 +161,7 @@ func TestInitListsPorts(t *testing.T) {
 		Ports  []layout.Rule
 		Advice []string
 	}
-	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || len(reported.Ports) != 3*5+4 || len(reported.Advice) != 1 {
+	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || len(reported.Ports) != 3*5+4 || len(reported.Advice) != 2 {
 		t.Fatalf("%v: %+v", err, r)
 	}
 	if got := fmt.Sprint(reported.Ports[1]); got != "{nodes of us-east [b c] us-east-1 a 6222 tcp brokers of one region}" {

@@ -27,8 +27,8 @@ func TestInitWithoutUsersAdmitsCertificatesOnlyAsApplications(t *testing.T) {
 		maps.Copy(env, variables(certs.In(filepath.Join(s.dir, dir), name)))
 		return newCLI(env)
 	}
-	s.await(t, "", "pub", "orders.created.1", "hello")
 	s.await(t, "", "status")
+	s.await(t, "", "pub", "orders.created.1", "hello")
 
 	broker := must.Get(configs.Load(filepath.Join(s.dir, "us-1", "geomq.yaml")))(t).Listen.NATS
 	billing := as("authority", "billing")
