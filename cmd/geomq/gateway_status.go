@@ -20,7 +20,8 @@ func newGatewayStatus(a *app) *cobra.Command {
 		Short: "Show the backends and connections of a standalone gateway",
 		Long: `status shows the backends of a standalone gateway, with the state of each, the
 reason for that state, and the number of clients. The exit code is 1 if no
-backend accepts clients or the gateway is unreachable.`,
+backend accepts clients or the gateway is unreachable. Run it on the gateway's
+machine, because the gateway refuses others.`,
 		Example: `  geomq gateway status
   geomq gateway status --json | jq '.backends[] | {name, state, connections}'`,
 		Args: arguments(),

@@ -6,7 +6,7 @@
 //	GET /healthz  liveness
 //	GET /readyz   503 while no backend accepts clients
 //	GET /metrics  Prometheus metrics
-//	GET /status   gateway.Status as JSON
+//	GET /status   gateway.Status as JSON, only for this machine, because it names logs
 //
 // The server is read-only. To prevent DNS rebinding, it accepts only an IP address or localhost as the Host. Everything
 // in the package is safe for concurrent use.
