@@ -25,7 +25,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-streams.Reserve, 1<<30))
 	}
 	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-streams.LeastReserve))
-	want := func(fenced bool) server.StreamConfig {
+	want := func(cfg streams.LogConfig, fenced bool) server.StreamConfig {
 		s := streams.OfOrigin(cfg, b.cfg.Secret)
 		if fenced {
 			s = streams.Fence(s, cfg.ID, b.cfg.Secret)
@@ -35,20 +35,32 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 	if err := b.claim(ctx, cfg.ID, cfg.Topics); err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
-	log, err := b.open(ctx, cfg.ID, want(cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo, _ *server.StreamConfig) (server.StreamConfig, bool, []string) {
+	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo, _ *server.StreamConfig) (server.StreamConfig, bool, []string) {
 		if have.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
 			var err error
 			if cfg.Spread, err = streams.SpreadOf(&have.Config); err != nil {
 				return server.StreamConfig{}, false, []string{err.Error()}
 			}
 		}
-		wanted := want(cfg.Fenced)
+		wanted := want(cfg.Keeping(&have.Config), cfg.Fenced)
 		return streams.AdoptOrigin(have, &wanted, b.cfg.Secret)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
 	return log, nil
+}
+
+// HasLimits reports whether the stream of an origin has the retention and topics of cfg. One that does not exist yet will have them.
+func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, error) {
+	info, err := b.seenLog(ctx, cfg.ID)
+	if errors.Is(err, ErrNoLog) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return cfg.Applied(&info.Config), nil
 }
 
 // claim reserves topics for a log. It fails if a client's stream captures any of them, because JetStream would reject a

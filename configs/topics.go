@@ -119,3 +119,13 @@ func (t *topicTree) find(tokens []string) int {
 	}
 	return least
 }
+
+// TopicsExcept returns the topics of all logs but one.
+func (c *Config) TopicsExcept(log geo.LogName) (topics geo.Topics) {
+	for i := range c.Logs {
+		if c.Logs[i].Name != log {
+			topics = append(topics, c.Logs[i].Topics...)
+		}
+	}
+	return topics
+}

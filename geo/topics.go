@@ -70,3 +70,18 @@ func (ts Topics) Strings() []string {
 
 // String returns the topics separated by spaces.
 func (ts Topics) String() string { return strings.Join(ts.Strings(), " ") }
+
+// With returns ts with those of more that fit in: a topic replaces those that it covers, and is left out if it overlaps
+// any other, or one of taken. It does not modify ts.
+func (ts Topics) With(more, taken Topics) Topics {
+	for _, t := range more {
+		if slices.Contains(ts, t) || taken.Overlaps(t) {
+			continue
+		}
+		rest := slices.DeleteFunc(slices.Clone(ts), t.Covers)
+		if !rest.Overlaps(t) {
+			ts = append(rest, t)
+		}
+	}
+	return ts
+}

@@ -59,6 +59,7 @@ func (n *Node) newHandlers(b backend) *api.Handlers {
 	api.Handle[api.CheckConnectivity](h, n.checkConnectivity)
 	api.Handle[api.TraceMessage](h, n.traceMessage)
 	api.Handle[api.ListConnections](h, n.listConnections)
+	api.Handle[api.ShowKeptLogs](h, n.settings.KeptLogs)
 	api.Handle[api.ListMembers](h, n.listMembers)
 	return h
 }

@@ -86,7 +86,7 @@ func (c *components) hasSuccessor(ctx context.Context) bool {
 func (n *Node) newStatus() *status.Collector {
 	extension := &statusExtension{
 		shared: &n.shared, metadata: n.metadata, components: n.components,
-		settings: n.settings, users: n.users, credentials: n.credentials, failures: n.failures,
+		settings: n.settings, agreement: n.agreement, users: n.users, credentials: n.credentials, failures: n.failures,
 	}
 	return status.New(status.Deps{
 		Shared: &n.shared, Workers: n.workers, Decisions: &n.metadata.decisions, History: n.metadata.recent,

@@ -44,6 +44,7 @@ type Node struct {
 	opts        Options
 	log         *slog.Logger
 	settings    *settings.File
+	agreement   *settings.Agreement
 	users       *settings.Users // nil without a users file
 	credentials *peers.Credentials
 
@@ -127,7 +128,6 @@ func (n *Node) initServices(membership *failover.Registry, budget memory.Plan) {
 	}
 	deps := settings.Deps{Disk: disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}
 	n.settings = settings.New(deps, membership.File())
-	n.initial = n.config()
 	boot := uuid.NewString()
 	members := &peers.Gossip{}
 	n.dialer = n.newDialer(members)
@@ -152,6 +152,8 @@ func (n *Node) initServices(membership *failover.Registry, budget memory.Plan) {
 		Network:    n.dialer,
 	}
 	n.shared.Role = n.newRole()
+	n.agreement = settings.NewAgreement(n.settings, n.shared.Peers)
+	n.initial = n.config()
 }
 
 // initParts creates the parts of the node that must exist before its broker starts.
@@ -162,6 +164,7 @@ func (n *Node) initParts(membership *failover.Registry) {
 	n.metadata = newMetadata(&n.shared, membership, sequences.NewRegistry(&n.shared, sequenceNode{n.planner}))
 	n.planner.metadata = n.metadata
 	n.shared.Configured = n.metadata.logs
+	n.shared.Configured.Agreed = n.agreement.MayDelete
 
 	c.control.Transient = n.metadata.isTransient
 	c.confirmations = confirmations.New(&n.shared)

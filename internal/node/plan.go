@@ -280,9 +280,7 @@ func (p *planner) changeLog(ctx context.Context, log geo.LogName) error {
 			continue // it will be created with the new limits
 		}
 		if err == nil {
-			cfg := w.originConfig()
-			cfg.Guarded, cfg.Fenced = cfg.Guarded || cfg.Fenced, false // a master's open log must stay open
-			_, err = p.shared.Broker.OpenOrigin(ctx, cfg)
+			err = w.updateStream(ctx, w.originConfig())
 		}
 		if err != nil {
 			return fmt.Errorf("change the limits of %s: %w", w.ID, err)

@@ -40,6 +40,8 @@ type reloader struct {
 
 // follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
 func (r *reloader) follow(ctx context.Context) {
+	routes := topicRoutes{}
+	routes.update(r.initial, r.planner.workers)
 	for prev := r.initial; ; {
 		now, changed := r.settings.Now()
 		err := r.apply(ctx, prev, now)
@@ -51,6 +53,9 @@ func (r *reloader) follow(ctx context.Context) {
 		if next := r.settings.Next(); next != nil {
 			r.settings.SetRestartWarnings(r.abandoned(ctx, now, next))
 			retry = time.After(restartWarningInterval)
+		}
+		if !routes.update(now, r.planner.workers) {
+			retry = time.After(time.Second)
 		}
 		prev = now
 		if err != nil {
@@ -90,7 +95,7 @@ func (r *reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	before := append(prev.DelayedLogs(), prev.Logs...)
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
-		if at >= 0 && (before[at].Retention != log.Retention || before[at].DedupeWindow != log.DedupeWindow) {
+		if at >= 0 && !sameStream(&before[at], &log) {
 			errs = append(errs, r.planner.changeLog(ctx, log.Name))
 		}
 	}
@@ -99,6 +104,11 @@ func (r *reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 		errs = append(errs, r.planner.changeLog(ctx, derived.Name))
 	}
 	return errors.Join(errs...)
+}
+
+// sameStream reports whether two settings of a log need the same stream, as far as they can change while the node runs.
+func sameStream(a, b *configs.Log) bool {
+	return a.Retention == b.Retention && a.DedupeWindow == b.DedupeWindow && a.Copies == b.Copies && slices.Equal(a.Topics, b.Topics)
 }
 
 // reportAbandoned records the unfinished work in the logs that a reload takes away from the region. A reload cannot be

@@ -22,6 +22,7 @@ type statusExtension struct {
 	metadata    *metadata
 	components  *components
 	settings    *settings.File
+	agreement   *settings.Agreement
 	users       *settings.Users // may be nil
 	credentials *peers.Credentials
 	failures    *sys.FailureMonitor
@@ -70,6 +71,7 @@ func (s *statusExtension) findings() (all []api.Problem) {
 	add(api.ProblemRegion, s.shared.Role.Problems())
 	add(api.ProblemRegion, s.components.placement.MemberProblems())
 	add(api.ProblemConfiguration, s.settings.Problems(cfg.Node))
+	all = append(all, s.agreement.Problems()...)
 	add(api.ProblemConfiguration, s.users.Problems(cfg.Node))
 	add(api.ProblemConfiguration, s.users.UnknownGroups(cfg.Node, s.metadata.groupNames()))
 	add(api.ProblemConfiguration, peers.OtherKey(cfg.Node, s.shared.Gossip.Members))

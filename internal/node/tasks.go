@@ -98,6 +98,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.start(c.leafs.Run)
 	g.start(func(ctx context.Context) { n.integrity.Run(ctx, n.restart.Request) })
 	g.start(reloads.follow)
+	g.start(n.agreement.Run)
 }
 
 // unlessStalled suspends serve while the disk is stalled, so that the region's other brokers get its requests.

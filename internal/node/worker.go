@@ -125,9 +125,9 @@ func (w *worker) originConfig() streams.LogConfig {
 		largest = int32(min(deadletters.Largest(w.shared.Config), 1<<30))
 	}
 	return streams.LogConfig{
-		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded,
-		Replicas: w.shared.Configured.CopiesOf(w.Config),
-		MaxAge:   limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
+		ID: w.ID, MaxMsgSize: largest, Topics: limits.Topics, Spread: w.queue.Spread(), Guarded: guarded,
+		Replicas: w.shared.Configured.CopiesOf(limits), Keep: w.keep(&limits),
+		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
 		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.shared.Role.HasStandbys(),
 	}
 }
@@ -179,6 +179,9 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
+	if w.IsOwn() {
+		wg.Go(func() { w.followLimits(ctx) })
+	}
 	wg.Go(func() { w.components.logAdmin.ApplyPurges(ctx, w.Log) })
 	wg.Go(func() {
 		w.copy.AwaitBlocks(ctx)

@@ -51,6 +51,8 @@ type LogConfig struct {
 	MaxMsgSize int32
 	// History is the number of entries kept per subject in a bucket's log. 0 keeps all.
 	History int
+	// Keep, if not nil, prevents changes to an existing stream that delete data or remove a topic.
+	Keep *Keep
 	// Guarded creates a new stream fenced. It does not affect an existing one.
 	Guarded bool
 	// Fenced fences the stream, even an existing one. First and Epochs apply only to a new

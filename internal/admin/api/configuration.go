@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"geomq/geo"
 )
 
@@ -22,3 +24,19 @@ type Setting struct {
 	Regional bool `json:"regional,omitempty"`
 	Free     bool `json:"free,omitempty"`
 }
+
+// KeptLog has the settings of a log whose change can delete data or remove a topic. A zero limit is unlimited.
+type KeptLog struct {
+	Topics     []geo.Topic   `json:"topics"`
+	MaxAge     time.Duration `json:"max_age,omitempty"`
+	MaxBytes   int64         `json:"max_bytes,omitempty"`
+	MaxEntries int64         `json:"max_entries,omitempty"`
+	View       bool          `json:"view,omitempty"`
+	Copies     int           `json:"copies,omitempty"`
+}
+
+// KeptLogs has those settings for each log of a node's region.
+type KeptLogs map[geo.LogName]KeptLog
+
+// ShowKeptLogs returns them as they are in the node's own file. The nodes of a region compare them.
+type ShowKeptLogs func() KeptLogs

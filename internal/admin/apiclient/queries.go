@@ -100,6 +100,12 @@ func (c *Client) LaterBacklog(ctx context.Context, stream string) (backlog api.L
 	return backlog, err
 }
 
+// KeptLogs returns the node's settings that can delete data. See [api.ShowKeptLogs].
+func (c *Client) KeptLogs(ctx context.Context) (kept api.KeptLogs, err error) {
+	err = c.read(ctx, api.Prefix+"logs/kept", &kept)
+	return kept, err
+}
+
 // Reach makes the node check the non-empty addresses of to, and return its own. It requires Login.Secret. Errors wrap
 // ErrNoAnswer, ErrForeign or ErrForbidden.
 func (c *Client) Reach(ctx context.Context, to api.Ports) (api.Connectivity, error) {

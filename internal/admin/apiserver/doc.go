@@ -17,6 +17,7 @@
 //	GET /api/v1/entries/{stream}/{offset}
 //	GET /api/v1/trace?stream=&id=&region=  the locations of a message
 //	GET /api/v1/later?log=&limit=        the pending delayed messages of all brokers of the region
+//	GET /api/v1/logs/kept                the node's settings that can delete data, which a region's nodes compare
 //	GET /api/v1/later/backlog?log=       the count of a log's pending delayed messages
 //	GET /api/v1/ledger?region=&node=&stream=&open=&after=&limit=
 //	GET /api/v1/ledger/entry?region=&node=&id=

@@ -37,6 +37,10 @@ func respond(w http.ResponseWriter, result any, err error) error {
 	return err
 }
 
+func serveKeptLogs(w http.ResponseWriter, _ *http.Request, show api.ShowKeptLogs) error {
+	return respond(w, show(), nil)
+}
+
 // readTable returns the read-only routes by pattern.
 func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 	return map[string]readRoute{
@@ -56,6 +60,7 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "events":          {serve: query(s, serveEvents)},
 		api.Prefix + "durables/{name}": {serve: query(s, s.serveDurables)},
 		api.Prefix + "later/backlog":   {serve: query(s, s.serveDelayedBacklog)},
+		api.Prefix + "logs/kept":       {serve: query(s, serveKeptLogs)},
 
 		// The handlers of these routes require more than the role view.
 		api.Prefix + "backup":          {serve: backupQuery(s, serveSavedRegion)},

@@ -92,7 +92,7 @@ func (l LagLimits) liftLimit(ctx context.Context, steps lifecycle.Steps, op api.
 func (l LagLimits) Brakes() (brakes []gateway.Throttle) {
 	for _, log := range l.Manager.Workers.LagLimiters() {
 		if hold := log.Delay(); hold > 0 {
-			for _, topic := range log.Config.Topics {
+			for _, topic := range log.Current().Topics {
 				brakes = append(brakes, gateway.Throttle{Topic: topic, Hold: hold})
 			}
 		}

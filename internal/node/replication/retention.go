@@ -62,6 +62,9 @@ func (c *Copy) needsLocalRetention(origin states.Decision) bool {
 
 // trimExpired removes the expired entries, and returns the time until the next one expires.
 func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next time.Duration, err error) {
+	if !c.Store.Configured.MayDelete(c.ID.Log) {
+		return 0, nil
+	}
 	if link := c.Link.Status(); link.State == mirror.StateStreaming && link.Origin {
 		return 0, nil // a drained origin that is still running
 	}
@@ -77,6 +80,9 @@ func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next ti
 		return 0, err
 	}
 	maxAge := c.Current().Retention.MaxAge
+	if maxAge == 0 { // it has just been removed
+		return 0, nil
+	}
 	first := extent.First
 	next = maxRetentionInterval
 	for e, err := range logs.Entries(ctx, held, extent.Range()) {

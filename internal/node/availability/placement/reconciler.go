@@ -91,6 +91,7 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error)
 // versions kept only one copy of other regions' control logs. An origin log only gains copies, for example if a broker
 // was partitioned while they were rebuilt, and never while it is fenced, because recovery removes copies on purpose.
 func (r *Reconciler) adjustCopies(ctx context.Context, held cluster.Held) error {
+	mayDelete := r.Configured.MayDelete(held.ID.Log)
 	_, known := r.Configured.Named(held.ID.Log)
 	want := r.Configured.Copies(held.ID.Log)
 	managed := known || held.ID.Control()
@@ -99,6 +100,9 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held cluster.Held) error 
 	}
 	if want > len(r.Broker.Membership().Members()) && len(held.Copies) > 1 {
 		return nil // MemberProblems reports it
+	}
+	if len(held.Copies) > want && !mayDelete {
+		return nil
 	}
 	if held.Role == streams.Origin && (held.Fenced || len(held.Copies) > want) {
 		return nil

@@ -16,6 +16,9 @@ const maxClockSkew = time.Hour
 // trimExpired removes the expired entries before the first one that is still needed. The stream has no age limit of its own,
 // because that would also remove pending messages: after the option later was lowered, after an outage, or after a restore.
 func (w *logWorker) trimExpired(ctx context.Context) error {
+	if !w.scheduler.Configured.MayDelete(w.ID.Log) {
+		return nil
+	}
 	config, named := w.scheduler.Configured.Named(w.ID.Log)
 	if !named {
 		return nil

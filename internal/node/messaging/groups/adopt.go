@@ -93,7 +93,7 @@ func topicsOf(log *logs.Log, filter geo.Topics) geo.Topics {
 	if len(filter) == 0 {
 		filter = geo.Topics{">"}
 	}
-	return filter.Intersect(log.Config.Topics)
+	return filter.Intersect(log.Current().Topics)
 }
 
 // incompatible returns why g cannot replace a consumer of these topics, or "".

@@ -218,7 +218,7 @@ func (c *Coordinator) startDeadLetterLogs(g *group.Definition) {
 
 // serves reports whether g consumes the log.
 func serves(log *logs.Log, g *group.Definition) bool {
-	return !log.ID.Log.Internal() && g.Consumes(log.Config.Topics)
+	return !log.ID.Log.Internal() && g.Consumes(log.Current().Topics)
 }
 
 // logsOf returns the CommitLogs that a group consumes in this region.

@@ -78,7 +78,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	}
 	s.Overdue = m.overdue
 	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
-	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
+	if slices.ContainsFunc(w.Current().Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
 		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
 		if exists && c.Pending == 0 {
 			ahead.Last = 0

@@ -69,7 +69,7 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	if err := q.manager.Role.Reserve(ctx, q.ID, own.Epochs, next.First-1); err != nil {
 		return own, err
 	}
-	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
+	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Current().Topics); err != nil {
 		return own, err
 	}
 	text := fmt.Sprintf("%s continues after offset %d as one of %d queues", q.ID, end, max(now.Spread.Queues, 1))

@@ -27,7 +27,7 @@ func (q *Queue) Admit() error {
 	q.mu.Lock()
 	q.guarded = true
 	q.mu.Unlock()
-	return q.manager.route(q.Config)
+	return q.manager.route(*q.Current())
 }
 
 func (q *Queue) isGuarded() bool {

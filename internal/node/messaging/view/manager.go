@@ -43,11 +43,22 @@ func (m *Manager) Run(ctx context.Context) {
 		log, configured := m.Configured.Named(t.log)
 		switch {
 		case !t.view:
-			m.Drop(ctx, t.log)
+			if sys.Poll(ctx, time.Second, func() bool { return m.unwanted(t.log) }) {
+				m.Drop(ctx, t.log)
+			}
 		case configured:
 			m.merge(ctx, log)
 		}
 	})
+}
+
+// unwanted reports whether no running node of the region has a log's view in its file.
+func (m *Manager) unwanted(name geo.LogName) bool {
+	if !m.Configured.MayDelete(name) {
+		return false
+	}
+	log, _ := m.Configured.Named(name)
+	return !log.View
 }
 
 // task builds or removes the view of one log.
@@ -223,6 +234,9 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 		CheckpointFile: m.checkpointFile(id),
 		Report:         func(problem string) { m.problems.set(log.Name, problem) },
 		MaxAge: func() time.Duration {
+			if !m.Configured.MayDelete(log.Name) {
+				return 0
+			}
 			now, _ := m.Configured.Named(log.Name)
 			return now.Retention.MaxAge
 		},

@@ -154,7 +154,7 @@ func (svc *Service) writable(stream string) (*logs.Log, error) {
 func (svc *Service) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (api.Republished, error) {
 	again := api.Republished{ID: record.ID, At: time.Now()}
 	subject := string(record.Entry.Subject)
-	if !slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
+	if !slices.ContainsFunc(log.Current().Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
 		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", api.ErrRefused, log.ID, subject)
 	}
 	header := republishedHeader(record, true)

@@ -39,6 +39,9 @@ func (svc *Service) RunLedgerRetention(ctx context.Context) {
 }
 
 func (svc *Service) expired(r *ledger.Record) bool {
+	if !svc.Configured.MayDelete(r.Log.Log) {
+		return false
+	}
 	return slices.ContainsFunc(svc.Configured.All(), func(log configs.Log) bool {
 		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
 	})

@@ -3,6 +3,7 @@ package settings
 import (
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -38,8 +39,11 @@ type File struct {
 
 	mu       sync.Mutex      // guards the fields below
 	file     *configs.Config // the running configuration
-	now      *configs.Config // file with membership changes
-	since    time.Time       // time of the last change
+	now      *configs.Config // file with membership changes, and the settings of peers that keep more data
+	peers    peerFiles       // set by an Agreement
+	holds    []hold          // the settings that now takes from peers
+	reloads  uint64          // the number of successful reloads
+	since    time.Time       // time of the last change of the file or the membership
 	changed  sys.Notifier    // notified when now changes
 	refused  string          // why the last reload was rejected
 	pending  []string        // changed fields that need a restart
@@ -47,7 +51,7 @@ type File struct {
 	warnings []string        // what a restart with next would abandon
 	applied  *configs.Config // the last value of now that the node has tried to apply
 	applyErr string          // why a part of now is not applied yet
-	agreed   []api.Setting   // derived from now; computed on demand
+	agreed   []api.Setting   // derived from file; computed on demand
 }
 
 // New returns a File with the node's initial configuration.
@@ -74,7 +78,7 @@ func (f *File) Running() *configs.Config {
 	return f.file
 }
 
-// Now returns Running with membership changes, and a channel that is closed when it changes.
+// Now returns Running with membership changes and the settings that other nodes hold back, and a channel that is closed when it changes.
 func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,6 +110,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	}
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file = next
+	f.reloads++
 	f.refused = ""
 	f.pending = next.Changes(cfg)
 	f.next = cfg
@@ -147,11 +152,48 @@ func (f *File) ApplyMembership() {
 
 // publish derives now from file, and notifies the watchers. mu must be held.
 func (f *File) publish() {
-	f.now = f.Membership.With(f.file)
+	f.now, f.holds = f.peers.apply(f.Membership.With(f.file))
 	f.since = time.Now()
 	f.agreed = nil
 	f.changed.Notify()
 }
+
+// startWith is like setPeers, for a node that has not used its configuration yet.
+func (f *File) startWith(peers peerFiles) {
+	f.Applied(f.setPeers(peers), nil)
+}
+
+// setPeers applies the settings of the region's other nodes, and returns the resulting configuration.
+func (f *File) setPeers(peers peerFiles) *configs.Config {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if peers.equal(f.peers) {
+		return f.now
+	}
+	f.peers = peers
+	now, holds := peers.apply(f.Membership.With(f.file))
+	f.holds = holds
+	if !reflect.DeepEqual(now.Logs, f.now.Logs) {
+		f.now = now
+		f.changed.Notify()
+	}
+	return f.now
+}
+
+func (f *File) heldSettings() []hold {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.holds
+}
+
+func (f *File) reloadCount() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.reloads
+}
+
+// KeptLogs implements api.ShowKeptLogs.
+func (f *File) KeptLogs() api.KeptLogs { return keptLogs(f.Membership.With(f.Running())) }
 
 func (f *File) event(text string) {
 	node := f.file.Node
@@ -202,7 +244,7 @@ func (f *File) Show() api.Configuration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.agreed == nil {
-		f.agreed = Agreed(f.now)
+		f.agreed = Agreed(f.Membership.With(f.file))
 	}
 	return api.Configuration{Region: f.now.Region, Node: f.now.Node, AgeSeconds: time.Since(f.since).Seconds(), Settings: slices.Clone(f.agreed)}
 }

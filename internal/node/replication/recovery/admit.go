@@ -63,14 +63,14 @@ func (origin *Origin) applyLayout(ctx context.Context, held logs.Stored) error {
 	if err != nil {
 		return err
 	}
-	return held.Respread(ctx, own.Epochs, origin.queue.Spread(), origin.Config.Topics)
+	return held.Respread(ctx, own.Epochs, origin.queue.Spread(), origin.Current().Topics)
 }
 
 // unfence opens the log to producers.
 func (origin *Origin) unfence(ctx context.Context, held logs.Stored) error {
 	fenced, err := held.Fenced(ctx)
 	if err == nil && fenced {
-		err = held.Unfence(ctx, origin.Config.Topics)
+		err = held.Unfence(ctx, origin.Current().Topics)
 	}
 	if err != nil {
 		return err

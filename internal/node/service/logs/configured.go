@@ -15,7 +15,13 @@ type Configured struct {
 	Logs func() []configs.Log
 	// Implicit returns the logs that no configuration names: those of dead letters, delayed messages, buckets and orders.
 	Implicit func() []configs.Log
+	// Agreed implements MayDelete. It is nil if no other node's file matters.
+	Agreed func(geo.LogName) bool
 }
+
+// MayDelete reports whether a log's settings may be used to delete data, because they reflect the files of all running nodes
+// of the region. Call it before reading them.
+func (c Configured) MayDelete(name geo.LogName) bool { return c.Agreed == nil || c.Agreed(name) }
 
 // All returns the configured and the implicit logs.
 func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Implicit()) }

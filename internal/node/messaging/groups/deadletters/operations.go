@@ -252,7 +252,7 @@ func (st *Store) republishOne(ctx context.Context, held logs.Stored, l api.DeadL
 // logFor returns this region's origin log for a subject, or nil.
 func (st *Store) logFor(subject string) *logs.Log {
 	for _, log := range st.Workers.Logs() {
-		if log.IsOrigin() && !log.ID.Control() && slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
+		if log.IsOrigin() && !log.ID.Control() && slices.ContainsFunc(log.Current().Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
 			return log
 		}
 	}

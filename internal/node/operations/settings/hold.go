@@ -1,0 +1,113 @@
+package settings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/admin/api"
+)
+
+// peerFiles has the last known settings of the region's other nodes, by node name. It is not modified once it is shared.
+type peerFiles map[string]api.KeptLogs
+
+func (p peerFiles) equal(other peerFiles) bool {
+	return maps.EqualFunc(p, other, func(a, b api.KeptLogs) bool { return reflect.DeepEqual(a, b) })
+}
+
+// hold describes a setting of this node's file that is not in effect, because another node's file keeps more.
+type hold struct{ field, node string }
+
+// keptLogs returns the settings with which a file keeps the data of its region's logs.
+func keptLogs(cfg *configs.Config) api.KeptLogs {
+	kept := api.KeptLogs{}
+	for _, log := range cfg.Logs {
+		if !slices.Contains(log.Regions, cfg.Region) {
+			continue
+		}
+		kept[log.Name] = api.KeptLog{
+			Topics: log.Topics, View: log.View, Copies: log.Copies,
+			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxEntries: log.Retention.MaxEntries,
+		}
+	}
+	return kept
+}
+
+// apply returns cfg with each setting that can delete data at the value that keeps most, and the settings that it has changed.
+func (p peerFiles) apply(cfg *configs.Config) (*configs.Config, []hold) {
+	next := *cfg
+	next.Logs = slices.Clone(cfg.Logs)
+	var holds []hold
+	for _, node := range slices.Sorted(maps.Keys(p)) {
+		for i := range next.Logs {
+			log := &next.Logs[i]
+			other, known := settingsFor(p[node], log)
+			if !known {
+				continue
+			}
+			for _, field := range keepMore(&next, log, other) {
+				holds = append(holds, hold{field: fmt.Sprintf("logs[%s].%s", log.Name, field), node: node})
+			}
+		}
+	}
+	if len(holds) == 0 {
+		return cfg, nil
+	}
+	return &next, holds
+}
+
+// settingsFor returns another node's settings for a log. A dead-letter log that its file omits has the limits of its source.
+func settingsFor(file api.KeptLogs, log *configs.Log) (other api.KeptLog, known bool) {
+	if other, known = file[log.Name]; known {
+		return other, true
+	}
+	source, isDeadLetterLog := log.Name.CutDeadLetter()
+	if !isDeadLetterLog {
+		return other, false
+	}
+	other, known = file[source]
+	other.Topics = nil
+	other.View = false
+	return other, known
+}
+
+// keepMore raises the settings of a log of cfg to those of another node, and returns the fields that it has changed.
+func keepMore(cfg *configs.Config, log *configs.Log, other api.KeptLog) (fields []string) {
+	before := *log
+	log.Retention.MaxAge = geo.HigherLimit(log.Retention.MaxAge, other.MaxAge)
+	log.Retention.MaxBytes = geo.HigherLimit(log.Retention.MaxBytes, configs.Bytes(other.MaxBytes))
+	log.Retention.MaxEntries = geo.HigherLimit(log.Retention.MaxEntries, other.MaxEntries)
+	if log.Retention != before.Retention {
+		fields = append(fields, "retention")
+	}
+	if !slices.Equal(log.Topics, other.Topics) {
+		log.Topics = geo.Topics(log.Topics).With(other.Topics, cfg.TopicsExcept(log.Name))
+	}
+	if !slices.Equal(log.Topics, before.Topics) {
+		fields = append(fields, "topics")
+	}
+	if other.View && !log.View {
+		log.View = true
+		fields = append(fields, "view")
+	}
+	most := cfg.Broker.Copies()
+	if copies := min(cmp.Or(other.Copies, most), most); log.Copies > 0 && copies > log.Copies {
+		log.Copies = copies
+		fields = append(fields, "copies")
+	}
+	return fields
+}
+
+// listOnly reports whether another node's file lists a log that cfg does not.
+func (p peerFiles) listOnly(name geo.LogName, cfg *configs.Config) bool {
+	for _, file := range p {
+		if _, listed := file[name]; listed {
+			return !slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == name })
+		}
+	}
+	return false
+}
