@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/pause"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
@@ -109,14 +110,24 @@ func benchMessages() []*nats.Msg {
 func BenchmarkPublish(b *testing.B) {
 	for name, open := range publishers {
 		b.Run(name, func(b *testing.B) {
-			broker := openBroker(b, testConfig(b, "us-east"))
-			open(b, broker)
-			js, messages := publisher(b, broker), benchMessages()
-			b.ResetTimer()
-			publish(b, js, messages, b.N)
-			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
+			benchmarkPublish(b, testConfig(b, "us-east"), open)
 		})
 	}
+	b.Run("pause guard", func(b *testing.B) {
+		cfg := testConfig(b, "us-east")
+		guard := pause.NewGuard(pause.Config{}) // whether it runs makes no difference to a publish
+		cfg.Confirmer = func(id geo.CommitLog) storage.Confirmer { return guard.Protect(id, nil) }
+		benchmarkPublish(b, cfg, publishers["never shut"])
+	})
+}
+
+func benchmarkPublish(b *testing.B, cfg Config, open func(testing.TB, *Broker)) {
+	broker := openBroker(b, cfg)
+	open(b, broker)
+	js, messages := publisher(b, broker), benchMessages()
+	b.ResetTimer()
+	publish(b, js, messages, b.N)
+	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
 func publisher(b *testing.B, broker *Broker) nats.JetStreamContext {

@@ -39,8 +39,18 @@ const (
 	Unconfirmed = 19421
 )
 
+// Error codes of a node whose process was paused.
+const (
+	// Paused means that this attempt was not stored.
+	Paused = 19430
+	// FailedOver means that the message was stored, but in a region that had failed over during the pause.
+	FailedOver = 19431
+)
+
 // OutcomeUnknown reports whether a message that got this error may be in the log nevertheless.
-func OutcomeUnknown(code uint16) bool { return code == InProcess || code == Unconfirmed }
+func OutcomeUnknown(code uint16) bool {
+	return code == InProcess || code == Unconfirmed || code == FailedOver
+}
 
 var transient = []uint16{
 	10004, // incomplete results

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"geomq/broker/log/pause"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/vote"
@@ -42,6 +43,7 @@ type components struct {
 	// New creates these.
 	control       *controllog.Writer
 	confirmations *confirmations.Service
+	pauses        *pause.Guard
 	definitions   *lifecycle.DefinitionCopier
 
 	// Replication.
@@ -124,6 +126,7 @@ func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Shared: &n.shared, Settings: n.settings, Workers: n.workers, Decisions: &n.metadata.decisions, Registry: n.metadata.membership,
 		Readiness: n.components.status, Restart: &n.restart, Clients: &n.clients, Availability: &n.components.status.Availability, Nodes: n.shared.Gossip,
+		Answers: n.components.pauses,
 	})
 }
 

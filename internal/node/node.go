@@ -168,6 +168,7 @@ func (n *Node) initParts(membership *failover.Registry) {
 
 	c.control.Transient = n.metadata.isTransient
 	c.confirmations = confirmations.New(&n.shared)
+	c.pauses = n.newPauseGuard()
 	c.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: c.control, Members: membership}
 	n.catalog = &catalog{shared: &n.shared, metadata: n.metadata, components: c, workers: n.workers}
 	n.failures = sys.NewFailureMonitor(n.log, func(task sys.Task) bool { return c.explains(&n.shared, task) })

@@ -117,7 +117,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
 	cfg.PublishLatency = n.latency.Observer
-	cfg.Confirmer = c.confirmations.Confirmer
+	cfg.Confirmer = c.confirmer
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
 	}

@@ -56,6 +56,7 @@ func (n *Node) startServers(g *taskGroup) {
 	}
 	g.startCritical(n.responder.ownListener().Run)
 	g.start(n.shared.Stall.Run)
+	g.start(c.pauses.Run)
 	g.start(func(ctx context.Context) { c.confirmations.RunCatchUps(ctx, c.groups) })
 	g.startCritical(func(ctx context.Context) error { return c.confirmations.Run(ctx, n.shared.Broker.Conn()) })
 	g.startCritical(n.endpoints.admin.Run)

@@ -53,7 +53,7 @@ const (
 func (t Tap) hold(m *outbound, sender Sender, end geo.Offset) {
 	reply := AsMessage(&m.Message)
 	isReply := m.Consumer == nil && reply.Sequence == 0 && reply.Subject == ""
-	if !isReply || strings.HasPrefix(m.Destination, t.OwnInbox) {
+	if !isReply || strings.HasPrefix(m.Destination, t.OwnInbox) || !t.confirms() {
 		return
 	}
 	offset := acknowledgedOffset(reply.Body, end)

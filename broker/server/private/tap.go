@@ -92,7 +92,7 @@ func (t Tap) Install(s Stream) error {
 	}
 	*outSize = func(m *outbound) uint64 {
 		applyVerdict(m)
-		if t.confirms() {
+		if t.Confirmer != nil {
 			t.hold(m, sender, geo.Offset(stored.hook.last.Load()))
 		}
 		sampler.replied(m.Destination)

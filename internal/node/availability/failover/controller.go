@@ -44,6 +44,12 @@ type Deps struct {
 	Registry     *Registry
 	Clients      *gateway.Clients
 	Availability Availability
+	Answers      Answers
+}
+
+// Answers is told when another region has answered a request, after the decisions in that answer were applied.
+type Answers interface {
+	Answered(region geo.Region, asked time.Time)
 }
 
 // Availability knows which logs each region refuses. Heartbeats pass the result of Refused to the other regions' Observe.

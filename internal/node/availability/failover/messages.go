@@ -73,11 +73,14 @@ func (c *Controller) send(ctx context.Context, to geo.Region, m Message) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(sendTimeout, wan.RequestRoundTrips*wan.MaxLatency(c.Network, to)))
 	defer cancel()
+	asked := time.Now()
 	answer, err := c.Network.Notify(ctx, to, text)
 	if err != nil {
 		return
 	}
-	c.receive(decodeMessage(answer))
+	if from := c.receive(decodeMessage(answer)); from != "" {
+		c.Answers.Answered(from, asked)
+	}
 }
 
 // Handle processes a message from another region and returns the reply. It passes the positions of consumer groups
