@@ -84,9 +84,6 @@
 // publish it again as a delayed message. Work does not prefetch for a group with MaxDeliver, because a crash would use up
 // a delivery of each prefetched message.
 //
-// Run members in every region that has producers. Otherwise a member also consumes the logs of regions without members,
-// and when it fails back, those logs stall until its absence is detected, which takes about 10 s.
-//
 // # Transactions
 //
 //	ack, err := producer.Produce(ctx, client.Message{Subject: "orders.paid", Body: order, Terms: client.DeliveryOptions{Producer: "SHOP"}})

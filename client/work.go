@@ -200,9 +200,10 @@ type messagePosition struct {
 // workSession is a worker's use of one connection. Like session, it never reconnects.
 type workSession struct {
 	*worker
-	js     jetstream.JetStream
-	joined map[string]bool // streams
-	listed []string        // the streams that the last join searched
+	js        jetstream.JetStream
+	joined    map[string]bool // streams
+	announced map[geo.LogName]bool
+	listed    []string // the streams that the last join searched
 	// active counts the members that use this connection.
 	active sync.WaitGroup
 	// draining is set at a failback. Members then finish their current fetch and batch, and exit.
@@ -223,7 +224,7 @@ func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, e
 		w.cfg.Logger.Info("processing resumed", "group", w.cfg.Group, "address", addressOf(nc))
 	}
 	w.at = w.cfg.Hooks.move(w.at, brokerOf(nc))
-	s := &workSession{worker: w, js: js, joined: map[string]bool{}}
+	s := &workSession{worker: w, js: js, joined: map[string]bool{}, announced: map[geo.LogName]bool{}}
 	inner, cancel := context.WithCancel(ctx)
 	target, err := s.serve(inner)
 	if target != nil {
@@ -320,6 +321,10 @@ func (s *workSession) join(ctx context.Context) error {
 			return fmt.Errorf("look for the group %s at %s: %w", s.cfg.Group, id, denied(s.js.Conn(), "$JS.API", err))
 		}
 		s.joined[name], s.started = true, true
+		if !s.announced[id.Log] {
+			s.announced[id.Log] = true
+			s.members.Go(func() { s.announce(ctx, id.Log) })
+		}
 		if s.slots[name] == nil {
 			s.slots[name] = make(chan struct{}, s.cfg.AtOnce)
 		}

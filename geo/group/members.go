@@ -64,3 +64,7 @@ const (
 	// AckPolicyHeader accompanies CancelledHeader, and has the ack policy of the consumer, which is a group.
 	AckPolicyHeader = "Geomq-Ack-Policy"
 )
+
+// AnnounceMember is the body of a pull request to a log's name by which a client that pulls from the log's parts tells its broker
+// that it is a member. It gets no reply. A server that does not know it delivers nothing either, because the batch is no number.
+const AnnounceMember = `{"batch":"member"}`

@@ -94,6 +94,11 @@
 // acknowledgements are observed for a handover, the broker publishes each one, so other regions need not
 // know about batches. packed.go in package group has the format.
 //
+// # Departures
+//
+// A broker announces when the last of its connections that consume a group has closed (members.go). A client that pulls
+// from the parts itself, as package client does, sends group.AnnounceMember to be counted.
+//
 // # Returning messages
 //
 // A message is pulled but reaches no application if a client unsubscribes, a filter reads ahead, or a member stops. A

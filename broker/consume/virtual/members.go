@@ -130,6 +130,13 @@ func (s *session) suspend() {
 	s.announced = s.lastActive
 }
 
+// any reports whether there is a member, whose departure must be noticed soon.
+func (m *members) any() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.lastSeen) > 0
+}
+
 // clear forgets all members. A restarted server gives their IDs to other connections.
 func (m *members) clear() {
 	m.mu.Lock()

@@ -46,6 +46,10 @@ func (rl *relay) pull(streamName, consumer, reply string, body []byte) {
 	if rl.names.checkInbox(reply) != nil {
 		return
 	}
+	if string(body) == group.AnnounceMember {
+		rl.noteAnnounced(stream.Log, consumer, reply)
+		return
+	}
 	for { // a session may close between the lookup and the call
 		one, err := rl.openSession(stream, consumer, nil)
 		if conn := rl.sessions.connection(); err != nil && conn != nil {
@@ -54,6 +58,17 @@ func (rl *relay) pull(streamName, consumer, reply string, body []byte) {
 		if err != nil || one.pull(reply, body) {
 			return
 		}
+	}
+}
+
+// noteAnnounced records the client at an inbox as a member of a group, although it has no session.
+func (rl *relay) noteAnnounced(log geo.LogName, name, inbox string) {
+	g := rl.catalog.Group(name)
+	if g == nil || g.Deleted || !rl.mayPull(inbox, g, log) {
+		return
+	}
+	if sender, err := rl.broker.Sender(); err == nil { // the client repeats its announcement
+		rl.members.note(name, sender.Connections(inbox), time.Now())
 	}
 }
 

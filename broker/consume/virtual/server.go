@@ -174,7 +174,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 		s.relay.members.removeExpired(time.Now())
 		s.relay.members.announceDepartures(s.cfg.API, s.sessions)
 		busy := groups.tick(ctx) || !released
-		busy = sessions.tick() || busy
+		busy = sessions.tick() || busy || s.relay.members.any()
 		if busy {
 			timer.Reset(tickInterval)
 		} else {
