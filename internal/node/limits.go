@@ -19,7 +19,11 @@ const (
 	agreementPollInterval = 500 * time.Millisecond
 	// limitsInterval is how often it compares them with the stream's, which another broker may have raised.
 	limitsInterval = 10 * time.Second
+	// slaveAgreementTimeout limits how long a slave waits for the other nodes' settings before it copies a log.
+	slaveAgreementTimeout = 3 * time.Second
 )
+
+const limitsTask = "apply the retention and topics of a log"
 
 // keep returns what protects the log's stream from this node's file, or nil if no other file applies to it.
 func (w *worker) keep(log *configs.Log) *streams.Keep {
@@ -38,7 +42,7 @@ func (w *worker) followLimits(ctx context.Context) {
 	if w.keep(w.Current()) == nil {
 		return
 	}
-	task := w.Task("apply the retention and topics of a log")
+	task := w.Task(limitsTask)
 	agreed := func() bool { return w.shared.Configured.MayDelete(w.ID.Log) }
 	for {
 		reconfigured := w.Reconfigured()
@@ -65,6 +69,23 @@ func (w *worker) applyLimits(ctx context.Context) error {
 	w.Logger.Info("applying the retention and topics of a log, on which the region's nodes agree",
 		"max_age", cfg.MaxAge, "max_bytes", cfg.MaxBytes, "max_entries", cfg.MaxEntries, "topics", cfg.Topics)
 	return w.updateStream(ctx, cfg)
+}
+
+// prepareCopy raises the limits of a slave's stream. They may date from before a change that this node has missed, and would
+// remove the entries that it is about to copy.
+func (w *worker) prepareCopy(ctx context.Context) {
+	if w.keep(w.Current()) == nil {
+		return
+	}
+	waiting, cancel := context.WithTimeout(ctx, slaveAgreementTimeout)
+	defer cancel()
+	sys.Poll(waiting, agreementPollInterval/10, func() bool { return w.shared.Configured.MayDelete(w.ID.Log) })
+	cfg := w.originConfig()
+	applied, err := w.shared.Broker.HasLimits(ctx, cfg)
+	if err == nil && !applied {
+		err = w.updateStream(ctx, cfg)
+	}
+	w.Task(limitsTask).Report(ctx, err) // followLimits retries
 }
 
 // updateStream applies cfg to the log's existing stream.

@@ -78,8 +78,9 @@ func hasOutdatedSettings(info *jetstream.StreamInfo) bool {
 // The broker was down while the others got the current file, so it knows nothing about that when it starts.
 func TestOutdatedFileOfOneBrokerDeletesNothing(t *testing.T) {
 	t.Parallel()
-	w, brokers := newCluster(t, outdatedFile)
+	w, brokers := newCluster(t, outdatedFile, func(c *configs.Config) { c.Logs[0].View = true }) // only a complete cluster can create the view
 	forgotten := brokers[2]
+	w.awaitStream(forgotten, "ORDERS@all", func(*jetstream.StreamInfo) bool { return true })
 	w.stop(forgotten)
 	w.restart(currentFile, brokers[:2]...)
 	w.publishOrders(brokers[0], keptEntries)
@@ -89,6 +90,7 @@ func TestOutdatedFileOfOneBrokerDeletesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	w.cfgs[forgotten].Logs[0].View = false
 	w.start(forgotten)
 	w.await(forgotten)
 	w.checkNothingWasRemoved(forgotten, view)

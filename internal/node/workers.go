@@ -217,6 +217,7 @@ func (s *workerSet) Lead(ctx context.Context, log *logs.Log) {
 
 func (s *workerSet) Copy(ctx context.Context, log *logs.Log) {
 	if w := s.of(log.ID); w != nil {
+		w.prepareCopy(ctx)
 		w.whileLeading(ctx)
 	}
 }

@@ -52,9 +52,9 @@ type Agreement struct {
 
 // comparison says that a configuration included the settings of all running nodes at some time.
 type comparison struct {
-	now   *configs.Config
-	files peerFiles
-	at    time.Time
+	now     *configs.Config
+	omitted map[geo.LogName]string // see peerFiles.omissions
+	at      time.Time
 }
 
 type failure struct {
@@ -88,7 +88,7 @@ func (a *Agreement) MayDelete(log geo.LogName) bool {
 	if last == nil || last.now != a.file.Current() || time.Since(last.at) > comparisonLifetime {
 		return false
 	}
-	return !last.files.listOnly(log, last.now) // this node derives that dead-letter log's limits from its source
+	return last.omitted[log] == "" // otherwise it may be a dead-letter log, whose limits this node derives from its source
 }
 
 // Run compares the files until ctx is cancelled.
@@ -138,7 +138,7 @@ func (a *Agreement) compare(ctx context.Context) {
 	applying, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	if sys.Poll(applying, 10*time.Millisecond, a.file.InEffect) {
-		a.last.Store(&comparison{now: now, files: files, at: began})
+		a.last.Store(&comparison{now: now, omitted: files.omissions(now), at: began})
 	}
 }
 
@@ -218,21 +218,30 @@ func (a *Agreement) Problems() (all []api.Problem) {
 		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: critical, Region: region, Node: self, Text: text})
 	}
 	fields := map[string][]string{}
-	for _, h := range a.file.heldSettings() {
+	holds, omitted := a.file.differences()
+	for _, h := range holds {
 		fields[h.node] = append(fields[h.node], h.field)
 	}
 	for _, node := range slices.Sorted(maps.Keys(fields)) {
-		remedy := "use the same value in all files of the region, then reload or restart the changed nodes"
-		if !slices.ContainsFunc(a.running(), func(n gossip.Node) bool { return n.Name == node }) {
-			remedy = fmt.Sprintf("correct the file of %[1]s if it is outdated; otherwise start %[2]s with the same value, or reload %[1]s to apply its file without %[2]s", self, node)
-		}
-		add(true, fmt.Sprintf("the file of %s/%s keeps less data than that of %s, so its %s is not in effect: %s", region, self, node, listFields(fields[node]), remedy))
+		add(true, fmt.Sprintf("the file of %s/%s keeps less data than that of %s, so its %s is not in effect: %s", region, self, node, listFields(fields[node]), a.remedy(node)))
+	}
+	if names := slices.Sorted(maps.Keys(omitted)); len(names) > 0 {
+		node := omitted[names[0]]
+		add(true, fmt.Sprintf("the file of %s/%s keeps less data than that of %s, because it does not give %s the log %s: %s", region, self, node, region, names[0], a.remedy(node)))
 	}
 	if f := a.unanswered.Load(); f != nil && time.Since(f.since) > unansweredAfter {
 		add(false, fmt.Sprintf("%s/%s cannot compare its file with those of the region's other nodes, and applies no setting that deletes data: %s; check their admin ports with geomq doctor",
 			region, self, oneLine(f.err.Error())))
 	}
 	return all
+}
+
+// remedy says how to end a difference from the file of another node.
+func (a *Agreement) remedy(node string) string {
+	if slices.ContainsFunc(a.running(), func(n gossip.Node) bool { return n.Name == node }) {
+		return "make the region's files equal, then reload or restart the changed nodes"
+	}
+	return fmt.Sprintf("correct the file of %[1]s if it is outdated; otherwise start %[2]s with the same settings, or reload %[1]s to apply its file without %[2]s", a.start.Node, node)
 }
 
 func listFields(fields []string) string {

@@ -102,12 +102,16 @@ func keepMore(cfg *configs.Config, log *configs.Log, other api.KeptLog) (fields 
 	return fields
 }
 
-// listOnly reports whether another node's file lists a log that cfg does not.
-func (p peerFiles) listOnly(name geo.LogName, cfg *configs.Config) bool {
-	for _, file := range p {
-		if _, listed := file[name]; listed {
-			return !slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == name })
+// omissions returns the logs that another node's file gives the region, and cfg does not, each with the first such node.
+func (p peerFiles) omissions(cfg *configs.Config) map[geo.LogName]string {
+	own := keptLogs(cfg)
+	omitted := map[geo.LogName]string{}
+	for _, node := range slices.Sorted(maps.Keys(p)) {
+		for name := range p[node] {
+			if _, listed := own[name]; !listed && omitted[name] == "" {
+				omitted[name] = node
+			}
 		}
 	}
-	return false
+	return omitted
 }

@@ -50,3 +50,13 @@ func TestValueThatKeepsMostDataStands(t *testing.T) {
 		}
 	}
 }
+
+func TestLogsOfOnlyOtherFilesAreFound(t *testing.T) {
+	own := &configs.Config{Region: "us-east", Logs: []configs.Log{
+		{Name: "A", Regions: []geo.Region{"us-east"}}, {Name: "B", Regions: []geo.Region{"eu-west"}},
+	}}
+	got := peerFiles{"us-east-2": {"A": {}, "A-DLQ": {}}, "us-east-3": {"A-DLQ": {}, "B": {}}}.omissions(own)
+	if want := map[geo.LogName]string{"A-DLQ": "us-east-2", "B": "us-east-3"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

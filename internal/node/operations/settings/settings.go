@@ -180,10 +180,14 @@ func (f *File) setPeers(peers peerFiles) *configs.Config {
 	return f.now
 }
 
-func (f *File) heldSettings() []hold {
+// differences returns the settings that other nodes hold back, and the logs that only they have.
+func (f *File) differences() ([]hold, map[geo.LogName]string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.holds
+	if len(f.peers) == 0 {
+		return nil, nil
+	}
+	return f.holds, f.peers.omissions(f.now)
 }
 
 func (f *File) reloadCount() uint64 {
