@@ -28,6 +28,8 @@ const (
 	compareTimeout  = 2 * time.Second
 	// comparisonLifetime is how long a comparison is valid. A node that was frozen must not act on an old one.
 	comparisonLifetime = 10 * time.Second
+	// joinTimeout is how long a starting node may need to find the others. A reload does not replace their answers before then.
+	joinTimeout = 15 * time.Second
 	// unansweredAfter is how long a running node may fail to answer before that is a problem.
 	unansweredAfter = 2 * time.Minute
 	// maxFieldsShown limits the fields that one problem names.
@@ -46,6 +48,7 @@ type Agreement struct {
 
 	// Owned by Run.
 	known, saved peerFiles
+	runSince     time.Time
 	heard        bool   // another node has answered, or an operator has reloaded this one
 	reloads      uint64 // the reloads of file that a complete round has followed
 }
@@ -96,6 +99,7 @@ func (a *Agreement) Run(ctx context.Context) {
 	if a.alone() {
 		return
 	}
+	a.runSince = time.Now()
 	for ctx.Err() == nil {
 		_, reconfigured := a.file.Now()
 		membersChanged := a.peers.Gossip.Changed()
@@ -117,7 +121,8 @@ func (a *Agreement) compare(ctx context.Context) {
 	answers, err := a.askAll(ctx)
 	a.noteFailure(err)
 	reloaded := reloads != a.reloads
-	a.heard = a.heard || len(answers) > 0 || reloaded
+	confirmed := reloaded && time.Since(a.runSince) > joinTimeout
+	a.heard = a.heard || len(answers) > 0 || confirmed
 	// Gossip can lag behind the cluster's routes. Without a majority, this node may be the one that was cut off.
 	hasQuorum := !a.start.Broker.Clustered() || len(answers)+1 > a.start.Broker.Brokers/2
 	complete := err == nil && a.heard && hasQuorum
