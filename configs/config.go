@@ -298,6 +298,9 @@ type Log struct {
 	Broadcast bool
 	// Compress compresses the log's full block files in this region.
 	Compress bool
+	// HoldOrphans leaves the log's orphaned messages in the ledger until an operator republishes or discards them. It also applies
+	// to its dead letters and delayed messages.
+	HoldOrphans bool
 	// SlaveReads lets clients read the log at a region's slaves, too.
 	SlaveReads      bool
 	MaxUnreplicated MaxUnreplicated

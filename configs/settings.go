@@ -41,6 +41,7 @@ var agreed = map[string]agreement{
 	"failover.home_after":             {free: true},
 	"logs[].aliases":                  {free: true},
 	"logs[].broadcast":                {free: true},
+	"logs[].hold_orphans":             {free: true},
 	"logs[].view":                     {free: true},
 	"logs[].retention.max_age":        {free: true},
 	"logs[].retention.max_bytes":      {free: true},

@@ -19,11 +19,13 @@ func newLedger(a *app) *cobra.Command {
 		Long: `ledger manages orphaned messages: messages that were acknowledged but are no
 longer in their log, such as a tail that an origin lost and a replica had. Each
 region keeps them in a ledger; with mode: async, each node has its own. They are
-deleted only when they are older than the log's retention.max_age.`,
+republished automatically, except those of buckets, of logs with hold_orphans,
+and those in doubt after a repair. geomq status fails until an operator
+republishes or discards these, and retention does not remove them.`,
 		Example: "  geomq ledger ls",
 	}
 	asGroup(ledger)
-	ledger.AddCommand(newLedgerList(a), newLedgerShow(a), newRepublish(a))
+	ledger.AddCommand(newLedgerList(a), newLedgerShow(a), newRepublish(a), newDiscard(a))
 	return ledger
 }
 

@@ -238,3 +238,18 @@ func TestStatusFailsWhereAReplicaHasStopped(t *testing.T) {
 		t.Error("the shell is not offered the log's name")
 	}
 }
+
+func TestDiscardClosesAnEntryInEveryLedger(t *testing.T) {
+	d := deploymentWithOrphans(t)
+	if r := runAgainst(t, d, "ledger", "discard", "ORDERS@us-east/1/7", "--yes"); r.code != exitOK {
+		t.Fatalf("exit code %d\n%s", r.code, r.err)
+	}
+	for _, region := range []geo.Region{"eu-west", "ap-south"} {
+		for _, r := range d.regions[region].ledger {
+			discarded := r.Again != nil && r.Again.As == api.OrphanDiscarded
+			if discarded != (r.Offset == 7) {
+				t.Errorf("%s in %s is closed as %+v", r.ID, region, r.Again)
+			}
+		}
+	}
+}

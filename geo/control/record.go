@@ -79,6 +79,7 @@ const (
 	ReplicaKept      Kind = "replica.kept"     // whether a region keeps its replica of a log without an origin
 	PurgeRequested   Kind = "purge.requested"  // a deletion from a log whose origin was unavailable
 	PurgeApplied     Kind = "purge.applied"    // a region has applied it
+	PurgeRecorded    Kind = "purge.recorded"   // the selection and time of a purge, which also covers orphaned entries
 	StreamDeclared   Kind = "stream.declared"  // the settings with which an application declared a virtual stream
 	CopyWindow       Kind = "copies.window"    // the time within which a region takes equal messages of a log for copies
 	SequenceSegment  Kind = "sequence.segment" // a range of a region's sequence numbers for a log

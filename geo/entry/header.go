@@ -12,6 +12,10 @@ const (
 // MessageID is the header that JetStream and geomq use for deduplication.
 const MessageID = "Nats-Msg-Id"
 
+// Republished is the header that marks an orphaned message that was published again. Its value is the ID of the ledger's
+// record, which is the former position, such as "ORDERS@us-east/1/42".
+const Republished = "Geomq-Republished"
+
 // ProducersID is the header that preserves the original MessageID of a dead letter. It is retained when the message is
 // republished.
 const ProducersID = "Dead-Letter-Message-Id"

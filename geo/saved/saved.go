@@ -19,7 +19,7 @@ type Region struct {
 	Version string     `json:"version"`
 	// Deployment distinguishes deployments with different gossip keys.
 	Deployment string `json:"deployment"`
-	// Slave is the reason why the node's data is not authoritative. If it is set, the node contributes nothing.
+	// Slave is the reason why the node's data is not authoritative. If it is set, the node contributes only its ledger.
 	Slave string `json:"slave,omitempty"`
 	// Files holds small files by name.
 	Files map[string][]byte `json:"files"`
@@ -44,6 +44,8 @@ type Stream struct {
 	// Team is the team whose account holds it, or empty for the account of the logs.
 	Team string `json:"team,omitempty"`
 	Name string `json:"name"`
+	// Slave is set for the ledger of a slave, and names that node. Every other stream belongs to the whole region.
+	Slave string `json:"slave,omitempty"`
 	// Role is its purpose in geomq, or empty for a client's stream.
 	Role Role `json:"role,omitempty"`
 	// Created distinguishes it from earlier streams with the same name.
@@ -77,8 +79,11 @@ const (
 	Journal Role = "journal"
 )
 
-// String returns the stream's name, qualified by its team.
+// String returns the stream's name, qualified by its team or its slave.
 func (s *Stream) String() string {
+	if s.Slave != "" {
+		return s.Name + " of " + s.Slave
+	}
 	if s.Team != "" {
 		return s.Team + "/" + s.Name
 	}

@@ -38,7 +38,7 @@ func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Of
 	}
 	last, err := held.Fence(ctx)
 	if err == nil && last > through {
-		_, _, err = b.shared.Records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
+		_, _, err = b.shared.Records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why, nil)
 	}
 	if err != nil {
 		return err

@@ -142,6 +142,7 @@ func (n *Node) newLogAdmin() *logadmin.Service {
 	return logadmin.New(logadmin.Deps{
 		Shared: &n.shared, Workers: n.workers, Queues: n.components.queues, Node: entryNode{n.planner},
 		Regions: n.components.failover, Pending: &n.metadata.pendingPurges,
+		ControlLogs: controllog.Copies{Shared: &n.shared}, Delayed: delayed.Outcomes{},
 	})
 }
 

@@ -57,6 +57,8 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 			d.shared.Log.Error("skipping an invalid record of a purge", "from", d.region, "error", err)
 		}
 		return false
+	case control.PurgeRecorded: // read from the stored log when it is needed
+		return false
 	case control.StreamDeclared:
 		if err := d.metadata.declarations.Read(r); err != nil {
 			d.shared.Log.Error("skipping an invalid declaration of a stream", "from", d.region, "error", err)

@@ -163,17 +163,15 @@ func (n *Node) Keep(ctx context.Context, log geo.CommitLog, e entry.Entry) error
 	return n.shared.Records.Ledger.Put(ctx, ledger.Record{Log: log, Entry: e, Found: n.cfg.Region, Reason: "a test keeps it", At: time.Now()})
 }
 
-// PublishAgain republishes a ledger entry without marking it as republished.
-func (n *Node) PublishAgain(ctx context.Context, id string) (api.Republished, error) {
-	record, err := n.shared.Records.Ledger.Show(ctx, id)
-	if err != nil {
-		return api.Republished{}, err
-	}
-	log, err := n.components.logAdmin.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
-	if err != nil {
-		return api.Republished{}, err
-	}
-	return n.components.logAdmin.PublishAgain(ctx, log, &record)
+// Orphan puts entries of a log into the node's ledger, as a recovery does.
+func (n *Node) Orphan(ctx context.Context, log geo.CommitLog, entries ...entry.Entry) error {
+	return n.shared.Records.Ledger.PutAll(ctx, func(yield func(ledger.Record) bool) {
+		for _, e := range entries {
+			if !yield(ledger.Record{Log: log, Epoch: 1, Entry: e, Found: n.cfg.Region, Reason: "a test orphans it", Automatic: true, At: time.Now()}) {
+				return
+			}
+		}
+	})
 }
 
 // Held returns the entries of a log without their local storage times.

@@ -23,6 +23,7 @@ func TestMain(m *testing.M) {
 		"TestSavedSequenceResumesInAnyRegion",
 		"TestGroupFailoverAndFailback",
 		"TestDeadLetters",
+		"TestOrphansOfASlaveAreRepublished",
 		"TestDelayedMessagesAndTransactions",
 		"TestBucketIsConsistentAcrossRegions",
 		"TestOtherRegionsConfirmMessage",

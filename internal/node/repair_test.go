@@ -11,10 +11,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // forgeConflict makes a region's replica of us-east's log conflict with the origin: a different entry at 700, and an
@@ -90,6 +93,9 @@ func TestRepair(t *testing.T) {
 	var ids []string
 	for _, r := range w.ledger("eu-west") {
 		ids = append(ids, r.ID)
+		if r.Automatic {
+			t.Errorf("%s contradicts the origin's log, but does not wait for an operator", r.ID)
+		}
 	}
 	if want := "ORDERS@us-east/1/700 ORDERS@us-east/1/1501 ORDERS@us-east/1/1502 ORDERS@us-east/1/1503"; strings.Join(ids, " ") != want {
 		t.Fatalf("the ledger has %v", ids)
@@ -103,27 +109,24 @@ func checkRepublish(t *testing.T, w *deployment) {
 	dry := api.RepublishRequest{Region: "eu-west", Log: orders.Stream(), DryRun: true}
 	wantOutcome(t, 4)(eu.Backend().Republish(ctx, dry, ignoreSteps))
 	// Simulate a crash between publishing and recording it.
-	first, err := eu.PublishAgain(ctx, "ORDERS@us-east/1/1501")
-	if err != nil || first.Duplicate || first.As != "ORDERS@eu-west/1/1" {
-		t.Fatalf("published as %+v, %v", first, err)
-	}
+	must.Get(w.client("eu-west").Publish(ctx, "orders.only", []byte("c"), jetstream.WithMsgID("ORDERS@us-east/1/1503")))(t)
 	outcome, err := eu.Backend().Republish(ctx, api.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
 	if err == nil || errors.Is(err, api.ErrRefused) || !strings.Contains(fmt.Sprint(err), "elsewhere.x") || len(outcome.Again) != 3 {
 		t.Errorf("of four entries, one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
-	if outcome, err = eu.Backend().Republish(ctx, api.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, api.ErrRefused) || len(outcome.Again) != 0 {
-		t.Errorf("of the one with a foreign subject: %+v, %v", outcome.Again, err)
-	}
 	for _, again := range outcome.Again {
-		if again.ID == first.ID && (!again.Duplicate || again.As != first.As) {
+		if again.ID == "ORDERS@us-east/1/1503" && (!again.Duplicate || again.As != "ORDERS@eu-west/1/1") {
 			t.Errorf("the broker did not recognise the key: %+v", again)
 		}
+	}
+	if outcome, err = eu.Backend().Republish(ctx, api.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, api.ErrRefused) || len(outcome.Again) != 0 {
+		t.Errorf("of the one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
 	if n := w.lastOffset("eu-west", "ORDERS@eu-west"); n != 3 {
 		t.Errorf("three entries are published again, the log ends at %d", n)
 	}
-	e, err := eu.Backend().Entry(ctx, "ORDERS@eu-west", 1)
-	want := "NATS/1.0\r\nNats-Msg-Id: ORDERS@us-east/1/1501\r\nb: 1\r\nA: x\r\na:y\r\nA: z\r\n\r\n"
+	e, err := eu.Backend().Entry(ctx, "ORDERS@eu-west", 3)
+	want := "NATS/1.0\r\nGeomq-Republished: ORDERS@us-east/1/1501\r\nNats-Msg-Id: ORDERS@us-east/1/1501\r\nb: 1\r\nA: x\r\na:y\r\nA: z\r\n\r\n"
 	if err != nil || string(e.Header) != want || string(e.Body) != "a" || e.Subject != "orders.only" {
 		t.Errorf("the entry is %s %q %q: %v", e.Subject, e.Header, e.Body, err)
 	}

@@ -68,6 +68,7 @@ func (s *statusExtension) findings() (all []api.Problem) {
 	}
 	add(api.ProblemLog, s.components.placement.Problems())
 	add(api.ProblemLog, s.components.logAdmin.PurgeProblems(s.metadata.formerOrigins))
+	all = append(all, s.components.logAdmin.UnlistedOrphans()...)
 	add(api.ProblemRegion, s.shared.Role.Problems())
 	add(api.ProblemRegion, s.components.placement.MemberProblems())
 	add(api.ProblemConfiguration, s.settings.Problems(cfg.Node))

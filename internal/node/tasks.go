@@ -84,6 +84,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.startCritical(c.status.Availability.Run)
 	g.start(n.signalReady)
 	g.start(c.logAdmin.RunLedgerRetention)
+	g.start(c.logAdmin.RepublishOrphans)
 	g.start(c.replicas.WatchLag)
 	g.start(func(ctx context.Context) { sys.Supervise(ctx, n.otherSites, n.dialer.Monitor) })
 	g.start(n.linkSockets.Run)

@@ -26,6 +26,8 @@ type CheckOptions struct {
 	// ExactLedger requires that ledgers hold only orphaned entries. Otherwise an entry that was restored to the log may
 	// be in both.
 	ExactLedger bool
+	// Others are the histories of other logs, by stream. Their orphans may have been republished in this one.
+	Others map[string]*History
 }
 
 // LossSummary summarizes the fate of the acknowledged messages.
@@ -96,17 +98,43 @@ func (ev *evaluation) checkEntries(logCopy LogCopy, anywhere map[uint64]bool) ma
 		if holes.Contains(geo.Offset(e.Offset)) {
 			ev.broken.add("I5 hole", "I5: %s holds an entry at offset %d, which should be a hole", logCopy.Region, e.Offset)
 		}
+		anywhere[e.Offset] = true
+		ev.checkEqual(logCopy.Region, e)
+		if e.Republished != (Position{}) { // it is out of order, and may be a duplicate
+			ev.checkRepublished(logCopy.Region, e)
+			if ev.acked[e.Key] == e.Offset { // its producer's retry came later
+				at[e.Key] = e.Offset
+			}
+			continue
+		}
 		if before, twice := at[e.Key]; twice && e.Key != "" {
 			ev.broken.add("I2", "I2: %s holds key %s at offset %d and at %d", logCopy.Region, e.Key, before, e.Offset)
 		}
 		if len(ev.sent) > 0 && !ev.sent[e.Key] {
 			ev.broken.add("I2 sent", "I2: %s holds key %q at offset %d, which nobody published", logCopy.Region, e.Key, e.Offset)
 		}
-		at[e.Key], anywhere[e.Offset] = e.Offset, true
-		ev.checkEqual(logCopy.Region, e)
+		at[e.Key] = e.Offset
 		ev.checkOrder(logCopy.Region, e, last)
 	}
 	return at
+}
+
+// checkRepublished checks that a republished entry was published to the log that it names, and equals the entry that was read
+// at its former offset.
+func (ev *evaluation) checkRepublished(region string, e StoredEntry) {
+	from, known := ev.History, e.Republished.Stream == ""
+	if other := ev.Others[e.Republished.Stream]; other != nil {
+		other.mu.Lock()
+		defer other.mu.Unlock()
+		from, known = other, true
+	}
+	if len(from.sent) > 0 && !from.sent[e.Key] {
+		ev.broken.add("I2 sent", "I2: %s holds key %q at offset %d, which nobody published", region, e.Key, e.Offset)
+	}
+	// The digest includes the ID, which a message without one gets when it is republished.
+	if was, seen := from.seen[e.Republished.Offset]; known && seen && from.sent[e.Key] && was.what != e.What {
+		ev.broken.add("I2 republished", "I2: %s holds %s at offset %d as the orphan of offset %d, where %s had another entry", region, e.Key, e.Offset, e.Republished.Offset, was)
+	}
 }
 
 // checkEqual compares an entry with the first observation of its offset in any region.

@@ -13,6 +13,12 @@ func entry(offset uint64, key string) StoredEntry {
 	return StoredEntry{Offset: offset, Key: key, What: DigestMessage("s", key, nil)}
 }
 
+func republished(offset uint64, key string, former uint64) StoredEntry {
+	e := entry(offset, key)
+	e.Republished.Offset = former
+	return e
+}
+
 // fourAcked is the history of four entries that were published and acknowledged.
 func fourAcked() (*History, []StoredEntry) {
 	h := NewHistory()
@@ -40,6 +46,9 @@ func TestCheckerDetectsEachViolation(t *testing.T) {
 		{"gap", "I5: r shows offset 3 after 1", []StoredEntry{good[0], good[2], good[3]}, nil},
 		{"twice", "I2: r holds key 4 at offset 4 and at 5", append(good[:4:4], entry(5, "4")), nil},
 		{"never published", `I2: r holds key "9" at offset 5, which nobody published`, append(good[:4:4], entry(5, "9")), nil},
+		{"republished twice and out of order", "", append(good[:4:4], republished(5, "2", 9), republished(6, "2", 9)), nil},
+		{"republished, but never published", `I2: r holds key "9" at offset 5, which nobody published`, append(good[:4:4], republished(5, "9", 9)), nil},
+		{"republished as another message", "I2: r holds 2 at offset 5 as the orphan of offset 3", append(good[:4:4], republished(5, "2", 3)), nil},
 		{"out of order", "I3: r holds 2 at offset 3 after a later message", []StoredEntry{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
 		{"wrong offset", "I4: r holds 3 at offset 2, but it was acknowledged at 3", []StoredEntry{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
 		{"changed since it was read", "I4/I5: the entry at offset 2 differs between r and elsewhere (read at ", good,

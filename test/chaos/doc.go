@@ -11,7 +11,7 @@
 // compares it with the final state of the regions and reports each violated invariant (I1 to I5, I9) with its offsets.
 // After a disk fault (RecordDiskLoss), an acknowledged entry may be missing only if a ledger holds it, or if it was
 // never observed in a region whose disk survived. The latter entries are counted. Empty offsets must be covered by the
-// epoch table.
+// epoch table. A republished orphan may be out of order or a duplicate, but must be the message that its header names.
 //
 // # Randomized tests
 //

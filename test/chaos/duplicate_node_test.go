@@ -124,7 +124,7 @@ func TestDuplicateNodeKeepsLogsClosed(t *testing.T) {
 
 	replacement.process.Interrupt()
 	old.awaitReady(t)
-	holds(t, r, NewHistory(), "us-east", 400)
+	holds(t, r, NewHistory(), "us-east", 450) // with the 50 that it has republished
 	records, err := r.ledger(t, "us-east")
 	if err != nil || len(records) != 50 {
 		t.Errorf("the ledger has %d of the 50 entries that only the old machine had: %v", len(records), err)

@@ -247,6 +247,9 @@ func (l *faultLab) readLossReports(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the ledger at %s: %w", s.Name, err)
 		}
+		if err := checkRepublished(records); err != nil {
+			return err
+		}
 		for _, r := range records {
 			ledger[r.Key] = true
 		}

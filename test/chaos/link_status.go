@@ -71,6 +71,16 @@ func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 	return all
 }
 
+// checkRepublished returns an error if geomq has yet to republish an orphan of Log that needs no operator.
+func checkRepublished(records []api.LedgerRecord) error {
+	for _, r := range records {
+		if log, _ := geo.ParseCommitLog(r.Log); log.Log == Log && r.Automatic && r.Again == nil {
+			return fmt.Errorf("I14: %s is still open in the ledger of %s", r.ID, r.Region)
+		}
+	}
+	return nil
+}
+
 // ledger returns a node's ledger, as reported by `geomq ledger ls`.
 func (r *Regions) ledger(t testing.TB, node string) ([]api.LedgerRecord, error) {
 	t.Helper()

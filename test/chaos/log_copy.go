@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -28,6 +29,14 @@ type StoredEntry struct {
 	Offset uint64
 	Key    string
 	What   Digest
+	// Republished is the former position of an orphaned message that geomq has published again, or zero.
+	Republished Position
+}
+
+// Position is an offset of a log. Stream is empty for the log that is being checked.
+type Position struct {
+	Stream string
+	Offset uint64
 }
 
 // keyHeaders are the headers that hold an entry's key at the origin and in a replica.
@@ -54,7 +63,24 @@ func (h *History) parseEntry(m jetstream.Msg) (StoredEntry, error) {
 	}
 	e.What = DigestMessage(m.Subject(), e.Key, m.Data())
 	e.Key = h.name(e.Key)
-	return e, nil
+	if id := m.Headers().Get(republishedHeader); id != "" {
+		e.Republished, err = parsePosition(id, meta.Stream)
+	}
+	return e, err
+}
+
+const republishedHeader = "Geomq-Republished"
+
+// parsePosition parses the ID of a ledger's record, such as "ORDERS@us-east/1/42", for a reader of the stream own.
+func parsePosition(id, own string) (p Position, err error) {
+	var epoch uint64
+	if _, err := fmt.Sscan(strings.ReplaceAll(id, "/", " "), &p.Stream, &epoch, &p.Offset); err != nil {
+		return p, fmt.Errorf("the header %s is %q: %w", republishedHeader, id, err)
+	}
+	if p.Stream == own {
+		p.Stream = ""
+	}
+	return p, nil
 }
 
 // name returns the key for a Nats-Msg-Id.

@@ -225,8 +225,8 @@ func (p *pair) recentOutput() string {
 	return b.String()
 }
 
-// checkConverged waits until all copies are equal, and checks that every acknowledged message is in all of them or in a
-// former master's ledger.
+// checkConverged waits until all copies are equal, and checks that every acknowledged message is in all of them, or was
+// republished from a former master's ledger.
 func (p *pair) checkConverged() (lost int) { return p.checkConvergedAt(pairNodes[:2], pairNodes) }
 
 // checkConvergedAt is checkConverged for the given nodes of the region and of the deployment.
@@ -243,6 +243,9 @@ func (p *pair) checkLogConverged(history *History, stream string, region, all []
 	testkit.Await(p.t, 2*time.Minute, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a request to a node that just restarted may be lost
 		defer cancel()
+		if err := checkRepublished(p.ledgerRecords(region)); err != nil {
+			return err
+		}
 		logCopies = nil
 		for _, name := range all {
 			h, err := history.ReadCopy(ctx, p.nodes[name].Region, stream)
@@ -253,7 +256,7 @@ func (p *pair) checkLogConverged(history *History, stream string, region, all []
 				return fmt.Errorf("%s holds %d entries in epochs %s, %s %d in %s", name, len(h.Entries), h.Epochs, all[0], len(logCopies[0].Entries), logCopies[0].Epochs)
 			}
 		}
-		return nil
+		return checkRepublished(p.ledgerRecords(region)) // a former master may have filled its ledger meanwhile
 	})
 	for offset, id := range p.ledger(region)[stream] {
 		ledger[offset] = history.name(id)
@@ -270,24 +273,31 @@ func (p *pair) checkLogConverged(history *History, stream string, region, all []
 func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 	p.t.Helper()
 	kept := map[string]map[uint64]string{}
+	for _, r := range p.ledgerRecords(nodes) {
+		if kept[r.Log] == nil {
+			kept[r.Log] = map[uint64]string{}
+		}
+		kept[r.Log][uint64(r.Offset)] = r.Key
+	}
+	return kept
+}
+
+func (p *pair) ledgerRecords(nodes []string) (all []api.LedgerRecord) {
+	p.t.Helper()
 	for _, name := range nodes {
 		for q := (api.LedgerQuery{Limit: 1000}); ; {
-			page, err := p.admin(name).Ledger(p.t.Context(), "us-east", q)
-			if err != nil {
-				p.t.Fatal(err)
-			}
-			for _, r := range page.Records {
-				if kept[r.Log] == nil {
-					kept[r.Log] = map[uint64]string{}
-				}
-				kept[r.Log][uint64(r.Offset)] = r.Key
-			}
+			var page api.LedgerPage
+			testkit.Await(p.t, time.Minute, func(ctx context.Context) (err error) { // the node may still be starting
+				page, err = p.admin(name).Ledger(ctx, "us-east", q)
+				return err
+			})
+			all = append(all, page.Records...)
 			if q.After = page.Next; page.Next == "" {
 				break
 			}
 		}
 	}
-	return kept
+	return all
 }
 
 // checkOffline checks that node shows the copies of dead as offline.

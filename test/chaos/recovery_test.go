@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -274,7 +275,7 @@ func TestPowerCutOfAllMachines(t *testing.T) {
 }
 
 // An origin loses its tail while one of three regions is unreachable. The log eventually opens without that region,
-// beyond any offset that it can hold. When the region returns, its extra entries move to its ledger.
+// beyond any offset that it can hold. When the region returns, it republishes its extra entries from its ledger.
 func TestOriginOpensWithoutUnreachableReplica(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
@@ -299,10 +300,20 @@ func TestOriginOpensWithoutUnreachableReplica(t *testing.T) {
 	reached(t, load, "eu-west", "us-east", 12_500) // beyond the margin
 	r.Restart(t, "ap-south")
 	account := checkConverged(t, r, load)
-	work.check(t, lost)
 	if account.Ledger == 0 {
 		t.Error("the entries that only ap-south had are in no ledger")
 	}
+	testkit.Await(t, convergeTimeout, func(context.Context) error {
+		records, err := r.ledger(t, "ap-south")
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(records, func(r api.LedgerRecord) bool { return r.Log == stream("us-east") && !r.Automatic }) {
+			t.Fatalf("orphans wait for an operator: %+v", records)
+		}
+		return checkRepublished(records)
+	})
+	work.check(t, lost)
 }
 
 // reached waits until a region's copy of the log of origin reaches offset. It then throttles the producers until the

@@ -223,7 +223,13 @@ func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]st
 		if err != nil {
 			return sum, err
 		}
-		account, err := h.Evaluate(logCopies, CheckOptions{Order: positionOf, Producer: w.traffic.sequenceOf, Ledger: ledger[origin], Holes: w.lost[origin]})
+		others := map[string]*History{}
+		for name, other := range w.Histories {
+			if name != origin {
+				others[stream(name)] = other
+			}
+		}
+		account, err := h.Evaluate(logCopies, CheckOptions{Order: positionOf, Producer: w.traffic.sequenceOf, Ledger: ledger[origin], Holes: w.lost[origin], Others: others})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", stream(origin), err))
 		}

@@ -23,24 +23,38 @@ type LedgerRecord struct {
 	// Found and Reason record when and why it was added to the ledger.
 	Found  time.Time `json:"found"`
 	Reason string    `json:"reason"`
+	// Automatic reports whether the entry may be republished without an operator.
+	Automatic bool `json:"automatic,omitempty"`
 	// Time, Subject, Key and Size are the entry's; Key is its idempotency key.
 	Time    time.Time `json:"time"`
 	Subject string    `json:"subject"`
 	Key     string    `json:"key"`
 	Size    uint64    `json:"size"`
-	// Again is where the entry was republished, or nil.
+	// Again is where the entry was republished, or why it need not be. It is nil while the record is open.
 	Again *Republished `json:"again,omitempty"`
 }
 
 // Republished records where a ledger entry was republished.
 type Republished struct {
-	// ID is the ledger record's ID. As is the new position in the same format, such as "ORDERS@us-east/2/10500".
+	// ID is the ledger record's ID. As is the new position in the same format, such as "ORDERS@us-east/2/10500",
+	// or one of the constants below.
 	ID string    `json:"id"`
 	As string    `json:"as"`
 	At time.Time `json:"at"`
 	// Duplicate reports whether the log already had the key at that position.
 	Duplicate bool `json:"duplicate,omitempty"`
 }
+
+// The values of Republished.As for records that were closed without a publish.
+const (
+	// OrphanDiscarded means that an operator has given the entry up.
+	OrphanDiscarded = "discarded"
+	// OrphanPurged means that a purge or a deletion covers the entry.
+	OrphanPurged = "purged"
+	// OrphanSettled means that the entry is a delayed message that was already delivered or dropped, or is the record of
+	// such an outcome.
+	OrphanSettled = "settled"
+)
 
 // LedgerEntry is a record with its whole entry.
 type LedgerEntry struct {

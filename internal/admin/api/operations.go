@@ -79,8 +79,8 @@ type RepublishRequest struct {
 	IDs  []string `json:"ids,omitempty"`
 	// Log selects all entries of that CommitLog that have not been republished.
 	Log string `json:"log,omitempty"`
-	// Elsewhere lists entries that another region has republished from its own ledger. Region only marks them as
-	// republished.
+	// Elsewhere lists entries that another region has republished from its own ledger, or that an operator
+	// discards. Region only closes their records.
 	Elsewhere []Republished `json:"elsewhere,omitempty"`
 	DryRun    bool          `json:"dry_run,omitempty"`
 }

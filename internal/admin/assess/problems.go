@@ -276,7 +276,7 @@ func corruptionProblems(l *api.Log) []api.Problem {
 	return all
 }
 
-// ledgerProblems reports ledger entries that have not been republished.
+// ledgerProblems reports the open records of a ledger. They are critical, because no consumer receives their messages.
 func ledgerProblems(l *api.Log) []api.Problem {
 	if l.Ledger == nil || l.Ledger.Open == 0 {
 		return nil
@@ -285,13 +285,13 @@ func ledgerProblems(l *api.Log) []api.Problem {
 	if n == 1 {
 		offsets = "its offset"
 	}
-	remedy := fmt.Sprintf("republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
+	remedy := fmt.Sprintf("unless that happens automatically, republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
 	if bucket, _, is := l.Log.Bucket(); is {
 		remedy = fmt.Sprintf("rewrite the values that are still valid: nats kv put %s KEY VALUE", bucket)
 	}
-	return []api.Problem{{Kind: api.ProblemLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
-		"%s of %s %s in the ledger of %s: acknowledged, but no longer at %s (messages that a producer retried are already in the log); list them: geomq ledger ls --region %s; %s",
-		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy)}}
+	return []api.Problem{{Kind: api.ProblemLedger, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
+		"%s of %s %s in the ledger of %s: acknowledged, but no longer at %s (messages that a producer retried are already in the log); list them: geomq ledger ls --region %s; %s; give up the rest: geomq ledger discard --log %s",
+		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy, l.Stream)}}
 }
 
 // isWritable reports whether producers can write to any log of the region.

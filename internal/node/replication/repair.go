@@ -82,6 +82,9 @@ type repair struct {
 	lost   geo.Ranges // the readable part of only, for the ledger
 	unread geo.Ranges // the unreadable part of only
 	same   uint64     // entries that both have
+	// orphaned are the offsets that the other holder's epochs exclude. Any other entry in only may be corrupt, deleted at the
+	// origin or never acknowledged, so it waits in the ledger for an operator.
+	orphaned geo.Ranges
 
 	because   string                      // the reason for an automatic repair
 	checkSafe func(context.Context) error // optional check after the comparison
@@ -188,6 +191,10 @@ func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 	theirs, err := holder.Extent(ctx, r.copy.ID)
 	if err != nil {
 		return err
+	}
+	r.orphaned = nil
+	if theirs.Epochs.Extends(r.extent.Epochs) {
+		r.orphaned = theirs.Epochs.Skipped()
 	}
 	if r.copy.ID.Control() && !r.copy.Link.Status().Cause.Contradicts() {
 		// Unless the copies have diverged, differences within an epoch are records that compaction has replaced or that have not arrived yet.
@@ -303,7 +310,7 @@ const sourceCheckTimeout = 5 * time.Second
 func (r *repair) keep(ctx context.Context, reason string) error {
 	r.lost, r.unread = nil, nil
 	for _, only := range r.only {
-		read, unread, err := r.held.Store.Records.CopyReadable(ctx, r.held, only, reason)
+		read, unread, err := r.held.Store.Records.CopyReadable(ctx, r.held, only, reason, r.orphaned)
 		if err != nil {
 			return err
 		}

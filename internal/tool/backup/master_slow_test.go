@@ -10,8 +10,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/internal/admin/api"
-	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/lab"
@@ -69,18 +67,4 @@ func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 	if m := must.Get(must.Get(again.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), 3000))(t); string(m.Data) != "order 3000" {
 		t.Errorf("the copy has %q", m.Data)
 	}
-}
-
-// masterOf waits for the region's elected master.
-func masterOf(t *testing.T, all []*region) (master *region) {
-	t.Helper()
-	await(t, "a master is elected", func() bool {
-		for _, r := range all {
-			if saved := must.Get(must.Get(apiclient.NewClient(r.Admin()))(t).Saved(t.Context(), api.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
-				master = r
-			}
-		}
-		return master != nil
-	})
-	return master
 }

@@ -53,6 +53,7 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 	}
 	n.at = map[string]string{}
 	var failed []error
+	var ledgers []saved.Stream // of the slaves
 	away := ""
 	for _, node := range nodes {
 		one, err := n.Client.Saved(ctx, api.SavedQuery{Region: n.Name, Node: node})
@@ -61,6 +62,7 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 			failed = append(failed, err)
 		case one.Slave != "":
 			away = one.Slave
+			ledgers = append(ledgers, one.Streams...)
 		default:
 			region = n.add(region, one)
 		}
@@ -71,6 +73,10 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 	if region.Region == "" {
 		return region, fmt.Errorf("%s currently has no master (%s): try again in a few seconds", n.Name, away)
 	}
+	for _, s := range ledgers {
+		n.at[s.String()] = s.Slave
+	}
+	region.Streams = append(region.Streams, ledgers...)
 	return region, nil
 }
 
@@ -100,7 +106,9 @@ func (n *Nodes) query(s saved.Stream, r geo.Range) api.SavedQuery {
 
 // Stream implements Source.
 func (n *Nodes) Stream(ctx context.Context, s saved.Stream) (saved.Stream, error) {
-	return n.Client.SavedStream(ctx, n.query(s, geo.Range{}))
+	now, err := n.Client.SavedStream(ctx, n.query(s, geo.Range{}))
+	now.Slave = s.Slave
+	return now, err
 }
 
 // Messages implements Source.

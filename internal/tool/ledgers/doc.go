@@ -5,5 +5,5 @@
 // unreachable ledger is not mistaken for an empty one.
 //
 // Several ledgers may hold the same entry. A [Plan] publishes it from one of them, and then marks it as republished in
-// the others. If that is interrupted, a new Plan adds the missing marks.
+// the others. If that is interrupted, a new Plan adds the missing marks. [PlanDiscard] closes records without a publish.
 package ledgers

@@ -47,5 +47,6 @@
 //
 // The brokers of a cluster must agree on the placement of streams, so one directory cannot be restored alone. A restore
 // runs all brokers in its own process, and the operator copies the directories to the machines. A master and its slaves
-// all get the same data, because any of them may be elected.
+// all get the same data, because any of them may be elected. The exception is the ledger: the first node gets the records of all
+// ledgers in the backup.
 package restoring

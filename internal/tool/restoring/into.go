@@ -185,7 +185,12 @@ func (c Config) fill(ctx context.Context, nodes []*configs.Config, withLedger bo
 	if err != nil {
 		return nil, err
 	}
-	return c.restoreAll(ctx, brokers, streams, p)
+	found, err = c.restoreAll(ctx, brokers, streams, p)
+	if err != nil || !withLedger {
+		return found, err
+	}
+	unmerged, err := c.mergeLedgers(ctx, brokers[0], nodes[0], p)
+	return append(found, unmerged...), err
 }
 
 // open starts a private broker for each node.

@@ -20,9 +20,6 @@ import (
 	"geomq/internal/tool/backup"
 )
 
-// ledger is the stream of acknowledged entries that are in no log any more.
-const ledger = "GEOMQ-LEDGER"
-
 // stream is a stream of the backup while it is restored.
 type stream struct {
 	backup.Stream
@@ -34,11 +31,12 @@ type stream struct {
 }
 
 // streams returns the streams of the backup, each after those that it takes messages from. Nodes that elect a
-// master have a ledger each, and only one gets that of the backup, so that nothing is republished twice.
+// master have a ledger each, and only one gets that of the backup, so that nothing is republished twice. The ledgers
+// of the backup's slaves are merged into it afterwards.
 func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream, err error) {
 	var left []*stream
 	for _, from := range c.Index.Streams {
-		if from.Name == ledger && !withLedger {
+		if from.Slave != "" || (from.Name == logs.LedgerStream && !withLedger) {
 			continue
 		}
 		s := &stream{Stream: from}

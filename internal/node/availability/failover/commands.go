@@ -114,7 +114,7 @@ func (c *Controller) checkReplicated(ctx context.Context, without []geo.Region) 
 	}
 	for _, sum := range sums {
 		if open := sum.Entries - sum.Republished; open > 0 {
-			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, sum.Log, sum.Log, region)
+			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish or discard them first (geomq ledger republish --log %s --region %s)", api.ErrRefused, region, open, sum.Log, sum.Log, region)
 		}
 	}
 	return c.checkLogs(ctx, without)

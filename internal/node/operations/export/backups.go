@@ -17,6 +17,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service"
+	"geomq/internal/node/service/logs"
 )
 
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
@@ -46,7 +47,12 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
 	if err := s.Role.CheckLeader(); err != nil { // a slave's logs are copies, and its records are not the region's
 		region.Slave = err.Error()
-		return region, nil
+		ledger, err := s.Broker.Archives().Stream(ctx, "", logs.LedgerStream)
+		if ledger.Messages > 0 { // no other node has these entries
+			ledger.Slave = cfg.Node
+			region.Streams = []saved.Stream{ledger}
+		}
+		return region, err
 	}
 	var err error
 	if region.Files, err = files(*cfg); err != nil {

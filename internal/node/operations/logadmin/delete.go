@@ -108,6 +108,8 @@ type deletion struct {
 	reason     string
 	acceptLoss string
 	internal   bool // a feature deletes its own entries, so features are not consulted
+	// scope, if it is set, is recorded once the deletion is approved.
+	scope *purgeScope
 	// Entries after end, if it is set, are selected only if they are older than cutoff.
 	end    *geo.Offset
 	cutoff time.Time
@@ -129,6 +131,9 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 		}
 	}
 	planned, unknown, err := svc.prepare(ctx, s, log, d)
+	if err == nil && d.scope != nil {
+		err = d.scope.record(ctx, s, log)
+	}
 	if err != nil {
 		return api.Outcome{}, err
 	}

@@ -3,7 +3,20 @@
 //
 //	s := logadmin.New(logadmin.Deps{…})
 //	outcome, err := s.Delete(ctx, op, report)
+//	go s.RepublishOrphans(ctx)
 //	go s.RunLedgerRetention(ctx)
+//
+// # Orphaned entries
+//
+// RepublishOrphans publishes the open records of the ledger to the region's own log, at least once. A master also does that
+// for its slaves. These records wait for an operator instead:
+//
+//   - those of a log with hold_orphans, or that the region no longer runs;
+//   - those that ledger.Record.Automatic excludes, such as a bucket's;
+//   - delayed messages whose drop the ledger may lack.
+//
+// Every purge records its selection and its time in the control log, for good. A record that one of them covers is closed
+// without a publish, also if an operator asks for it. Its timestamp decides whether it precedes the purge.
 //
 // # Retired logs
 //
@@ -51,6 +64,7 @@
 //     they are missing. The next operation or recovery finishes an interrupted deletion.
 //   - A deletion is numbered only after every other region has reported the deletions that it knows.
 //   - A republished entry keeps its idempotency key. Entries that their producers have already resent are skipped.
+//   - Retention removes no open record from the ledger.
 //
 // # Concurrency
 //

@@ -153,6 +153,9 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (api.Outcome, e
 	if len(r.purge.Reason) > maxPendingText || len(r.purge.Subject) > maxPendingText {
 		return api.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", api.ErrBadRequest, maxPendingText)
 	}
+	if err := r.purge.scope().record(ctx, r.steps, r.log); err != nil {
+		return api.Outcome{}, err
+	}
 	err := r.steps.Do(ctx, "record the purge", count, "in place of the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {
 		text := fmt.Sprintf("entries of %s are to be deleted%s", id, lifecycle.Because(r.purge.Reason))
 		select {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -162,6 +163,7 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 		return api.Outcome{}, err
 	}
 	held := log.Stored()
+	scope := purgeScope{Stream: log.ID.Stream(), At: time.Now().UTC()}
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return api.Outcome{}, err
@@ -171,7 +173,8 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 		if err != nil {
 			return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 		}
-		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, topic: topic, reason: order.Reason, acceptLoss: order.AcceptLoss})
+		scope.Subject = topic
+		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, topic: topic, reason: order.Reason, acceptLoss: order.AcceptLoss, scope: &scope})
 	}
 	present, err := held.Present(ctx, extent.Range())
 	if err != nil {
@@ -187,6 +190,10 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 	gone := geo.Range{First: extent.First, Last: first - 1}
 	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: present.Intersect(gone), AcceptLoss: order.AcceptLoss}
 	if err := svc.Features.Approve(ctx, s, op); err != nil {
+		return api.Outcome{}, err
+	}
+	scope.Before = first
+	if err := scope.record(ctx, s, log); err != nil {
 		return api.Outcome{}, err
 	}
 	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -12,6 +11,9 @@ import (
 	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/peers"
 )
+
+// pageSize is the number of records per request.
+const pageSize = 1000
 
 // remoteLedger is the ledger of another node in the region. With an elected master each node has its own ledger, but
 // only the master can republish.
@@ -41,9 +43,13 @@ func (l remoteLedger) Show(ctx context.Context, id string) (ledger.Record, error
 	return r, err
 }
 
-// Each reads the records that f matches, without headers and bodies.
+// Each reads the records that f matches. They have no bodies, and their key is their only header.
 func (l remoteLedger) Each(ctx context.Context, f ledger.Filter, each func(ledger.Record) error) error {
-	for q := (api.LedgerQuery{Node: l.node, Stream: f.Log.Stream(), Open: f.Pending}); ; {
+	q := api.LedgerQuery{Node: l.node, Open: f.Pending, Limit: pageSize}
+	if f.Log != (geo.CommitLog{}) {
+		q.Stream = f.Log.Stream()
+	}
+	for {
 		page, err := l.client.Ledger(ctx, l.region, q)
 		if err != nil {
 			return err
@@ -63,11 +69,14 @@ func (l remoteLedger) Each(ctx context.Context, f ledger.Filter, each func(ledge
 	}
 }
 
-// MarkRepublished marks a record as republished.
-func (l remoteLedger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
-	_, err := l.client.Do(ctx, api.RepublishRequest{Region: l.region, Node: l.node, Elsewhere: []api.Republished{{ID: id, As: as, At: at}}}, nil)
-	if err != nil {
-		return fmt.Errorf("republished as %s, but could not record that on %s: %w", as, l.node, err)
+// MarkAll closes records.
+func (l remoteLedger) MarkAll(ctx context.Context, marks []ledger.Mark) error {
+	op := api.RepublishRequest{Region: l.region, Node: l.node}
+	for _, m := range marks {
+		op.Elsewhere = append(op.Elsewhere, api.Republished{ID: m.ID, As: m.As, At: m.At})
+	}
+	if _, err := l.client.Do(ctx, op, nil); err != nil {
+		return fmt.Errorf("the entries were republished, but %s could not record that: %w", l.node, err)
 	}
 	return nil
 }
@@ -75,9 +84,10 @@ func (l remoteLedger) MarkRepublished(ctx context.Context, id, as string, at tim
 func recordFrom(shown *api.LedgerRecord) (ledger.Record, error) {
 	log, err := geo.ParseCommitLog(shown.Log)
 	r := ledger.Record{
-		ID: shown.ID, Log: log, Epoch: shown.Epoch, Found: shown.Region, Reason: shown.Reason, At: shown.Found,
+		ID: shown.ID, Log: log, Epoch: shown.Epoch, Found: shown.Region, Reason: shown.Reason, Automatic: shown.Automatic, At: shown.Found,
 		Entry: entry.Entry{Offset: shown.Offset, Time: shown.Time.UnixNano(), Subject: []byte(shown.Subject)},
 	}
+	r.Entry.Header = entry.Block(map[string][]string{entry.MessageID: {shown.Key}})
 	if shown.Again != nil {
 		r.RepublishedAs, r.RepublishedAt = shown.Again.As, shown.Again.At
 	}

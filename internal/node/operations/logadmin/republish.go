@@ -1,17 +1,15 @@
 package logadmin
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"geomq/broker/server/wire"
 	"geomq/geo"
-	"geomq/geo/entry"
+	"geomq/geo/schedule"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/lifecycle"
@@ -44,56 +42,49 @@ func (svc *Service) Republish(ctx context.Context, op api.RepublishRequest, repo
 		defer other.client.Close()
 		from = other
 	}
-	ids, err := pending(ctx, from, op)
+	selected, err := pending(ctx, from, op)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	resent, err := svc.findResent(ctx, from, ids)
-	if err != nil {
-		return api.Outcome{}, err
-	}
-	s, n := lifecycle.NewSteps(report, op.DryRun), len(ids)-len(resent)
-	outcome := api.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), svc.Config.Region)}
+	s := lifecycle.NewSteps(report, op.DryRun)
+	run := &republisher{svc: svc, from: from, dry: s.Dry}
 	if s.Dry {
-		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), svc.Config.Region)
+		err = run.all(ctx, selected)
 	}
-	if len(resent) > 0 {
-		outcome.Text += fmt.Sprintf("; %d are already in the log, because their producers resent them", len(resent))
+	if err == nil {
+		err = s.Do(ctx, "republish", uint64(len(selected)), "", func(ctx context.Context, done func(uint64)) error {
+			run.progress = done
+			if err := run.all(ctx, selected); err != nil {
+				return err
+			}
+			return lifecycle.PartialFailure(run.refused, len(selected))
+		})
 	}
-	err = s.Do(ctx, "republish", uint64(len(ids)), "", func(ctx context.Context, done func(uint64)) error {
-		var refused []error
-		for i, id := range ids {
-			again, known := resent[id]
-			if known {
-				err = from.MarkRepublished(ctx, id, again.As, again.At)
-			} else {
-				again, err = svc.republish(ctx, from, id)
-			}
-			switch {
-			case errors.Is(err, api.ErrRefused): // continue with the others
-				refused = append(refused, fmt.Errorf("%s: %w", id, err))
-				continue
-			case err != nil:
-				return fmt.Errorf("%s: %w", id, err)
-			}
-			outcome.Again = append(outcome.Again, again)
-			done(uint64(i) + 1)
-		}
-		return lifecycle.PartialFailure(refused, len(ids))
-	})
-	return outcome, err
+	return run.outcome(), err
 }
 
 // ledgerStore is a local or remote ledger.
 type ledgerStore interface {
 	Show(ctx context.Context, id string) (ledger.Record, error)
 	Each(ctx context.Context, f ledger.Filter, each func(ledger.Record) error) error
-	MarkRepublished(ctx context.Context, id, as string, at time.Time) error
+	MarkAll(ctx context.Context, marks []ledger.Mark) error
 }
 
-// pending returns the selected IDs that have not been republished.
-func pending(ctx context.Context, from ledgerStore, op api.RepublishRequest) ([]string, error) {
-	var ids []string
+// orphan is an open record without its contents.
+type orphan struct {
+	id    string
+	key   string
+	log   geo.CommitLog
+	epoch uint64
+}
+
+func orphanOf(r *ledger.Record) orphan {
+	return orphan{id: r.ID, key: r.Key(), log: r.Log, epoch: r.Epoch}
+}
+
+// pending returns the selected records that are open.
+func pending(ctx context.Context, from ledgerStore, op api.RepublishRequest) ([]orphan, error) {
+	var open []orphan
 	for _, id := range op.IDs {
 		record, err := from.Show(ctx, id)
 		if errors.Is(err, ledger.ErrUnknown) {
@@ -103,37 +94,21 @@ func pending(ctx context.Context, from ledgerStore, op api.RepublishRequest) ([]
 			return nil, err
 		}
 		if !record.Republished() {
-			ids = append(ids, id)
+			open = append(open, orphanOf(&record))
 		}
 	}
 	if op.Log == "" {
-		return ids, nil
+		return open, nil
 	}
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrBadRequest, err)
 	}
 	err = from.Each(ctx, ledger.Filter{Log: id, Pending: true}, func(r ledger.Record) error {
-		ids = append(ids, r.ID)
+		open = append(open, orphanOf(&r))
 		return nil
 	})
-	return ids, err
-}
-
-func (svc *Service) republish(ctx context.Context, from ledgerStore, id string) (api.Republished, error) {
-	record, err := from.Show(ctx, id)
-	if err != nil {
-		return api.Republished{}, err
-	}
-	log, err := svc.writable(svc.Queues.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
-	if err != nil {
-		return api.Republished{}, err
-	}
-	again, err := svc.PublishAgain(ctx, log, &record)
-	if err != nil {
-		return again, err
-	}
-	return again, from.MarkRepublished(ctx, id, again.As, again.At)
+	return open, err
 }
 
 // writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
@@ -150,56 +125,35 @@ func (svc *Service) writable(stream string) (*logs.Log, error) {
 	return nil, err
 }
 
-// PublishAgain publishes a record byte for byte, so that the broker deduplicates it by key.
-func (svc *Service) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (api.Republished, error) {
-	again := api.Republished{ID: record.ID, At: time.Now()}
-	subject := string(record.Entry.Subject)
-	if !slices.ContainsFunc(log.Current().Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
-		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", api.ErrRefused, log.ID, subject)
-	}
-	header := republishedHeader(record, true)
-	if int64(len(header)+len(record.Entry.Body)) > svc.MaxEntry() {
-		header = republishedHeader(record, false)
-	}
-	ack, err := svc.Publish(ctx, log, subject, header, record.Entry.Body)
-	if err == nil {
-		log, err = svc.writable(ack.Stream) // a message without a key goes to any queue
-	}
-	if err != nil {
-		return again, err
-	}
-	held, err := svc.Store.Lookup(ctx, log.ID)
-	if err != nil {
-		return again, err
-	}
-	extent, err := held.Extent(ctx)
-	if err != nil {
-		return again, err
-	}
-	again.As = fmt.Sprintf("%s/%d/%d", ack.Stream, extent.Epochs.At(geo.Offset(ack.Seq)), ack.Seq)
-	again.Duplicate = ack.Duplicate
-	return again, nil
-}
-
 // Ack is a broker's reply to a publish.
 type Ack struct {
 	Stream    string
 	Seq       uint64
 	Duplicate bool
-	Error     *struct{ Description string }
+	Error     *schedule.Refusal
 }
 
 // Publish publishes to an origin log as a client would, and preserves the header block byte for byte.
-func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
+func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (Ack, error) {
+	conn, err := svc.dial(ctx)
+	if err != nil {
+		return Ack{}, err
+	}
+	defer conn.Close()
+	return svc.publishOn(ctx, conn, log, subject, header, body)
+}
+
+func (svc *Service) dial(ctx context.Context) (*wire.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	cfg := svc.Broker.Plain("geomq republish")
 	cfg.AnySubject = true
-	conn, err := wire.Dial(ctx, cfg)
-	if err != nil {
-		return ack, err
-	}
-	defer conn.Close()
+	return wire.Dial(ctx, cfg)
+}
+
+func (svc *Service) publishOn(ctx context.Context, conn *wire.Conn, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
 		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", api.ErrNotReady, log.ID, svc.Workers.Problem(log.ID))
@@ -216,42 +170,35 @@ func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, 
 	return ack, err
 }
 
-// republishedHeader returns the entry's header block without Nats-Expected-* headers. If keyed is set, it adds a
-// message ID where there is none.
-func republishedHeader(record *ledger.Record, keyed bool) []byte {
-	block := record.Entry.Header
-	if block == nil && keyed {
-		block = []byte(entry.HeaderStart + "\r\n")
-	}
-	var header []byte
-	for line := range bytes.SplitAfterSeq(block, []byte("\n")) {
-		if !bytes.HasPrefix(line, []byte("Nats-Expected-")) {
-			header = append(header, line...)
-		}
-	}
-	if !keyed || len(entry.Value(header, entry.MessageID)) > 0 {
-		return header
-	}
-	first := bytes.IndexByte(header, '\n') + 1
-	return slices.Insert(header, first, fmt.Appendf(nil, "%s: %s\r\n", entry.MessageID, record.Key())...)
-}
-
-// markRemote marks entries that another region has republished.
+// markRemote closes records that another node has republished, or that an operator discards.
 func (svc *Service) markRemote(ctx context.Context, op api.RepublishRequest, s lifecycle.Steps) (api.Outcome, error) {
 	n := uint64(len(op.Elsewhere))
+	step := "mark as republished"
 	outcome := api.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
-	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {
-		for i, again := range op.Elsewhere {
-			err := svc.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
-			if errors.Is(err, ledger.ErrUnknown) {
-				return fmt.Errorf("%w: %w", api.ErrNotFound, err)
-			}
-			if err != nil {
-				return err
-			}
-			done(uint64(i) + 1)
+	if op.Elsewhere[0].As == api.OrphanDiscarded {
+		step = "discard"
+		verb := geo.Are(n)
+		if s.Dry {
+			verb = "would be"
 		}
-		return nil
+		outcome.Text = fmt.Sprintf("%s in the ledger of %s %s discarded", geo.Entries(n), svc.Config.Region, verb)
+	}
+	err := s.Do(ctx, step, n, "", func(ctx context.Context, done func(uint64)) error {
+		err := svc.Store.Records.Ledger.MarkAll(ctx, marksOf(op.Elsewhere))
+		if errors.Is(err, ledger.ErrUnknown) {
+			return fmt.Errorf("%w: %w", api.ErrNotFound, err)
+		}
+		if err == nil {
+			done(n)
+		}
+		return err
 	})
 	return outcome, err
+}
+
+func marksOf(closed []api.Republished) (marks []ledger.Mark) {
+	for _, again := range closed {
+		marks = append(marks, ledger.Mark{ID: again.ID, As: again.As, At: again.At})
+	}
+	return marks
 }

@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -19,7 +20,7 @@ func TestRepublishKeepsKeysAndSkipsResentEntries(t *testing.T) {
 	must.NoError(t, n.svc.Store.Records.Ledger.PutAll(ctx, func(yield func(ledger.Record) bool) {
 		for i, key := range []string{"resent", "lost"} {
 			header := entry.Block(map[string][]string{entry.MessageID: {key}, jetstream.ExpectedLastSeqHeader: {"49"}})
-			e := entry.Entry{Offset: geo.Offset(50 + i), Subject: []byte("orders.new"), Header: header, Time: 1}
+			e := entry.Entry{Offset: geo.Offset(50 + i), Subject: []byte("orders.new"), Header: header, Time: time.Now().UnixNano()}
 			if !yield(ledger.Record{Log: orders, Entry: e, Found: "us-east", At: e.When()}) {
 				return
 			}

@@ -17,7 +17,7 @@ const (
 	maxRetentionInterval = 10 * time.Minute
 )
 
-// RunLedgerRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
+// RunLedgerRetention removes closed ledger records that exceed their log's maximum age, until ctx is cancelled.
 func (svc *Service) RunLedgerRetention(ctx context.Context) {
 	for interval := minRetentionInterval; sys.Sleep(ctx, interval); {
 		interval = maxRetentionInterval
@@ -38,11 +38,13 @@ func (svc *Service) RunLedgerRetention(ctx context.Context) {
 	}
 }
 
+// expired reports whether a record was closed, and has been in the ledger for its log's maximum age. The age of the entry
+// does not count, because the drop of a delayed message must outlast that message's own record.
 func (svc *Service) expired(r *ledger.Record) bool {
-	if !svc.Configured.MayDelete(r.Log.Log) {
+	if !r.Republished() || !svc.Configured.MayDelete(r.Log.Log) {
 		return false
 	}
 	return slices.ContainsFunc(svc.Configured.All(), func(log configs.Log) bool {
-		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
+		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.At) > log.Retention.MaxAge
 	})
 }

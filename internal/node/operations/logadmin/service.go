@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/peers"
@@ -17,6 +18,23 @@ type Deps struct {
 	Queues  Queues
 	Regions Regions
 	Pending *PendingPurges
+
+	ControlLogs ControlLogs
+	Delayed     Delayed
+}
+
+// ControlLogs provides the node's copies of all control logs.
+type ControlLogs interface {
+	// Read calls each for the stored records of all regions.
+	Read(ctx context.Context, each func(control.Record)) error
+}
+
+// Delayed decodes the records in a log of delayed messages.
+type Delayed interface {
+	// Settled returns the offsets of an origin's pending messages that a record shows as delivered or dropped.
+	Settled(record []byte, origin geo.Region) []geo.Offset
+	// Dropped returns the messages that a record shows as dropped, in the form of the header schedule.Origin.
+	Dropped(record []byte) []string
 }
 
 // Node is the part of a node that a Service uses.

@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"testing"
 
@@ -57,6 +58,23 @@ func (n *testNode) Silent() []geo.Region                       { return []geo.Re
 func (n *testNode) SyncDecisions(context.Context)              {}
 func (n *testNode) TailOf(geo.CommitLog) *checkpoint.Tail      { return nil }
 
+// Read implements ControlLogs.
+func (n *testNode) Read(_ context.Context, each func(control.Record)) error {
+	for _, r := range n.events {
+		each(r)
+	}
+	return nil
+}
+
+// openControlLog is a control log that has been recovered.
+type openControlLog struct{ service.ControlLog }
+
+func (openControlLog) PutReliable(control.Record, func(control.Record, geo.Offset) bool) <-chan struct{} {
+	written := make(chan struct{})
+	close(written)
+	return written
+}
+
 func (n *testNode) Record(r control.Record) <-chan struct{} {
 	n.events = append(n.events, r)
 	written := make(chan struct{})
@@ -84,8 +102,8 @@ func newTestNode(t *testing.T) *testNode {
 	n.log.SetStream(must.Get(b.OpenOrigin(ctx, streams.LogConfig{ID: orders, Topics: log.Topics}))(t))
 	n.log.Leads.Store(true)
 	n.log.Update(func(s *logs.State) { s.Open = true })
-	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, Shared: &service.Shared{
-		Config: cfg, Broker: b, Store: store, Role: logs.StandaloneRole{},
+	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, ControlLogs: n, Shared: &service.Shared{
+		Config: cfg, Broker: b, Store: store, Role: logs.StandaloneRole{}, ControlLog: openControlLog{}, Log: slog.New(slog.DiscardHandler),
 		Membership: testkit.FixedMembership{}, Features: &lifecycle.Registry{Events: n},
 		Configured: logs.Configured{Logs: func() []configs.Log { return cfg.Logs }, Implicit: func() []configs.Log { return nil }},
 	}})

@@ -45,6 +45,7 @@ func reloadable(running, file *configs.Config) *configs.Config {
 			existing.DedupeWindow = log.DedupeWindow
 			existing.View = log.View
 			existing.Broadcast = log.Broadcast
+			existing.HoldOrphans = log.HoldOrphans
 			continue
 		}
 		more := next

@@ -194,7 +194,7 @@ func (rec *recovery) rebuild(ctx context.Context, step machine.Rebuild) (machine
 	}
 	kept := uint64(0)
 	for _, r := range step.Keep {
-		entries, unread, err := rec.origin.Store.Records.CopyReadable(ctx, rec.held, r, setAsideReason)
+		entries, unread, err := rec.origin.Store.Records.CopyReadable(ctx, rec.held, r, setAsideReason, step.Keep)
 		if err != nil {
 			return nil, err
 		}
@@ -211,7 +211,7 @@ func (rec *recovery) rebuild(ctx context.Context, step machine.Rebuild) (machine
 	fault := fmt.Sprintf("is missing offsets %s in its middle", step.Missing.List())
 	if step.Diverged.First > 0 {
 		fault = fmt.Sprintf("has moved its diverged entries %s to the ledger", step.Diverged)
-		if _, _, err := l.Store.Records.CopyReadable(ctx, rec.held, step.Diverged, divergedReason); err != nil {
+		if _, _, err := l.Store.Records.CopyReadable(ctx, rec.held, step.Diverged, divergedReason, geo.Ranges{step.Diverged}); err != nil {
 			return nil, err
 		}
 	}

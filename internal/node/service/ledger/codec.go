@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"strings"
 	"time"
 
 	"geomq/geo"
@@ -21,8 +22,11 @@ import (
 //	version 1 | at varint | as | CRC-32C
 //
 // where strings are prefixed with their uvarint length, and times are nanoseconds
-// since 1970, the zero time being 0.
+// since 1970, the zero time being 0. The reason of an automatic record begins with automaticPrefix, so that every release
+// can read it.
 const (
+	automaticPrefix = "automatic: "
+
 	codecVersion = 1
 	sumSize      = 4
 )
@@ -45,7 +49,11 @@ func encode(r *Record) []byte {
 	b = appendText(b, e.Body)
 	b = append(b, r.Digest[:]...)
 	b = appendText(b, r.Found)
-	b = appendText(b, r.Reason)
+	reason := r.Reason
+	if r.Automatic {
+		reason = automaticPrefix + reason
+	}
+	b = appendText(b, reason)
 	return appendChecksum(appendTime(b, r.At))
 }
 
@@ -69,7 +77,7 @@ func decode(b []byte) (Record, error) {
 	e.Body = d.text()
 	copy(r.Digest[:], d.bytes(uint64(len(r.Digest))))
 	found := string(d.text())
-	r.Reason = string(d.text())
+	r.Reason, r.Automatic = strings.CutPrefix(string(d.text()), automaticPrefix)
 	r.At = d.time()
 	if err := d.end(); err != nil {
 		return Record{}, err

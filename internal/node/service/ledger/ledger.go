@@ -69,11 +69,32 @@ func (l *Ledger) taken(ctx context.Context, there Stored, data []byte) error {
 		return err
 	}
 	if damaged == nil && first.Digest == r.Digest {
-		return nil
+		return l.reopen(ctx, there, data)
 	}
 	second := func(yield func(string, []byte) bool) { yield(secondID(there.Key, r.Digest), data) }
-	return l.store.PutAll(ctx, second, func(Stored, []byte) error { return nil })
+	return l.store.PutAll(ctx, second, keepFirst)
 }
+
+// reopen stores a record again if its entry had been put back at its own position, which it now leaves a second time. The
+// entry is still in its log, so the caller can repeat this after a crash.
+func (l *Ledger) reopen(ctx context.Context, there Stored, data []byte) error {
+	marked, found, err := l.store.RecordOf(ctx, markKey(there.Key))
+	if err != nil || !found {
+		return err
+	}
+	if m, err := decodeMark(marked.Data); err != nil || m.as != there.Key {
+		return nil
+	}
+	for _, seq := range []uint64{marked.Seq, there.Seq} {
+		if err := l.store.Delete(ctx, seq); err != nil {
+			return err
+		}
+	}
+	again := func(yield func(string, []byte) bool) { yield(there.Key, data) }
+	return l.store.PutAll(ctx, again, keepFirst)
+}
+
+func keepFirst(Stored, []byte) error { return nil }
 
 // Show returns the record with that ID. The error wraps ErrUnknown if there is none, or ErrRecord if it is corrupt.
 func (l *Ledger) Show(ctx context.Context, id string) (Record, error) {
@@ -113,16 +134,34 @@ func record(stored Stored) (Record, error) {
 	return r.named(stored.Key)
 }
 
-// MarkRepublished records an entry's new position. The first mark wins. The error wraps ErrUnknown if there is no such
-// record.
+// A Mark closes the record with an ID. As and At become its RepublishedAs and RepublishedAt.
+type Mark struct {
+	ID string
+	As string
+	At time.Time
+}
+
+// MarkRepublished closes one record. See MarkAll.
 func (l *Ledger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
-	_, err := l.show(ctx, id)
-	if err == nil {
-		m := func(yield func(string, []byte) bool) { yield(markKey(id), mark{at: at, as: as}.encode()) }
-		err = l.store.PutAll(ctx, m, func(Stored, []byte) error { return nil })
+	return l.MarkAll(ctx, []Mark{{ID: id, As: as, At: at}})
+}
+
+// MarkAll closes records. The first mark of a record wins. The error wraps ErrUnknown if one does not exist.
+func (l *Ledger) MarkAll(ctx context.Context, marks []Mark) error {
+	for _, m := range marks {
+		if _, err := l.show(ctx, m.ID); err != nil {
+			return fmt.Errorf("mark %.100q in the ledger: %w", m.ID, err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("mark %.100q in the ledger: %w", id, err)
+	encoded := func(yield func(string, []byte) bool) {
+		for _, m := range marks {
+			if !yield(markKey(m.ID), mark{at: m.At, as: m.As}.encode()) {
+				return
+			}
+		}
+	}
+	if err := l.store.PutAll(ctx, encoded, keepFirst); err != nil {
+		return fmt.Errorf("mark entries in the ledger: %w", err)
 	}
 	return nil
 }
@@ -139,18 +178,52 @@ func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten 
 		return 0, err
 	}
 	for _, id := range expired {
-		for _, key := range []string{markKey(id), id} { // remove the marker first, so that it is never orphaned
-			stored, found, err := l.store.RecordOf(ctx, key)
-			if err == nil && found {
-				err = l.store.Delete(ctx, stored.Seq)
-			}
-			if err != nil {
-				return forgotten, fmt.Errorf("remove %.100q from the ledger: %w", id, err)
-			}
+		// A record without its mark would be open again, and a discarded entry would then be republished.
+		if err := l.remove(ctx, id); err != nil {
+			return forgotten, err
 		}
 		forgotten++
+		if err := l.remove(ctx, markKey(id)); err != nil {
+			return forgotten, err
+		}
 	}
-	return forgotten, nil
+	return forgotten, l.removeStrayMarks(ctx)
+}
+
+// removeStrayMarks removes the marks that an interrupted Forget has left. They would close the next record with that ID.
+func (l *Ledger) removeStrayMarks(ctx context.Context) error {
+	records := map[string]bool{}
+	var stray []string
+	err := l.store.Each(ctx, 1, func(stored Stored) error {
+		id, marks := strings.CutSuffix(stored.Key, markSuffix)
+		switch {
+		case !marks:
+			records[id] = true
+		case !records[id]: // a mark follows its record
+			stray = append(stray, stored.Key)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("read the ledger: %w", err)
+	}
+	for _, key := range stray {
+		if err := l.remove(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Ledger) remove(ctx context.Context, key string) error {
+	stored, found, err := l.store.RecordOf(ctx, key)
+	if err == nil && found {
+		err = l.store.Delete(ctx, stored.Seq)
+	}
+	if err != nil {
+		return fmt.Errorf("remove %.100q from the ledger: %w", key, err)
+	}
+	return nil
 }
 
 // markSuffix forms the key of a record's mark. No ID has this suffix.

@@ -70,6 +70,7 @@ func TestRecordRoundTrip(t *testing.T) {
 		"no header":         func(r *Record) { r.Entry.Header = nil },
 		"empty header":      func(r *Record) { r.Entry.Header = []byte{} },
 		"headers":           func(r *Record) { r.Entry.Header = []byte("NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n") },
+		"automatic":         func(r *Record) { r.Automatic = true },
 		"no epoch":          func(r *Record) { r.Epoch = 0 },
 		"no region, reason": func(r *Record) { r.Found, r.Reason = "", "" },
 		"no time":           func(r *Record) { r.At = time.Time{} },
@@ -296,4 +297,28 @@ func TestLongReasonIsTruncated(t *testing.T) {
 	if got, err := l.Show(t.Context(), all[0]); err != nil || got.Reason != strings.Repeat("ä", MaxReason/2) {
 		t.Errorf("%d bytes, %v", len(got.Reason), err)
 	}
+}
+
+func TestEntryThatWasPutBackCanBeOrphanedAgain(t *testing.T) {
+	l := New(newMemory())
+	keep(t, l, tail(orders, 1, 1, 2)...)
+	marks := []Mark{{"ORDERS@us-east/1/1", "ORDERS@us-east/1/1", noon}, {"ORDERS@us-east/1/2", "ORDERS@us-east/2/9", noon}}
+	if err := l.MarkAll(t.Context(), marks); err != nil {
+		t.Fatal(err)
+	}
+	keep(t, l, tail(orders, 1, 1, 2)...)
+	same(t, "the open records", list(t, l, Filter{Pending: true}), []string{"ORDERS@us-east/1/1"})
+}
+
+func TestForgetRemovesTheMarksOfAnInterruptedRun(t *testing.T) {
+	l := New(newMemory())
+	r := lost(orders, 1, 1, "first")
+	keep(t, l, r)
+	err := errors.Join(l.MarkRepublished(t.Context(), "ORDERS@us-east/1/1", "x", noon), l.remove(t.Context(), "ORDERS@us-east/1/1"))
+	_, failed := l.Forget(t.Context(), func(*Record) bool { return false })
+	if err != nil || failed != nil {
+		t.Fatal(err, failed)
+	}
+	keep(t, l, r)
+	same(t, "the open records", list(t, l, Filter{Pending: true}), []string{"ORDERS@us-east/1/1"})
 }

@@ -28,10 +28,13 @@ type Record struct {
 	Found geo.Region
 	// Reason explains why it is not in the log. It is truncated to MaxReason bytes.
 	Reason string
+	// Automatic permits republishing without an operator. It is not set for an entry whose contents are in doubt, or that
+	// release 0.5.0 or an earlier one stored.
+	Automatic bool
 	// At is when the entry was removed from the log.
 	At time.Time
-	// RepublishedAt is when the entry was republished, or zero. RepublishedAs is its new position, such as
-	// "ORDERS@us-east/2/10500".
+	// RepublishedAt is when the record was closed, or zero while it is open. RepublishedAs is the entry's new position, such as
+	// "ORDERS@us-east/2/10500", or the reason why it needs none, such as "purged".
 	RepublishedAt time.Time
 	RepublishedAs string
 }
@@ -39,7 +42,7 @@ type Record struct {
 // MaxReason is how many bytes of a reason are kept.
 const MaxReason = 512
 
-// Republished reports whether the entry was republished.
+// Republished reports whether the record is closed.
 func (r *Record) Republished() bool { return !r.RepublishedAt.IsZero() }
 
 // Key returns the entry's idempotency key: its message id, or else its position.

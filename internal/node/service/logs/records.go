@@ -6,14 +6,19 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"geomq/broker"
 	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/schedule"
 	"geomq/internal/node/service/ledger"
 )
+
+// LedgerStream is the stream that stores the ledger.
+var LedgerStream = storage.JournalStream(ledgerJournal)
 
 const (
 	deletionsJournal = "DELETIONS"
@@ -32,6 +37,8 @@ type Records struct {
 	Ledger      *ledger.Ledger
 	Counts      counts
 	patches     *storage.Journal
+	// closedThrough is a sequence of the ledger's journal up to which no record is open.
+	closedThrough atomic.Uint64
 	// Generations records the queue layouts of the logs.
 	Generations *storage.Journal
 	// Added is called after entries were added to the ledger.
@@ -66,6 +73,31 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 	r.Provisional = NewProvisionalDeletions(r.Deletions)
 	r.Counts.journal = lost
 	return r, nil
+}
+
+// OpenLedger opens only the ledger, for a broker on which no node runs.
+func OpenLedger(ctx context.Context, b *broker.Broker, replicas int) (*ledger.Ledger, error) {
+	journal, err := b.OpenJournal(ctx, storage.JournalConfig{Name: ledgerJournal, Replicas: replicas, Flush: true})
+	if err != nil {
+		return nil, err
+	}
+	return ledger.New(ledgerStore{journal}), nil
+}
+
+// AnyOpen reports whether the ledger may have an open record. While it has none and does not grow, this costs one request.
+func (r *Records) AnyOpen(ctx context.Context) (bool, error) {
+	last, err := r.Counts.journal.Last(ctx)
+	if err != nil || last == r.closedThrough.Load() {
+		return false, err
+	}
+	open, err := r.Ledger.List(ctx, ledger.Filter{Pending: true, Limit: 1})
+	if len(open) > 0 || errors.Is(err, ledger.ErrRecord) {
+		return true, nil
+	}
+	if err == nil {
+		r.closedThrough.Store(last)
+	}
+	return false, err
 }
 
 // ledgerStore stores a ledger in a journal.
@@ -126,7 +158,7 @@ func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reaso
 // copyToLedger copies entries of a log to the ledger and returns their offsets. If there is no error it has copied all
 // of them, so they can be removed safely.
 func (r *Records) copyToLedger(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, err error) {
-	kept, unread, err := r.CopyReadable(ctx, log, taken, reason)
+	kept, unread, err := r.CopyReadable(ctx, log, taken, reason, geo.Ranges{taken})
 	if err == nil && len(unread) > 0 {
 		err = fmt.Errorf("put offsets %s of %s into the ledger: offset %d was not read: %w", taken, log.ID(), unread[0].First, ErrStalled)
 	}
@@ -136,20 +168,41 @@ func (r *Records) copyToLedger(ctx context.Context, log Stored, taken geo.Range,
 	return kept, nil
 }
 
-// CopyReadable copies the readable entries to the ledger. unread lists the entries that exist but could not be read.
-func (r *Records) CopyReadable(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, unread geo.Ranges, err error) {
+// CopyReadable copies the readable entries to the ledger. Those at the offsets in automatic may be republished without an
+// operator, unless they belong to a bucket, where they would overwrite newer values. unread lists the entries that exist but
+// could not be read.
+func (r *Records) CopyReadable(ctx context.Context, log Stored, taken geo.Range, reason string, automatic geo.Ranges) (kept []geo.Offset, unread geo.Ranges, err error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	now := time.Now()
+	id, now := log.ID(), time.Now()
+	if id.Compacted() || id.Log.Internal() {
+		automatic = nil
+	}
 	var failed error
-	err = r.Ledger.PutAll(ctx, func(yield func(ledger.Record) bool) {
-		failed = EachReadable(ctx, log, taken, func(e *entry.Entry) bool {
-			kept = append(kept, e.Offset)
-			return yield(ledger.Record{Log: log.ID(), Epoch: extent.Epochs.At(e.Offset), Entry: *e, Found: r.region, Reason: reason, At: now})
+	put := func(selects func(*entry.Entry) bool) error {
+		return r.Ledger.PutAll(ctx, func(yield func(ledger.Record) bool) {
+			kept = nil
+			failed = EachReadable(ctx, log, taken, func(e *entry.Entry) bool {
+				if !selects(e) {
+					return true
+				}
+				kept = append(kept, e.Offset)
+				return yield(ledger.Record{
+					Log: id, Epoch: extent.Epochs.At(e.Offset), Entry: *e, Found: r.region, Reason: reason,
+					Automatic: automatic.Contains(e.Offset), At: now,
+				})
+			})
 		})
-	})
+	}
+	if target, delayed := id.Log.CutDelayed(); delayed {
+		// The drops go first. A reader that saw a pending message without its drop would republish it.
+		err = put(func(e *entry.Entry) bool { return string(e.Subject) == schedule.Records(target) })
+	}
+	if err == nil && failed == nil {
+		err = put(func(*entry.Entry) bool { return true })
+	}
 	if err = errors.Join(err, failed); err == nil {
 		unread, err = UnreadOffsets(ctx, log, taken, kept)
 	}

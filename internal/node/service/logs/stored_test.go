@@ -166,6 +166,9 @@ func TestOrphanedEntriesAreRemovedOnlyIntoTheLedger(t *testing.T) {
 	var kept []string
 	must.NoError(t, held.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: orders}, func(r ledger.Record) error {
 		kept = append(kept, string(r.Entry.Body))
+		if !r.Automatic {
+			t.Errorf("%s waits for an operator", r.ID)
+		}
 		return nil
 	}))
 	if want := []string{"order 7", "order 8"}; !slices.Equal(kept, want) {
