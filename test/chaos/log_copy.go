@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -63,7 +64,7 @@ func (h *History) parseEntry(m jetstream.Msg) (StoredEntry, error) {
 	}
 	e.What = DigestMessage(m.Subject(), e.Key, m.Data())
 	e.Key = h.name(e.Key)
-	if id := m.Headers().Get(republishedHeader); id != "" {
+	if id := cmp.Or(m.Headers().Get(republishedHeader), m.Headers().Get("Gq-"+republishedHeader)); id != "" {
 		e.Republished, err = parsePosition(id, meta.Stream)
 	}
 	return e, err

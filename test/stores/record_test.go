@@ -30,10 +30,11 @@ var topologies = map[string]int{"single": single, "pair": pair, "cluster": clust
 
 // lacks lists the features that early releases do not have. "revert" is the recovery of a cluster from older disks.
 var lacks = map[string]string{
-	"3ae2784":  "backups buckets compress cursors delayed durables own revert users",
-	"673c428":  "compress cursors durables",
-	"4e5b894c": "cursors",
-	"350e47f1": "cursors",
+	"3ae2784":  "backups buckets compress cursors delayed durables hold_orphans own revert users",
+	"673c428":  "compress cursors durables hold_orphans",
+	"4e5b894c": "cursors hold_orphans",
+	"350e47f1": "cursors hold_orphans",
+	"e6413840": "hold_orphans",
 }
 
 // A recorder fills a deployment of a release, and keeps its own account of what that must contain.
@@ -207,6 +208,9 @@ func (r *recorder) logs(region string) []object {
 	}
 	if r.has("compress") {
 		archive["compress"] = true
+	}
+	if r.has("hold_orphans") { // the fixture must keep an open ledger
+		orders["hold_orphans"] = true
 	}
 	logs := []object{orders, events, clicks, archive}
 	if r.has("delayed") {

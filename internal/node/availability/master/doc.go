@@ -51,7 +51,7 @@
 //
 // The lease lasts 2 s, and no master is elected before the last lease has ended. A renewal is retried after 500 ms, but
 // a late grant still counts, so slow replies do not end a term. Messages that a deposed master acknowledges move to its
-// ledger. The latest decisions about other regions may be lost with a master.
+// ledger, from which the new master republishes them. The latest decisions about other regions may be lost with a master.
 //
 // # Slaves
 //

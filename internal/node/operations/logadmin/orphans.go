@@ -73,18 +73,18 @@ func (svc *Service) republishFrom(ctx context.Context, from ledgerStore) (left b
 	open := 0
 	listing, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	corrupt := from.Each(listing, ledger.Filter{Pending: true}, func(r ledger.Record) error {
+	unread := from.Each(listing, ledger.Filter{Pending: true}, func(r ledger.Record) error {
 		open++
 		if svc.isDue(&r) {
 			due = append(due, orphanOf(&r))
 		}
 		return nil
 	})
-	if corrupt != nil && !errors.Is(corrupt, ledger.ErrRecord) {
+	if unread != nil && !errors.Is(unread, ledger.ErrRecord) { // a corrupt record cannot be republished
 		if _, remote := from.(remoteLedger); remote && open == 0 {
 			return false, nil // the slave is starting or stopping, which the status reports
 		}
-		return open > 0, corrupt
+		return open > 0, unread
 	}
 	run := &republisher{svc: svc, from: from}
 	err = run.all(ctx, due)
@@ -94,21 +94,21 @@ func (svc *Service) republishFrom(ctx context.Context, from ledgerStore) (left b
 	if err == nil && len(run.refused) > 0 {
 		err = fmt.Errorf("%s cannot be republished, such as %w", geo.Entries(len(run.refused)), run.refused[0])
 	}
-	return len(run.closed) < open || corrupt != nil, errors.Join(err, corrupt)
+	return len(run.closed) < open || unread != nil, err
 }
 
 // isDue reports whether an open record is republished now without an operator.
 func (svc *Service) isDue(r *ledger.Record) bool {
-	_, runs := svc.Configured.Named(r.Log.Log)
+	log, runs := svc.Configured.Named(r.Log.Log)
 	base, _ := svc.Configured.Named(r.Log.Log.Base())
-	_, delayed := r.Log.Log.CutDelayed()
+	_, delayed := log.Awaited()
 	own := r.Log.Origin == svc.Config.Region
 	switch {
 	case !r.Automatic || !runs:
 		return false
 	case isDelayRecord(r):
 		return true // it is only closed
-	case base.HoldOrphans:
+	case log.HoldOrphans || base.HoldOrphans:
 		return false
 	case delayed:
 		// Only the node that wrote a pending message is sure to have its drop. A replica, or one of several slaves, may have

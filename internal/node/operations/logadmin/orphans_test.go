@@ -54,7 +54,7 @@ func TestOnlyAutomaticRecordsAreRepublished(t *testing.T) {
 	n.svc.Config.Logs[0].HoldOrphans = true
 	n.wantAfterPass(want)
 	n.svc.Config.Logs[0].HoldOrphans = false
-	want["lost"] = "ORDERS@us-east/0/7"
+	want["lost"] = "ORDERS@us-east/1/7"
 	n.wantAfterPass(want)
 	n.wantAfterPass(want)
 	n.wantOffsets(1, 2, 3, 4, 5, 6, 7)
@@ -71,7 +71,7 @@ func TestOrphanIsRetriedUntilItsLogOpens(t *testing.T) {
 	n.log.Leads.Store(false)
 	n.wantAfterPass(map[string]string{"lost": ""})
 	n.log.Leads.Store(true)
-	n.wantAfterPass(map[string]string{"lost": "ORDERS@us-east/0/7"})
+	n.wantAfterPass(map[string]string{"lost": "ORDERS@us-east/1/7"})
 }
 
 func TestPurgesCoverOrphansThatPrecedeThem(t *testing.T) {
@@ -86,15 +86,15 @@ func TestPurgesCoverOrphansThatPrecedeThem(t *testing.T) {
 	}
 	deleted := orphanAt(5, "", "")
 	deleted.Entry = must.Get(n.log.Stored().Entry(t.Context(), 5))(t)
-	purge(api.PurgeRequest{Subject: "*.4711"}) // matches nothing in the log
-	purge(api.PurgeRequest{Subject: "*.4712", DryRun: true})
+	purge(api.PurgeRequest{Subject: "orders.4711"}) // matches nothing in the log
+	purge(api.PurgeRequest{Subject: "orders.4712", DryRun: true})
 	purge(api.PurgeRequest{Before: 3})
 	must.Get(n.svc.Delete(t.Context(), api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 5, Last: 5}}}, ignoreSteps))(t)
 
 	n.orphan(append(before, deleted, orphanAt(52, "orders.4711", "later"))...)
 	n.wantAfterPass(map[string]string{
 		"trimmed": api.OrphanPurged, "erased": api.OrphanPurged, deleted.Key(): api.OrphanPurged,
-		"only planned": "ORDERS@us-east/0/7", "later": "ORDERS@us-east/0/8",
+		"only planned": "ORDERS@us-east/1/7", "later": "ORDERS@us-east/1/8",
 	})
 }
 
@@ -111,7 +111,7 @@ func TestDuplicateIDClosesAnOrphanOnlyIfTheMessageIsStored(t *testing.T) {
 	}
 	must.Get(n.js.Publish(ctx, "orders.new", []byte("resent"), jetstream.WithMsgID("resent")))(t)
 	n.orphan(orphanAt(50, "orders.new", "reused"), orphanAt(51, "orders.new", "removed"), orphanAt(52, "orders.new", "resent"))
-	n.wantAfterPass(map[string]string{"reused": "", "removed": "", "resent": "ORDERS@us-east/0/9"})
+	n.wantAfterPass(map[string]string{"reused": "", "removed": "", "resent": "ORDERS@us-east/1/9"})
 }
 
 func TestRetentionKeepsOpenOrphans(t *testing.T) {

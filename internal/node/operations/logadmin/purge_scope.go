@@ -50,10 +50,14 @@ func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, log *logs.Log
 	}
 	selection := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", p.Subject, p.Offsets.List(), p.Before))
 	id := fmt.Sprintf("%s/%x", p.Stream, selection[:12])
+	written := log.Events.Record(purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", p))
+	if p.Before > 0 { // this may be what frees a full disk, so it cannot wait for a write
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, scopeTimeout)
 	defer cancel()
 	select {
-	case <-log.Events.Record(purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", p)):
+	case <-written:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("%w: the purge of %s could not be recorded in the control log of %s, so nothing was deleted: see geomq status, and repeat the command", api.ErrNotReady, p.Stream, log.Region)

@@ -306,7 +306,10 @@ func TestEntryThatWasPutBackCanBeOrphanedAgain(t *testing.T) {
 	if err := l.MarkAll(t.Context(), marks); err != nil {
 		t.Fatal(err)
 	}
-	keep(t, l, tail(orders, 1, 1, 2)...)
+	for _, r := range tail(orders, 1, 1, 2) {
+		r.At = noon.Add(time.Hour)
+		keep(t, l, r)
+	}
 	same(t, "the open records", list(t, l, Filter{Pending: true}), []string{"ORDERS@us-east/1/1"})
 }
 
