@@ -272,6 +272,13 @@ func (b *Broker) Plain(name string) wire.Config {
 	return cfg
 }
 
+// Agent returns the configuration with which geomq connects to publish to its own subjects, which clients may not use.
+func (b *Broker) Agent(name string) wire.Config {
+	cfg := b.engine.Wire()
+	cfg.Name = name
+	return cfg
+}
+
 // Login returns how this process connects with the rights of a listed user, or without credentials if user is empty.
 func (b *Broker) Login(user string) (url string, options []nats.Option) {
 	options = []nats.Option{embedded.Secure(b.engine.LocalTLS()), nats.IgnoreDiscoveredServers()}

@@ -139,8 +139,8 @@ func TestOpenOrphansAreCritical(t *testing.T) {
 				}
 			}
 			slices.Sort(got)
-			if !slices.Equal(got, want) || (verdict.Code != 0) != (len(want) > 0) {
-				return fmt.Errorf("the status has the code %d and the problems %+v, want ledgers of %q", verdict.Code, verdict.Troubles, want)
+			if !slices.Equal(got, want) || verdict.Critical() != (len(want) > 0) {
+				return fmt.Errorf("the status has the problems %+v, want ledgers of %q", verdict.Troubles, want)
 			}
 			return nil
 		})

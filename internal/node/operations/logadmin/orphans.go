@@ -27,7 +27,7 @@ const (
 // node of the region does that: its master, or the broker that leads its control log.
 func (svc *Service) RepublishOrphans(ctx context.Context) {
 	for interval := minOrphanInterval; sys.Sleep(ctx, interval); {
-		if !svc.republishes() {
+		if !svc.republishes(ctx) {
 			interval = minOrphanInterval
 			continue
 		}
@@ -41,9 +41,9 @@ func (svc *Service) RepublishOrphans(ctx context.Context) {
 	}
 }
 
-func (svc *Service) republishes() bool {
+func (svc *Service) republishes(ctx context.Context) bool {
 	control := svc.Workers.Find(geo.ControlLog(svc.Config.Region))
-	return control != nil && control.Leads.Load() && svc.CheckMayDefine() == nil
+	return control != nil && control.Opened() && svc.CheckMayDefine() == nil && svc.Role.Writes(ctx, control)
 }
 
 // republishLedgers makes one pass over the node's own ledger and those of its slaves, and reports whether records stay open.

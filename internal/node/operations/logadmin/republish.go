@@ -16,7 +16,10 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-const publishTimeout = 5 * time.Second
+const (
+	publishTimeout = 5 * time.Second
+	connectionName = "geomq republish"
+)
 
 // Republish handles an api.RepublishRequest. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
@@ -135,7 +138,7 @@ type Ack struct {
 
 // Publish publishes to an origin log as a client would, and preserves the header block byte for byte.
 func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (Ack, error) {
-	conn, err := svc.dial(ctx)
+	conn, err := dial(ctx, svc.Broker.Plain(connectionName))
 	if err != nil {
 		return Ack{}, err
 	}
@@ -143,10 +146,9 @@ func (svc *Service) Publish(ctx context.Context, log *logs.Log, subject string, 
 	return svc.publishOn(ctx, conn, log, subject, header, body)
 }
 
-func (svc *Service) dial(ctx context.Context) (*wire.Conn, error) {
+func dial(ctx context.Context, cfg wire.Config) (*wire.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	cfg := svc.Broker.Plain("geomq republish")
 	cfg.AnySubject = true
 	return wire.Dial(ctx, cfg)
 }

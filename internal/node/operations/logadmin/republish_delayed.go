@@ -94,3 +94,10 @@ func isDelayRecord(r *ledger.Record) bool {
 	target, delayed := r.Log.Log.CutDelayed()
 	return delayed && string(r.Entry.Subject) == schedule.Records(target)
 }
+
+// storesDelayed reports whether a log holds the delayed messages of another.
+func (svc *Service) storesDelayed(name geo.LogName) bool {
+	log, _ := svc.Configured.Named(name)
+	_, delayed := log.Awaited()
+	return delayed
+}

@@ -86,7 +86,11 @@ func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orpha
 	if run.outcomes, err = p.delayedOutcomes(ctx, id); err != nil {
 		return err
 	}
-	if run.conn, err = p.svc.dial(ctx); err != nil {
+	login := p.svc.Broker.Plain(connectionName)
+	if p.svc.storesDelayed(id.Log) {
+		login = p.svc.Broker.Agent(connectionName)
+	}
+	if run.conn, err = dial(ctx, login); err != nil {
 		return err
 	}
 	defer run.conn.Close()
@@ -196,6 +200,9 @@ func (run *logRun) publish(ctx context.Context, r *ledger.Record) (at position, 
 	}
 	if !slices.ContainsFunc(log.Current().Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
 		return at, false, fmt.Errorf("%w: %s no longer accepts the subject %s, because its topics have changed; %w", api.ErrRefused, log.ID, subject, errStays)
+	}
+	if _, delayed := log.Config.Awaited(); delayed && log.Gate.Why() != "" { // the gate stops only clients
+		return at, false, fmt.Errorf("%w: %s is not accepting messages: %s", api.ErrNotReady, log.ID, log.Gate.Why())
 	}
 	header := republishedHeader(r, int(svc.MaxEntry())-len(r.Entry.Body))
 	ack, err := svc.publishOn(ctx, run.conn, log, subject, header, r.Entry.Body)
