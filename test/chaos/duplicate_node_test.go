@@ -93,7 +93,10 @@ func awaitTextAt(t *testing.T, admin, text string, command ...string) {
 // acknowledged.
 func TestDuplicateNodeKeepsLogsClosed(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: byGossip})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+		byGossip(c)
+		c.Logs[0].DedupeWindow = time.Second // the old node refuses the IDs of its own orphans for so long
+	}})
 	old := r.site(t, "us-east")
 	awaitJoined(t, r, "us-east", "eu-west") // eu-west has the control log, too
 	must.NoError(t, old.publish(t.Context(), "both have it ", 100))

@@ -208,6 +208,7 @@ func (l *faultLab) checkFeatures() {
 		w.probeRegionAccepts(c)
 	}
 	w.finish()
+	l.awaitRepublished()
 	var violated error
 	err := testkit.Eventually(l.t, resumeTimeout, func(ctx context.Context) error {
 		if err := errors.Join(w.readFinalBucket(ctx), l.readLossReports(ctx), l.checkGroupsExist(ctx)); err != nil {
@@ -228,6 +229,19 @@ func (l *faultLab) checkFeatures() {
 	})
 }
 
+// awaitRepublished waits until no ledger has an open orphan that needs no operator.
+func (l *faultLab) awaitRepublished() {
+	l.recordError(testkit.Eventually(l.t, republishTimeout, func(context.Context) error {
+		for _, s := range l.regions.sites {
+			records, err := l.regions.ledger(l.t, s.Name)
+			if err = errors.Join(err, checkRepublished(records)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
 // readLossReports records which losses geomq has reported, in events and in ledgers.
 func (l *faultLab) readLossReports(ctx context.Context) error {
 	var events []api.Event
@@ -246,9 +260,6 @@ func (l *faultLab) readLossReports(ctx context.Context) error {
 		records, err := l.regions.ledger(l.t, s.Name)
 		if err != nil {
 			return fmt.Errorf("read the ledger at %s: %w", s.Name, err)
-		}
-		if err := checkRepublished(records); err != nil {
-			return err
 		}
 		for _, r := range records {
 			ledger[r.Key] = true

@@ -71,6 +71,9 @@ func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 	return all
 }
 
+// republishTimeout includes the default dedupe_window, within which a broker refuses the IDs of its own orphans.
+const republishTimeout = 3 * time.Minute
+
 // checkRepublished returns an error if geomq has yet to republish an orphan of Log that needs no operator.
 func checkRepublished(records []api.LedgerRecord) error {
 	for _, r := range records {

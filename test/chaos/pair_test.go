@@ -240,7 +240,7 @@ func (p *pair) checkLogConverged(history *History, stream string, region, all []
 	p.t.Helper()
 	ledger := map[uint64]string{}
 	var logCopies []LogCopy
-	testkit.Await(p.t, 2*time.Minute, func(ctx context.Context) error {
+	testkit.Await(p.t, republishTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a request to a node that just restarted may be lost
 		defer cancel()
 		if err := checkRepublished(p.ledgerRecords(region)); err != nil {
