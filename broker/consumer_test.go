@@ -294,27 +294,23 @@ func TestPositionConsumerKeepsPendingMessages(t *testing.T) {
 	})
 }
 
-// Messages between acknowledged ones are pending, so a consumer with these limits restores only a part of its position.
-func TestPositionConsumerRespectsLimits(t *testing.T) {
+// A consumer's limits may have been lowered since the messages between the acknowledged ones were delivered.
+func TestPositionConsumerIsExactWithAnyLimits(t *testing.T) {
 	t.Parallel()
 	_, _, replica := region(t)
 	done := group.Except(8, []geo.Offset{3, 6})
-	for _, c := range []struct {
-		maxAckPending, maxDeliver int
-		last                      geo.Offset
-		again                     uint64
-	}{{2, 0, 8, 0}, {1, 0, 5, 2}, {2, 1, 8, 0}} {
+	for _, c := range []struct{ maxAckPending, maxDeliver int }{{2, 0}, {1, 0}, {2, 1}} {
 		cfg := billing
 		cfg.MaxAckPending, cfg.MaxDeliver = c.maxAckPending, c.maxDeliver
 		if err := errOf(replica.MakeConsumer(deadline(t), cfg)); err != nil {
 			t.Fatal(err)
 		}
 		again, err := replica.PositionConsumer(deadline(t), cfg.Name, done, group.Snapshot{})
-		if err != nil || again != c.again {
+		if err != nil || again != 0 {
 			t.Errorf("%+v: %d will be redelivered, %v", c, again, err)
 		}
 		state, err := replica.SnapshotConsumer(deadline(t), cfg.Name)
-		if err != nil || state.Last != c.last || !slices.Equal(state.Done(), done.Within(c.last)) {
+		if err != nil || !slices.Equal(state.Done(), done) {
 			t.Errorf("%+v: the state is %+v, %v", c, state, err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 const (
 	// MaxRanges limits the ranges of processed offsets before a group's committed offset. The oldest are forgotten.
 	MaxRanges = 1024
-	// maxAllRanges includes those after it. The encoding of a longer position would omit the newest.
+	// maxAllRanges includes those after it, so that the evidence fits into one message.
 	maxAllRanges = 4096
 	// maxSkipped limits the ranges of skipped offsets likewise, and maxFilters the filters.
 	maxSkipped = 256

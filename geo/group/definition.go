@@ -25,7 +25,7 @@ const (
 	// A group has at most maxBackoff backoff steps. maxDelay limits each of them, and the ack wait.
 	maxBackoff = 1000
 	maxDelay   = 365 * 24 * time.Hour
-	// MaxAckPending is the upper limit for messages in flight. It also bounds the size of a Position.
+	// MaxAckPending is the upper limit for messages in flight.
 	MaxAckPending = 10_000
 	// Defaults for a new group.
 	DefaultAckWait    = 30 * time.Second

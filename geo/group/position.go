@@ -4,12 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 
 	"geomq/geo"
 )
-
-// maxRanges limits an encoded Position. Omitted offsets are processed again.
-const maxRanges = 4096
 
 // Position is the set of offsets of one CommitLog that a group has completed, as ascending ranges that neither overlap
 // nor touch.
@@ -99,21 +97,34 @@ func (p Position) Covers(q Position) bool {
 // Without returns the offsets in p but not in q.
 func (p Position) Without(q Position) (left Position) {
 	for _, r := range p {
-		left = append(left, geo.Ranges(q).Without(r)...)
+		for len(q) > 0 && q[0].Last < r.First {
+			q = q[1:]
+		}
+		for i := 0; i < len(q) && q[i].First <= r.Last; i++ {
+			if q[i].First > r.First {
+				left = append(left, geo.Range{First: r.First, Last: q[i].First - 1})
+			}
+			r.First = q[i].Last + 1
+		}
+		if r.First <= r.Last {
+			left = append(left, r)
+		}
 	}
 	return left
 }
+
+// Prefix returns the first n ranges of p.
+func (p Position) Prefix(n int) Position { return slices.Clip(p[:min(len(p), n)]) }
 
 // Within returns the offsets in p through end.
 func (p Position) Within(end geo.Offset) Position {
 	return Position(geo.Ranges(p).Intersect(geo.Range{First: 1, Last: end}))
 }
 
-// MarshalJSON encodes p as alternating run lengths of completed and pending offsets, starting at offset 1. A long
-// position is truncated.
+// MarshalJSON encodes p as alternating run lengths of completed and pending offsets, starting at offset 1.
 func (p Position) MarshalJSON() ([]byte, error) {
 	runs, end := []uint64{}, geo.Offset(0)
-	for i, r := range p[:min(len(p), maxRanges)] {
+	for i, r := range p {
 		if i > 0 || r.First > 1 {
 			if i == 0 {
 				runs = append(runs, 0)

@@ -35,6 +35,9 @@ func TestPositionsAreSets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, q := position(t, "p"), position(t, "q")
 		in, other, both := set(p), set(q), p.Union(q)
+		if left := p.Without(q); !slices.Equal(geo.Ranges(left), geo.Minus(geo.Ranges(p), geo.Ranges(q))) {
+			t.Fatalf("%v without %v is %v", p, q, left)
+		}
 		covers := true
 		for o := geo.Offset(1); o <= 60; o++ {
 			if both.Contains(o) != (in[o] || other[o]) {
@@ -86,15 +89,14 @@ func TestExceptOmitsOpenOffsets(t *testing.T) {
 	})
 }
 
-// TestLongPositionIsTruncated checks that truncation only causes reprocessing, and never skips a message.
-func TestLongPositionIsTruncated(t *testing.T) {
+func TestLongPositionIsEncodedExactly(t *testing.T) {
 	var p Position
-	for o := geo.Offset(1); o <= 3*maxRanges; o += 2 {
+	for o := geo.Offset(1); o <= 30_000; o += 2 {
 		p = append(p, geo.Range{First: o, Last: o})
 	}
 	text, err := json.Marshal(p)
 	var again Position
-	if err != nil || json.Unmarshal(text, &again) != nil || len(again) != maxRanges || !p.Covers(again) {
+	if err != nil || json.Unmarshal(text, &again) != nil || !slices.Equal(again, p) {
 		t.Fatalf("%d ranges are read as %d, %v", len(p), len(again), err)
 	}
 }
@@ -112,7 +114,7 @@ func FuzzPosition(f *testing.F) {
 			return
 		}
 		text, err := json.Marshal(p)
-		if err != nil || json.Unmarshal(text, &again) != nil || len(p) <= maxRanges && !slices.Equal(p, again) {
+		if err != nil || json.Unmarshal(text, &again) != nil || !slices.Equal(p, again) {
 			t.Fatalf("%s is read %v, written %s and read %v, %v", b, p, text, again, err)
 		}
 	})

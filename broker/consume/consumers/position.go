@@ -15,8 +15,8 @@ import (
 // PositionConsumer sets a paused consumer's state so that exactly the offsets in done are acknowledged. The messages in
 // previous that are not done stay pending, with their delivery counts and timers.
 //
-// It returns the number of offsets in done that will be redelivered. That is 0 unless other messages between them
-// exceed MaxAckPending. A floor beyond the log's end is rejected with ErrBeyondEnd, because the consumer would skip future
+// It returns the number of offsets in done that will be redelivered. That is 0 unless there are over two million other
+// messages between them. A floor beyond the log's end is rejected with ErrBeyondEnd, because the consumer would skip future
 // entries. An interrupted call can be repeated.
 func (l *Log) PositionConsumer(ctx context.Context, name string, done group.Position, previous group.Snapshot) (redelivered uint64, err error) {
 	end, err := l.end(ctx)

@@ -302,7 +302,7 @@ const sampledPending = 64
 
 func (c *consumer) position(to *Target) {
 	settings := *c.cursor.Settings()
-	state, _ := to.Plan(settings.MaxAckPending, c.reader.undelivered) // undelivered does not fail
+	state, _ := to.Plan(c.reader.undelivered) // undelivered does not fail
 	if state.Last < c.cursor.Last() {
 		c.reader.reset(settings.Topics)
 	}

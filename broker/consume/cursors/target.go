@@ -8,6 +8,10 @@ import (
 	"geomq/geo/group"
 )
 
+// maxHoles limits the unacknowledged messages before the last acknowledged one that a cursor restores, because each takes about
+// 100 bytes of memory. It does not depend on MaxAckPending, which may have been higher, and does not count exhausted messages.
+const maxHoles = 2_000_000
+
 // Target is a position for a consumer.
 type Target struct {
 	// Done are the acknowledged offsets.
@@ -18,9 +22,9 @@ type Target struct {
 	End geo.Offset
 }
 
-// Plan returns the state that comes closest to t with at most maxPending pending messages, not counting those of t.Previous
-// beyond that. find returns the first offsets in gaps that the consumer must deliver, at most limit.
-func (t *Target) Plan(maxPending int, find func(gaps group.Position, limit int) ([]geo.Offset, error)) (group.Snapshot, error) {
+// Plan returns the state that comes closest to t with at most maxHoles pending messages besides those of t.Previous.
+// find returns the first offsets in gaps that the consumer must deliver, at most limit.
+func (t *Target) Plan(find func(gaps group.Position, limit int) ([]geo.Offset, error)) (group.Snapshot, error) {
 	done := group.Position(t.Done)
 	state := group.Snapshot{Last: done.Within(t.End).Last(), Sequence: t.Previous.Sequence}
 	for _, p := range t.Previous.Pending {
@@ -30,15 +34,14 @@ func (t *Target) Plan(maxPending int, find func(gaps group.Position, limit int) 
 		}
 	}
 
-	// The other messages up to there await their first delivery. They must be pending too, and so count against the limit.
-	room := max(maxPending-len(state.Pending), 0)
+	// The other messages up to there await their first delivery. They must be pending too.
 	known := done.Union(group.Position(geo.RangesOf(state.Pending.Offsets())))
-	undelivered, err := find(group.UpTo(state.Last).Without(known), room+1)
+	undelivered, err := find(group.UpTo(state.Last).Without(known), maxHoles+1)
 	if err != nil {
 		return group.Snapshot{}, err
 	}
-	if len(undelivered) > room {
-		state.Last = undelivered[room] - 1
+	if len(undelivered) > maxHoles {
+		state.Last = undelivered[maxHoles] - 1
 	}
 	for _, offset := range undelivered {
 		state.Pending = append(state.Pending, group.Pending{Offset: offset})

@@ -60,6 +60,9 @@ type Lease struct {
 	Since int64
 }
 
+// isHole reports whether Restore has added the lease for a message that this cursor has never delivered.
+func (l Lease) isHole() bool { return l.State == Due && l.Deliveries == 0 && l.Since == 0 }
+
 // Cursor is the state of one group on one part.
 type Cursor struct {
 	settings Settings
@@ -70,7 +73,9 @@ type Cursor struct {
 	tracked  group.Position // see processed.go; modified in place
 
 	// These are derived from leases.
-	due       []geo.Offset // in the order of redelivery
+	due       []geo.Offset // in the order of redelivery; without holes
+	holes     []geo.Offset // ascending; any but the first may have ceased to be a hole
+	holeCount int
 	exhausted int
 	deadline  int64 // no lease expires earlier; 0 if none is in flight
 
@@ -104,7 +109,7 @@ func (c *Cursor) Leases() map[geo.Offset]Lease { return c.leases }
 func (c *Cursor) Open() int { return len(c.leases) - c.exhausted }
 
 // InFlight returns the number of leases in the state InFlight.
-func (c *Cursor) InFlight() int { return c.Open() - len(c.due) }
+func (c *Cursor) InFlight() int { return c.Open() - len(c.due) - c.holeCount }
 
 // Deadline returns when Expire must be called next, or 0.
 func (c *Cursor) Deadline() int64 { return c.deadline }
@@ -133,18 +138,27 @@ func (c *Cursor) Configure(settings Settings) {
 	c.findDeadline()
 }
 
-// NextDue returns the offset of the next redelivery, if there is one.
+// NextDue returns the offset of the next message through Last that may be delivered now, if there is one.
+//
+// A restored position may have more holes than MaxAckPending, for example after that was lowered. A hole is therefore admitted
+// like a new message.
 func (c *Cursor) NextDue() (geo.Offset, bool) {
-	if len(c.due) == 0 || c.settings.Paused {
+	holeIsDue := c.holeCount > 0 && c.admits(c.holes[0], c.Open()-c.holeCount)
+	switch {
+	case holeIsDue && (len(c.due) == 0 || c.holes[0] < c.due[0]):
+		return c.holes[0], true
+	case len(c.due) == 0 || c.settings.Paused:
 		return 0, false
 	}
 	return c.due[0], true
 }
 
 // Admits reports whether an offset after Last may be delivered now.
-func (c *Cursor) Admits(offset geo.Offset) bool {
+func (c *Cursor) Admits(offset geo.Offset) bool { return c.admits(offset, c.Open()) }
+
+func (c *Cursor) admits(offset geo.Offset, open int) bool {
 	s := &c.settings
-	full := s.MaxAckPending > 0 && c.Open() >= s.MaxAckPending
+	full := s.MaxAckPending > 0 && open >= s.MaxAckPending
 	beyondLimit := s.Limit > 0 && offset > s.Limit
 	return !s.Paused && !full && !beyondLimit
 }
@@ -304,9 +318,9 @@ func (c *Cursor) release(offset geo.Offset, lease Lease) {
 
 // set replaces or removes a lease, and updates the derived fields.
 func (c *Cursor) set(offset geo.Offset, lease Lease) {
-	if before := c.leases[offset].State; before != lease.State {
+	if before := c.leases[offset]; before.State != lease.State || before.isHole() != lease.isHole() {
 		c.leave(offset, before)
-		c.enter(offset, lease.State)
+		c.enter(offset, lease)
 	}
 	switch {
 	case lease.State == complete:
@@ -319,27 +333,35 @@ func (c *Cursor) set(offset geo.Offset, lease Lease) {
 	if len(c.leases) == 0 {
 		c.deadline = 0
 	}
+	for len(c.holes) > 0 && !c.leases[c.holes[0]].isHole() {
+		c.holes = c.holes[1:]
+	}
 	c.lowerDeadline(lease)
 	c.noteLease(offset)
 }
 
-func (c *Cursor) leave(offset geo.Offset, state State) {
+func (c *Cursor) leave(offset geo.Offset, lease Lease) {
 	switch {
-	case state == Exhausted:
+	case lease.State == Exhausted:
 		c.exhausted--
-	case state == Due && c.due[0] == offset:
+	case lease.isHole():
+		c.holeCount--
+	case lease.State == Due && c.due[0] == offset:
 		c.due = c.due[1:]
-	case state == Due:
+	case lease.State == Due:
 		at := slices.Index(c.due, offset)
 		c.due = slices.Delete(c.due, at, at+1)
 	}
 }
 
-func (c *Cursor) enter(offset geo.Offset, state State) {
-	switch state {
-	case Exhausted:
+func (c *Cursor) enter(offset geo.Offset, lease Lease) {
+	switch {
+	case lease.State == Exhausted:
 		c.exhausted++
-	case Due:
+	case lease.isHole():
+		c.holes = append(c.holes, offset)
+		c.holeCount++
+	case lease.State == Due:
 		c.due = append(c.due, offset)
 	}
 }

@@ -115,20 +115,31 @@ type adoptedPosition struct {
 	group.Progress
 }
 
+// putInto sets the payload of r, with as much of the position as fits. The rest is saved and replicated like other progress.
+func (a adoptedPosition) putInto(r *control.Record) error {
+	for {
+		payload, err := json.Marshal(a)
+		if err != nil {
+			return err
+		}
+		r.Payload = control.Payload(payload)
+		if _, err = r.Encode(); err == nil || len(a.Done) <= 1 {
+			return err
+		}
+		a.Done = a.Done.Prefix(len(a.Done) * 3 / 4)
+	}
+}
+
 // recordAdopted adds done to the group's position and writes it to the control log. The positions file is not enough:
 // it is neither flushed nor replicated, and the client's consumer is about to be deleted.
 func (w *logWorker) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
 	share := w.share(g)
 	adopted := adoptedPosition{share.PositionKey, group.Progress{Life: share.Life, Turn: share.Turn, Done: share.Done.Union(done)}}
-	payload, err := json.Marshal(adopted)
-	if err != nil {
-		return err
-	}
 	r := control.Record{
-		Kind: control.GroupAdopted, Key: fmt.Sprintf("%s/%s/%s", control.GroupAdopted, w.ID.Stream(), g.Name), Region: w.Region, Payload: control.Payload(payload),
+		Kind: control.GroupAdopted, Key: fmt.Sprintf("%s/%s/%s", control.GroupAdopted, w.ID.Stream(), g.Name), Region: w.Region,
 		Text: fmt.Sprintf("group %s adopted the consumer of %s in %s, which had acknowledged everything through offset %d and %d more", g.Name, w.ID, w.Region, done.Floor(), done.Above()),
 	}
-	if _, err := r.Encode(); err != nil {
+	if err := adopted.putInto(&r); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)

@@ -65,5 +65,8 @@ func (pos *Positions) claim(g *group.Definition, parts []group.Part) (request []
 		pos.merge(Share{PositionKey: PositionKey{Group: g.Name, Part: part}, Progress: first}, true)
 	}
 	shares := pos.sorted(func(s *versionedShare) bool { return s.Group == g.Name })
+	for i := range shares {
+		shares[i] = shares[i].truncated()
+	}
 	return encode(Update{From: pos.self, Shares: shares, Want: true, After: &PositionKey{Group: g.Name}, Only: g.Name})
 }

@@ -32,6 +32,10 @@ type Share struct {
 	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members,omitempty"`
 	Backlog
+	// Total is set in an update whose Done is a subset. It is the number of offsets in the sender's position.
+	Total uint64 `json:"total,omitempty"`
+
+	resends uint64 // counts the requests for the whole position
 }
 
 // Backlog is the assigned region's report on a part.
@@ -83,6 +87,9 @@ type Positions struct {
 	dirty       sys.Signal                     // signals changes to send
 	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
 
+	incomplete map[PositionKey]Tally // the parts of which another node has reported more offsets
+	lacking    sys.Signal            // signals additions to incomplete
+
 	records          map[string]records // keyed by group
 	horizon          group.Horizon
 	changesAtHorizon uint64 // changes when the horizon was applied
@@ -97,7 +104,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		urgent: sys.NewSignal(),
+		urgent: sys.NewSignal(), incomplete: map[PositionKey]Tally{}, lacking: sys.NewSignal(),
 	}
 }
 
@@ -271,19 +278,14 @@ func (pos *Positions) merge(s Share, own bool) {
 			pos.shares[s.Group] = map[group.Part]*versionedShare{}
 		}
 		pos.shares[s.Group][s.Part] = known
-	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
+	} else if s.Life < known.Life || (s.Life == known.Life && s.Turn.Compare(known.Turn) < 0) {
 		s.Backlog = known.Backlog // counted under an earlier assignment
 	}
 	evidence, newEvidence := known.evidenceWith(&s)
 	if !newEvidence && known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
 	}
-	pos.recent[pos.changes%recentChanges] = known
-	pos.changes++
-	known.any = pos.changes
-	if own {
-		known.own = pos.changes
-	}
+	pos.noteChange(known, own)
 	if own && len(pos.definitions) <= fewGroups && !known.Done.Covers(s.Done) {
 		pos.urgent.Notify()
 	}
@@ -298,6 +300,16 @@ func (pos *Positions) merge(s Share, own bool) {
 		}
 	}
 	pos.dirty.Notify()
+}
+
+// noteChange gives a part a new version. mu must be held.
+func (pos *Positions) noteChange(s *versionedShare, own bool) {
+	pos.recent[pos.changes%recentChanges] = s
+	pos.changes++
+	s.any = pos.changes
+	if own {
+		s.own = pos.changes
+	}
 }
 
 // with returns regions with region added or removed.

@@ -74,6 +74,7 @@ type savedFiles struct {
 	checksum uint32     // of the snapshot
 	room     int        // bytes that the journal may still grow
 	changes  uint64     // Positions.changes at the last save
+	written  baselines
 }
 
 func journalOf(file string) string { return strings.TrimSuffix(file, ".json") + ".journal" }
@@ -92,8 +93,10 @@ func (pos *Positions) save(file string, snapshot bool) (err error) {
 	s, snapshot := pos.takeUnsaved(snapshot || !saved.valid || saved.room <= 0)
 	switch {
 	case snapshot:
+		_, saved.written = baselines{}.reduce(s.Shares)
 		err = saved.replace(file, s)
 	case len(s.Definitions)+len(s.Shares) > 0:
+		s.Shares, saved.written = saved.written.reduce(s.Shares)
 		err = saved.append(file, s)
 	}
 	saved.valid = err == nil

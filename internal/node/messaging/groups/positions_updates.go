@@ -21,6 +21,8 @@ type Update struct {
 	Only string `json:"only,omitempty"`
 	// More reports that further shares follow.
 	More bool `json:"more,omitempty"`
+	// Lacks requests the whole positions of these parts from the nodes that have more than the sender.
+	Lacks []Tally `json:"lacks,omitempty"`
 	// Acks are for a part that is assigned to the recipient.
 	Acks *ForwardedAcks `json:"acks,omitempty"`
 	// Carries is always set. Without it, a node of 0.5.0 passes on neither pending messages nor acknowledgements.
@@ -28,7 +30,10 @@ type Update struct {
 }
 
 // Cursor marks the changes that have been sent to a region.
-type Cursor struct{ own, any uint64 }
+type Cursor struct {
+	own, any uint64
+	sent     baselines
+}
 
 // recentChanges is the number of changes that changedSince can list.
 const recentChanges = 8192
@@ -75,7 +80,13 @@ func (pos *Positions) Dirty() <-chan struct{} { return pos.dirty }
 // Update returns the encoded changes after c, and the cursor to use once they are delivered. It includes changes
 // received from other nodes only if all is set.
 func (pos *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor) {
-	fresh, next := pos.unsent(c, all)
+	changed, next := pos.unsent(c, all)
+	changes, sent := c.sent.reduce(changed)
+	next.sent = pos.withoutRemoved(sent)
+	var fresh []Share
+	for _, s := range changes {
+		fresh = append(fresh, s.split()...)
+	}
 	for len(fresh) > 0 {
 		page := pos.page(fresh)
 		messages = append(messages, encode(page))
@@ -186,6 +197,10 @@ func (pos *Positions) Apply(update []byte) (Update, error) {
 	defer pos.mu.Unlock()
 	for _, s := range n.Shares {
 		pos.mergeRemote(n.From, s)
+		pos.checkTotal(&s)
+	}
+	for _, t := range n.Lacks {
+		pos.resend(t)
 	}
 	return n, nil
 }
@@ -210,10 +225,14 @@ func (pos *Positions) mergeRemote(from geo.Region, s Share) {
 func (pos *Positions) after(k *PositionKey, only string) Update {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	return pos.page(pos.sorted(func(s *versionedShare) bool {
+	shares := pos.sorted(func(s *versionedShare) bool {
 		if only != "" {
 			return s.Group == only
 		}
 		return k == nil || s.compare(*k) > 0
-	}))
+	})
+	for i := range shares {
+		shares[i] = shares[i].truncated() // the recipient requests the rest
+	}
+	return pos.page(shares)
 }

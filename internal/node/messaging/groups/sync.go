@@ -26,6 +26,8 @@ const (
 	relayInterval = 10 * time.Second
 	// sendTimeout limits one position update.
 	sendTimeout = 3 * time.Second
+	// resendInterval is the minimum interval between requests for whole positions.
+	resendInterval = 2 * time.Second
 	// initialSyncTimeout is how long a starting node waits for the assignments known to other regions.
 	initialSyncTimeout = 5 * time.Second
 )
@@ -85,6 +87,8 @@ func (s *positionSync) run(ctx context.Context) {
 			s.syncWith(ctx, target, answered[target], wake)
 		})
 	})
+
+	syncing.Go(func() { s.requestMissing(ctx) })
 
 	waiting, cancel := context.WithTimeout(ctx, initialSyncTimeout) // an outdated position repeats messages, but skips none
 	for _, done := range answered {
@@ -188,6 +192,26 @@ func (s *positionSync) fetchPositions(ctx context.Context, region geo.Region) {
 			return
 		}
 		after = &known.Shares[len(known.Shares)-1].PositionKey
+	}
+}
+
+// requestMissing asks all targets for the positions of which this node has missed changes, until ctx is cancelled. If a request
+// is lost, the next update of the part causes another.
+func (s *positionSync) requestMissing(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.positions.lacking:
+		}
+		requests := s.positions.resendRequests()
+		targets, _ := s.targets()
+		var asking sync.WaitGroup
+		for _, target := range targets {
+			asking.Go(func() { _ = s.sendAll(ctx, target, requests) }) // sendUpdates reports an unreachable target
+		}
+		asking.Wait()
+		sys.Sleep(ctx, resendInterval)
 	}
 }
 
