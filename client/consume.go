@@ -101,6 +101,7 @@ type readPosition struct {
 	exact   bool       // see Position.Exact
 	epochs  geo.Epochs // the table as it was last fetched
 	checked geo.Offset // the last offset that was read on this connection; epochs covers it
+	history history
 }
 
 // Consume is like Follow but delivers each idempotency key once. Messages of one origin and queue arrive in order. If a

@@ -33,6 +33,9 @@ type Position struct {
 	// Since is set while the reader's start has not been reached. Reading then continues at the first message after Offset
 	// that its origin stored at that time or later, in nanoseconds since 1970.
 	Since int64 `json:"since,omitempty"`
+	// History identifies some of the entries that were read, so that a log with other entries at their offsets is detected. It is
+	// opaque, and may be empty.
+	History string `json:"history,omitempty"`
 }
 
 // otherStreams is the key in a Cursor whose Since applies to the CommitLogs that have no Position.
@@ -51,7 +54,7 @@ func (f *follower) cursor() Cursor {
 		if at.read == 0 && !at.since.IsZero() {
 			continue // it will be searched by time again
 		}
-		p := Position{Epoch: at.epoch, Offset: at.read, Exact: at.exact, Since: geo.MomentAt(at.since).Since}
+		p := Position{Epoch: at.epoch, Offset: at.read, Exact: at.exact, Since: geo.MomentAt(at.since).Since, History: at.history.String()}
 		if !at.exact {
 			p.Epoch = max(at.epoch, at.epochs.At(at.read))
 		}
@@ -70,7 +73,11 @@ func (f *follower) resume(c Cursor) error {
 			f.from.Since = cmp.Or(f.from.Since, p.Since)
 			continue
 		}
-		f.positions[stream] = readPosition{read: p.Offset, epoch: p.Epoch, exact: p.Exact, since: timeOf(p.Since)}
+		read, err := parseHistory(p.History, p.Offset)
+		if err != nil {
+			return fmt.Errorf("%w: the history of %s is invalid: %w", ErrCursor, stream, err)
+		}
+		f.positions[stream] = readPosition{read: p.Offset, epoch: p.Epoch, exact: p.Exact, since: timeOf(p.Since), history: read}
 		id, err := geo.ParseCommitLog(stream)
 		if err != nil || f.horizon == nil {
 			continue

@@ -2,16 +2,19 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/server/private"
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
 
 // recreate replaces the log of us-east by one that has an epoch table and three entries from first on.
@@ -80,7 +83,42 @@ func TestCursorLearnsANewEpoch(t *testing.T) {
 		r.publish("orders.new", "after the gap")
 		return err
 	})
-	if want := (Position{Epoch: 2, Offset: 50_004, Exact: true}); err != nil || cursor[east.Stream()] != want {
+	got := cursor[east.Stream()]
+	if want := (Position{Epoch: 2, Offset: 50_004, Exact: true, History: got.History}); err != nil || got != want {
 		t.Errorf("cursor %+v, %v, want %+v", cursor, err, want)
+	}
+}
+
+// TestCursorDetectsAnotherHistoryInTheSameEpoch replaces a log as a reverted volume or a repair does.
+func TestCursorDetectsAnotherHistoryInTheSameEpoch(t *testing.T) {
+	b := newBroker(t)
+	r := b.region()
+	read := func(c Cursor, count int) (after Cursor, err error) {
+		ctx, cancel := context.WithTimeout(t.Context(), must.Bound(5*time.Second))
+		defer cancel()
+		err = Follow(ctx, FollowConfig{URL: b.url(), Log: "ORDERS", Cursor: c, Max: count}, func(r Received) error {
+			after = r.Cursor()
+			return nil
+		})
+		return after, err
+	}
+	r.recreate("1:0:1", 1)
+	atTwo, err := read(nil, 2)
+	must.NoError(t, err)
+	r.publish("orders.new", "fourth")
+	atFour, err := read(atTwo, 2)
+	must.NoError(t, err)
+
+	r.recreate("1:0:1", 1)
+	for name, cursor := range map[string]Cursor{"within the log": atTwo, "beyond its end": atFour} {
+		if after, err := read(cursor, 1); !errors.Is(err, ErrCursor) {
+			t.Errorf("a cursor %s continues at %+v: %v", name, after, err)
+		}
+	}
+	if after, err := read(Cursor{east.Stream(): {Epoch: 1, Offset: 2, Exact: true}}, 1); err != nil || after[east.Stream()].Offset != 3 {
+		t.Errorf("a cursor without a history continues at %+v: %v", after, err)
+	}
+	if _, err := read(Cursor{east.Stream(): {Offset: 2, History: "2:"}}, 1); !errors.Is(err, ErrCursor) {
+		t.Errorf("an invalid history: %v", err)
 	}
 }

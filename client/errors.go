@@ -40,7 +40,7 @@ var (
 	// ErrCutToken is returned by Untoken for the token of a long text, which contains only a prefix and a hash.
 	ErrCutToken = errors.New("truncated token")
 	// ErrCursor means that a cursor is inconsistent or does not match the logs. This happens if it comes from another
-	// deployment, or predates a log that was recreated or that reused the offsets of lost messages. Restart without the
+	// deployment, or predates a log that was recreated or that has other messages at offsets that were read. Restart without the
 	// cursor; messages that were already read will not be deduplicated.
 	ErrCursor = errors.New("the cursor does not match these logs")
 	// ErrStart means that a start position is invalid.

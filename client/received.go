@@ -46,6 +46,8 @@ type Received struct {
 	ctx           context.Context
 	cursor        func() Cursor
 	storedLocally time.Time // when the region that it was read from stored it
+	// resumes is set for the first entry after reading has started or resumed.
+	resumes bool
 }
 
 // Age returns the time from when the origin stored the message until it arrived here.
@@ -69,7 +71,7 @@ func receive(ctx context.Context, s source, m logstream.Message, now time.Time) 
 	r := Received{
 		Origin: s.origin, Stream: s.stream, Replica: s.replica,
 		Offset: m.Offset, Subject: m.Subject(), Header: m.Headers(), Body: m.Data(),
-		Time: m.Stored, Arrived: now, storedLocally: m.Stored,
+		Time: m.Stored, Arrived: now, storedLocally: m.Stored, resumes: m.Resumes,
 	}
 	e, escaped, err := s.form.Entry(ctx, m)
 	switch {

@@ -151,6 +151,7 @@ func (s *session) take(ctx context.Context, r Received) (wanted bool, err error)
 	at.checked = r.Offset
 	at.epoch = at.epochs.At(r.Offset)
 	at.exact = true
+	at.history = at.history.with(&r)
 	at.since = time.Time{}
 	s.positions[r.Stream] = at
 	return wanted || s.horizon == nil, nil
@@ -249,7 +250,18 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 		r.lastDelivered = 0
 		r.position.Store(uint64(behind))
 	}
+	if r.at.read > r.last { // no entry may arrive for a long time
+		if err := s.checkHistory(ctx, r, r.last); err != nil {
+			s.readerStopped(ctx, r.source, err)
+			return
+		}
+	}
 	err := logstream.Read(ctx, s.js, cfg, func(m logstream.Message) error {
+		if m.Resumes { // the stream may have been replaced since the previous entry
+			if err := s.checkHistory(ctx, r, m.Offset); err != nil {
+				return err
+			}
+		}
 		if logstream.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
 			return nil
 		}
@@ -292,6 +304,7 @@ func (s *session) enqueue(ctx context.Context, from *streamReader, m logstream.M
 		return nil
 	}
 	from.at.since = time.Time{} // the origin's clock may step back
+	from.at.history = from.at.history.with(&r)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

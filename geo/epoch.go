@@ -51,6 +51,14 @@ func (epochs Epochs) At(o Offset) uint64 {
 	return 0
 }
 
+// LastUsed returns o, or the end of the previous epoch if o is in a gap between epochs.
+func (epochs Epochs) LastUsed(o Offset) Offset {
+	for i := len(epochs) - 1; i >= 0 && o < epochs[i].First; i-- {
+		o = min(o, epochs[i].PrevEnd)
+	}
+	return o
+}
+
 // Generation returns the newest generation, or 0 if the queue layout has never changed.
 func (epochs Epochs) Generation() uint64 {
 	newest := uint64(0)

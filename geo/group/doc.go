@@ -8,7 +8,7 @@
 // # Guarantees
 //
 // A Position contains only offsets that some region's consumer has completed. If an update is lost or late, messages
-// are processed again, but never skipped.
+// are processed again, but never skipped. Its Fingerprints identify the entries that those offsets had.
 //
 // While regions are connected, only one processes a part at a time: the assigned region releases it before another
 // starts (see Next), and passes on its pending messages (see Carried).

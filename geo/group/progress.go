@@ -27,6 +27,8 @@ type Progress struct {
 	Life uint64   `json:"life"`
 	Turn Turn     `json:"turn"`
 	Done Position `json:"done"`
+	// Fingerprints identify the history of the log to which Done belongs. A node of 0.5.0 adds none.
+	Fingerprints Fingerprints `json:"fingerprints,omitempty"`
 	// Seek is zero unless the Start has a Since. Use Began to read it.
 	Seek Seek `json:"seek,omitzero"`
 	// Repeats counts the offsets in Done that were skipped because the group had completed the same message in another
@@ -83,6 +85,7 @@ func (p Progress) Merge(q Progress) Progress {
 	if len(geo.Minus(q.Skipped, p.Skipped)) > 0 {
 		p.Skipped = geo.Union(p.Skipped, q.Skipped)
 	}
+	p.Fingerprints = p.Fingerprints.Merge(q.Fingerprints)
 	p.Seek = p.Seek.merge(q.Seek)
 	p.Failovers = p.Failovers.merge(q.Failovers)
 	p.Repeats, p.Twice = max(p.Repeats, q.Repeats), max(p.Twice, q.Twice)
@@ -95,6 +98,9 @@ func (p Progress) Knows(q Progress) bool {
 		return p.Life > q.Life
 	}
 	if p.Seek.merge(q.Seek) != p.Seek || !slices.Equal(p.Failovers.merge(q.Failovers), p.Failovers) {
+		return false
+	}
+	if !slices.Equal(p.Fingerprints.Merge(q.Fingerprints), p.Fingerprints) {
 		return false
 	}
 	switch turn := p.Turn.Compare(q.Turn); {

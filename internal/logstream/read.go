@@ -56,6 +56,8 @@ type Message struct {
 	Offset geo.Offset
 	// Stored is when this stream's broker stored the entry.
 	Stored time.Time
+	// Resumes is set for the first entry after reading has started or resumed.
+	Resumes bool
 }
 
 // Content is what a stream has stored of a message.
@@ -179,7 +181,7 @@ func deliver(msg jetstream.Msg, cfg *ReadConfig, each func(Message) error) (pend
 	if cfg.Until != 0 && offset > cfg.Until {
 		return 0, errDone
 	}
-	if err := each(Message{Content: msg, Offset: offset, Stored: meta.Timestamp}); err != nil {
+	if err := each(Message{Content: msg, Offset: offset, Stored: meta.Timestamp, Resumes: meta.Sequence.Consumer == 1}); err != nil {
 		return 0, &callbackError{err}
 	}
 	cfg.Start = offset + 1

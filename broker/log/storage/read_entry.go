@@ -41,7 +41,7 @@ func (r ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, 
 // succeed for an entry that has just been deleted.
 func (r ReadSource) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
 	if local, ok := r.API.LocalCopy(r.ID.Stream()); ok && offset > 0 && ctx.Err() == nil {
-		if found, err := local.Store.LoadMsg(uint64(offset), nil); err == nil {
+		if found, err := local.Store.LoadMsg(uint64(offset), nil); err == nil && !strings.HasPrefix(private.AsMessage(found).Subject, FillerPrefix) {
 			var s segment
 			s.addLoaded(private.AsMessage(found))
 			e, err := r.Canonical(&s.entries[0])

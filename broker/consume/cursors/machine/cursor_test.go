@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"geomq/geo"
+	"geomq/geo/group"
 )
 
 const (
@@ -133,15 +134,20 @@ func TestBatchesReproduceTheCursor(t *testing.T) {
 // checkLeases fails unless each unacknowledged message has its count, and will be redelivered or become a dead letter.
 func checkLeases(t *rapid.T, c *Cursor, unacked map[geo.Offset]uint64) {
 	states := map[State]int{}
+	holes := slices.DeleteFunc(slices.Clone(c.holes), func(o geo.Offset) bool { return !c.leases[o].isHole() })
+	if len(holes) != c.holeCount || !slices.IsSorted(holes) || (len(c.holes) > 0 && !slices.Contains(holes, c.holes[0])) {
+		t.Fatalf("the holes are %v in %+v", holes, c)
+	}
+	due := slices.Concat(c.due, holes)
 	for offset, deliveries := range unacked {
 		lease := c.leases[offset]
 		states[lease.State]++
 		timed := c.deadline != 0 && c.deadline <= c.expiry(lease)
-		if lease.Deliveries != deliveries || (lease.State == InFlight && !timed) || (lease.State == Due) != slices.Contains(c.due, offset) {
+		if lease.Deliveries != deliveries || (lease.State == InFlight && !timed) || (lease.State == Due) != slices.Contains(due, offset) {
 			t.Fatalf("offset %d has had %d deliveries in %+v", offset, deliveries, c)
 		}
 	}
-	if states[complete] > 0 || len(c.leases) != len(unacked) || states[Due] != len(c.due) || states[Exhausted] != c.exhausted {
+	if states[complete] > 0 || len(c.leases) != len(unacked) || states[Due] != len(due) || states[Exhausted] != c.exhausted {
 		t.Fatalf("%v are not acknowledged in %+v", unacked, c)
 	}
 }
@@ -161,4 +167,32 @@ func FuzzApply(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestRestoredHolesRespectMaxAckPending(t *testing.T) {
+	restored := New(Settings{AckWait: time.Second, MaxAckPending: 1})
+	restored.Restore(group.Snapshot{Last: 9, Pending: group.PendingList{{Offset: 2}, {Offset: 4}, {Offset: 6}, {Offset: 8}}})
+	loaded := map[string]*Cursor{}
+	if err := Apply(loaded, restored.AppendState(nil, "billing")); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []*Cursor{restored, loaded["billing"]} {
+		c.Ack(6) // in the previous region
+		var got []geo.Offset
+		for offset, due := c.NextDue(); due; offset, due = c.NextDue() {
+			got = append(got, offset)
+			c.Deliver(offset, start)
+			if next, due := c.NextDue(); due || c.Admits(10) || c.InFlight() != 1 {
+				t.Fatalf("while %d is in flight, %d or a new message is due", offset, next)
+			}
+			if len(got) == 1 {
+				c.Nak(offset, 0, start)
+			} else {
+				c.Ack(offset)
+			}
+		}
+		if !slices.Equal(got, []geo.Offset{2, 2, 4, 8}) || !c.Admits(10) {
+			t.Errorf("the deliveries are %v, and %d are open", got, c.Open())
+		}
+	}
 }

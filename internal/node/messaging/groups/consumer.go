@@ -43,6 +43,7 @@ type consumer struct {
 	stall         stallMonitor
 	adoption      adoptionState
 	watchdog      watchedAcks
+	history       historyState
 	// reportedMembers is set if the latest report said that this region has members.
 	reportedMembers bool
 	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.

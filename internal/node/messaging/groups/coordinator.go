@@ -61,11 +61,14 @@ type Coordinator struct {
 	Applications *Applications
 	CopyWindows  CopyWindows
 
+	started  time.Time // precedes the entries that this node writes
 	sync     *positionSync
 	durables durableCache
 	// defining makes a change of the definitions atomic with its effects on the broker. It is taken before mu, and before
 	// the lock of Applications.
 	defining sync.Mutex
+	// resetting keeps the workers of two logs from recording the same revision of a group. It is taken before defining.
+	resetting sync.Mutex
 
 	mu     sync.Mutex            // guards the following fields
 	purged map[string]geo.Offset // keyed by stream: the offset through which an operator purged it
@@ -74,7 +77,7 @@ type Coordinator struct {
 
 // New returns a Coordinator. It is called before the node's logs are opened.
 func New(deps Deps) *Coordinator {
-	c := &Coordinator{Deps: deps, purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{}}
+	c := &Coordinator{Deps: deps, started: time.Now(), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*groupLog{}}
 	c.Tombstones = newTombstones(deps, c)
 	c.Applications = newApplications(c)
 	c.sync = newPositionSync(deps.Shared, deps.Positions, deps.Node)

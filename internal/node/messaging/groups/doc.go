@@ -27,6 +27,9 @@
 // a file and loaded at startup; unsaved progress is received again from other regions, or the messages are processed
 // again.
 //
+// positions_changes.go reduces long positions to their changes. history.go resets a part whose position belongs to another
+// history of its log.
+//
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and

@@ -55,6 +55,7 @@ type logState struct {
 	linkPaused                 bool
 
 	offsets    geo.Range
+	epochs     geo.Epochs
 	written    <-chan struct{} // closed once the log has grown beyond offsets; may be nil
 	incomplete string          // why the local copy may lack messages
 }
@@ -69,7 +70,7 @@ func readLogState(ctx context.Context, w *logWorker) logState {
 	return logState{
 		known: err == nil, states: table, holders: w.Regions(), consumers: w.ConsumerRegions(), silent: w.coord.Regions.Silent(),
 		linkPaused: w.coord.Workers.LinkPaused(w.Log),
-		offsets:    geo.Range{First: extent.First, Last: extent.Last}, written: written, incomplete: whyIncomplete(w),
+		offsets:    geo.Range{First: extent.First, Last: extent.Last}, epochs: extent.Epochs, written: written, incomplete: whyIncomplete(w),
 	}
 }
 

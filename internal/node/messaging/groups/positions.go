@@ -65,6 +65,8 @@ type versionedShare struct {
 	Share
 	own uint64 // by this node
 	any uint64 // by any node
+	// largest is the largest position that another node has reported.
+	largest Tally
 }
 
 // Positions holds a node's view of all groups.
@@ -87,8 +89,8 @@ type Positions struct {
 	dirty       sys.Signal                     // signals changes to send
 	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
 
-	incomplete map[PositionKey]Tally // the parts of which another node has reported more offsets
-	lacking    sys.Signal            // signals additions to incomplete
+	incomplete map[PositionKey]bool // the parts whose whole position has yet to be requested
+	lacking    sys.Signal           // signals additions to incomplete
 
 	records          map[string]records // keyed by group
 	horizon          group.Horizon
@@ -104,7 +106,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		urgent: sys.NewSignal(), incomplete: map[PositionKey]Tally{}, lacking: sys.NewSignal(),
+		urgent: sys.NewSignal(), incomplete: map[PositionKey]bool{}, lacking: sys.NewSignal(),
 	}
 }
 

@@ -146,8 +146,22 @@ func (pos *Positions) checkTotal(s *Share) {
 	if s.Total == 0 || known == nil || known.Life != s.Life || known.tally().Offsets >= s.Total {
 		return
 	}
-	pos.incomplete[s.PositionKey] = Tally{PositionKey: s.PositionKey, Life: s.Life, Offsets: s.Total}
+	if known.largest.Life != s.Life || known.largest.Offsets < s.Total {
+		known.largest = Tally{Life: s.Life, Offsets: s.Total}
+	}
+	pos.incomplete[s.PositionKey] = true
 	pos.lacking.Notify()
+}
+
+func (s *versionedShare) isIncomplete() bool {
+	return s != nil && s.largest.Life == s.Life && s.largest.Offsets > s.tally().Offsets
+}
+
+// isIncomplete reports whether another node has more offsets in a part's position.
+func (pos *Positions) isIncomplete(k PositionKey) bool {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return pos.shares[k.Group][k.Part].isIncomplete()
 }
 
 // resendRequests returns the updates that request the positions which have been found incomplete, and still are.
@@ -155,13 +169,9 @@ func (pos *Positions) resendRequests() (requests [][]byte) {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
 	var lacks []Tally
-	for k, wanted := range pos.incomplete {
-		known := pos.shares[k.Group][k.Part]
-		if known == nil || known.Life != wanted.Life {
-			continue
-		}
-		if have := known.tally(); have.Offsets < wanted.Offsets {
-			lacks = append(lacks, have)
+	for k := range pos.incomplete {
+		if known := pos.shares[k.Group][k.Part]; known.isIncomplete() {
+			lacks = append(lacks, known.tally())
 		}
 	}
 	clear(pos.incomplete)

@@ -152,6 +152,9 @@ func (r reconciler) advance(ctx context.Context, c consumers.Consumer, exists bo
 	}
 	state.informed = r.hasSynced(g)
 	share, view := r.view(g, state, c, exists)
+	if wasReset, err := r.checkHistory(ctx, &view); wasReset || err != nil {
+		return err
+	}
 	state.watchdog.start(r.held, share.PositionKey, &view)
 	if err := r.completeView(ctx, share, &view); err != nil {
 		return err

@@ -58,6 +58,7 @@ type logWorker struct {
 	log           logState  // as of the latest full round
 	watchdog      *ackWatchdog
 	ends          partEnds // of the other origins' parts
+	aroundStart   startAnchors
 	acks          *ackRouter
 	consumers     map[string]consumers.Consumer
 	known         map[string]*consumer

@@ -121,7 +121,7 @@ func (l *Log) Locate(ctx context.Context, floor geo.Floor, requested time.Time) 
 func search(ctx context.Context, held Stored, extent geo.Extent, floor geo.Floor) (geo.Floor, error) {
 	since := time.Unix(0, floor.Since)
 	extent.First = max(extent.First, floor.Offset+1)
-	next, when, err := firstFrom(ctx, held, extent.Range())
+	next, when, err := FirstFrom(ctx, held, extent.Range())
 	if err != nil {
 		return floor, err
 	}
@@ -133,7 +133,7 @@ func search(ctx context.Context, held Stored, extent geo.Extent, floor geo.Floor
 		return floor, err
 	}
 	if older < extent.Last {
-		next, _, err = firstFrom(ctx, held, geo.Range{First: older + 1, Last: extent.Last})
+		next, _, err = FirstFrom(ctx, held, geo.Range{First: older + 1, Last: extent.Last})
 		if err != nil {
 			return floor, err
 		}

@@ -13,7 +13,7 @@ func Before(ctx context.Context, log Stored, extent geo.Extent, at time.Time) (g
 	low, high := extent.First-1, extent.Last // entries up to low are older; entries after high are not
 	for low < high {
 		middle := low + (high-low)/2 + 1
-		found, when, err := firstFrom(ctx, log, geo.Range{First: middle, Last: high})
+		found, when, err := FirstFrom(ctx, log, geo.Range{First: middle, Last: high})
 		if err != nil {
 			return 0, err
 		}
@@ -26,8 +26,8 @@ func Before(ctx context.Context, log Stored, extent geo.Extent, at time.Time) (g
 	return low, nil
 }
 
-// firstFrom returns the offset and time of the first entry in r, or an offset after r.
-func firstFrom(ctx context.Context, log Stored, r geo.Range) (geo.Offset, time.Time, error) {
+// FirstFrom returns the offset and time of the first entry in r, or an offset after r.
+func FirstFrom(ctx context.Context, log Stored, r geo.Range) (geo.Offset, time.Time, error) {
 	// There is usually an entry at r.First, and looking it up is much cheaper than a reader.
 	if when, err := log.OriginTime(ctx, r.First); err == nil {
 		return r.First, when, nil
