@@ -142,16 +142,24 @@ func TestLateDuplicateIsSkippedAfterARestart(t *testing.T) {
 // In the second region, origin and replica have swapped roles.
 func TestFollowFailsOverToAnotherRegion(t *testing.T) {
 	t.Parallel()
-	home, _ := twoOrigins(t)
-	away := newBroker(t)
-	there := away.region()
+	home, away := newBroker(t), newBroker(t)
+	here, there := home.region(), away.region()
+	here.origin(east.Stream(), "orders.>")
+	here.replica(west)
 	there.replica(east)
 	there.origin(west.Stream(), "orders.>")
+	replicate := func(from, to *region, log geo.CommitLog, n int) {
+		stream := must.Get(from.js.Stream(t.Context(), log.Stream()))(t)
+		m := must.Get(stream.GetMsg(t.Context(), uint64(n)))(t)
+		to.apply(log, entry.Entry{Offset: geo.Offset(n), Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Body: m.Data})
+	}
 	for n := 1; n <= 7; n++ {
-		e := replicaEntry(n, "", longAgo)
-		e.Subject, e.Header, e.Body = fmt.Appendf(nil, "orders.east.%d", n), nil, fmt.Appendf(nil, "east %d", n)
-		there.apply(east, e)
+		here.publish(fmt.Sprintf("orders.east.%d", n), fmt.Sprintf("east %d", n))
+		replicate(here, there, east, n)
 		there.publish(fmt.Sprintf("orders.west.%d", n), fmt.Sprintf("west %d", n))
+		if n <= 5 {
+			replicate(there, here, west, n)
+		}
 	}
 	count := 0
 	next := map[geo.Region]int{}

@@ -13,15 +13,47 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/lifecycle"
 	"geomq/internal/node/service/logs"
+	"geomq/mirror"
 )
 
-// historyState is the worker's knowledge of the history that one cursor reads. It is discarded with the cursor, which does not
-// outlive its stream, and at a reset.
+// maxTrail limits historyState.trail.
+const maxTrail = 32
+
+// historyState is the worker's knowledge of the history that one cursor reads. A cursor does not outlive its stream.
 type historyState struct {
 	life    uint64
 	own     group.Fingerprint
 	passed  geo.Offset         // the cursor's last offset as of own
 	checked group.Fingerprints // those that the local copy cannot contradict any more
+	// previous is the fingerprint of a cursor that disappeared at removedAt, perhaps with its stream.
+	previous  group.Fingerprint
+	removedAt time.Time
+	// trail has entries that the cursors have passed, the older ones at growing distances.
+	trail []geo.Anchor
+}
+
+func (h *historyState) extendTrail(last geo.Anchor) {
+	if len(h.trail) == maxTrail {
+		for at := 1; at <= maxTrail/4; at++ { // every second entry of the older half
+			h.trail = slices.Delete(h.trail, at, at+1)
+		}
+	}
+	h.trail = append(h.trail, last)
+}
+
+// lastShared returns the highest offset of the previous cursor's trail through which a copy has all of its entries, or 0.
+func (h *historyState) lastShared(ctx context.Context, held logs.Stored) (shared geo.Offset) {
+	for _, anchor := range h.trail {
+		found, err := lastEntry(ctx, held, anchor.Offset)
+		switch {
+		case err == nil && found.Offset == 0: // it has expired
+		case found != anchor:
+			return shared
+		default:
+			shared = anchor.Offset
+		}
+	}
+	return shared
 }
 
 // startAnchors are the entries of the local copy before and after the start of this node.
@@ -37,8 +69,13 @@ func (r reconciler) checkHistory(ctx context.Context, v *group.View) (wasReset b
 	if !v.Here.Exists && (h.own.ID != 0 || len(h.checked) > 0) { // the stream may have been replaced
 		r.aroundStart = startAnchors{}
 	}
-	if !v.Here.Exists || h.life != v.Progress.Life {
+	switch {
+	case h.life != v.Progress.Life:
 		*h = historyState{life: v.Progress.Life}
+	case !v.Here.Exists && h.own.Last.Offset > h.previous.Last.Offset:
+		*h = historyState{life: h.life, previous: h.own, removedAt: time.Now(), trail: h.trail}
+	case !v.Here.Exists:
+		*h = historyState{life: h.life, previous: h.previous, removedAt: h.removedAt, trail: h.trail}
 	}
 	assigned := v.Progress.Turn.Region == v.Self
 	if assigned && v.Here.Exists && v.Worker == v.Self { // a handover must not depend on it
@@ -63,6 +100,7 @@ func (r reconciler) updateFingerprint(ctx context.Context, p *group.Progress) {
 		if last, err := lastEntry(ctx, r.held, passed); err == nil {
 			h.passed = passed
 			h.own.Last = last
+			h.extendTrail(last)
 			h.own.Epoch = r.log.epochs.At(last.Offset)
 		}
 	}
@@ -116,6 +154,15 @@ func (r reconciler) findDivergence(ctx context.Context, all group.Fingerprints) 
 			extent = &current
 		}
 		through, conflicts, err := compareHistory(ctx, r.held, *extent, f)
+		if f.ID == h.previous.ID {
+			// A repair may have put an older and shorter history in place, of which all entries that can be compared match.
+			inGap := extent.Epochs.LastUsed(f.Last.Offset) < f.Last.Offset
+			beyondEnd := f.Last.Offset > extent.Last && r.isCompleteAt(extent.Last, h.removedAt)
+			conflicts = conflicts || inGap || beyondEnd
+			if conflicts {
+				through = h.lastShared(ctx, r.held)
+			}
+		}
 		switch {
 		case err != nil:
 			return 0, false, err
@@ -129,7 +176,16 @@ func (r reconciler) findDivergence(ctx context.Context, all group.Fingerprints) 
 	return shared, diverged, nil
 }
 
-// compareHistory reports whether a copy of a log contradicts f, and if so the offset through which it has f's history.
+// isCompleteAt reports whether the origin has ended at an offset, or before it, at some time after t.
+func (l *groupLog) isCompleteAt(end geo.Offset, t time.Time) bool {
+	if l.IsOrigin() {
+		return l.Opened()
+	}
+	s := l.Link.Status()
+	return s.State == mirror.StateStreaming && s.Origin && s.HeadAt.After(t) && s.Head.Last <= end
+}
+
+// compareHistory reports whether a copy of a log contradicts f, and returns an offset through which it has f's history.
 func compareHistory(ctx context.Context, held logs.Stored, extent geo.Extent, f group.Fingerprint) (shared geo.Offset, conflicts bool, err error) {
 	for _, anchor := range f.Anchors() {
 		found, err := lastEntry(ctx, held, anchor.Offset)
@@ -152,7 +208,7 @@ func compareHistory(ctx context.Context, held logs.Stored, extent geo.Extent, f 
 		}
 		return max(shared, older), true, err
 	}
-	return 0, false, nil
+	return shared, false, nil
 }
 
 // lastEntry returns the last entry at or before an offset, or the zero Anchor. It passes over damaged entries.

@@ -35,8 +35,8 @@ func TestCompareHistory(t *testing.T) {
 		conflicts   bool
 		shared      geo.Offset
 	}{
-		"same history":        {fingerprint: group.Fingerprint{Base: entries[5], First: entries[6], Last: entries[9]}},
-		"lagging copy":        {fingerprint: group.Fingerprint{Base: entries[5], Last: geo.Anchor{Offset: 20, Time: later}}},
+		"same history":        {fingerprint: group.Fingerprint{Base: entries[5], First: entries[6], Last: entries[9]}, shared: 9},
+		"lagging copy":        {fingerprint: group.Fingerprint{Base: entries[5], Last: geo.Anchor{Offset: 20, Time: later}}, shared: 5},
 		"reverted in place":   {group.Fingerprint{Last: geo.Anchor{Offset: 8, Time: justBefore}, Epoch: 1}, nil, true, 5},
 		"reverted, and short": {group.Fingerprint{First: entries[1], Last: geo.Anchor{Offset: 20, Time: entries[5].Time}, Epoch: 1}, nil, true, 1},
 		"small jump":          {group.Fingerprint{Last: geo.Anchor{Offset: 8, Time: justBefore}, Epoch: 1}, smallJump, true, 3},

@@ -21,6 +21,8 @@ const (
 	shortRanges = 64
 	// maxShareRanges limits the ranges of a position in one Share of an update.
 	maxShareRanges = 4096
+	// pieceRanges replaces it for a Share that has nothing else. Each one takes a merge of the whole position.
+	pieceRanges = 16384
 	// maxTallies limits the parts in one request for whole positions.
 	maxTallies = 100
 )
@@ -123,7 +125,7 @@ func (s Share) truncated() Share {
 // split returns shares that each fit into an update, and merge to s. Only the last has the assignment, so that a region does not
 // start before it has the whole position.
 func (s Share) split() (pieces []Share) {
-	for done := range slices.Chunk(s.Done[min(len(s.Done), maxShareRanges):], maxShareRanges) {
+	for done := range slices.Chunk(s.Done[min(len(s.Done), maxShareRanges):], pieceRanges) {
 		progress := group.Progress{Life: s.Life, Turn: firstTurn(s.Part), Seek: s.Seek, Done: s.Done.Prefix(1).Union(done)}
 		pieces = append(pieces, Share{PositionKey: s.PositionKey, Progress: progress, Members: s.Members, Backlog: s.Backlog})
 	}
