@@ -190,7 +190,12 @@ its latest revision there.`,
 			lines: func(out term.Output, st *api.Status) []string {
 				return append(bucketLines(out, of(st)), problemLines(out, st)...)
 			},
-			document: func(st *api.Status) any { return of(st) },
+			document: func(st *api.Status) any {
+				return struct {
+					*api.Bucket
+					Problems []string `json:"problems,omitempty"`
+				}{of(st), st.Problems}
+			},
 		}, nil
 	})
 	a.completeFirst(cmd, &f.connectionFlags, bucketNames)

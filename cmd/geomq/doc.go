@@ -4,7 +4,7 @@
 // # Exit codes
 //
 //	0    success
-//	1    the command failed or was interrupted
+//	1    the command failed or was interrupted, or its listing is incomplete
 //	2    usage error: an unknown command or flag, or a missing argument
 //	3    `geomq status`: not every region is known to be safe to lose
 //	4    `geomq status`: all regions are, but a log, replica or disk needs attention

@@ -93,18 +93,27 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	}
 	if f.json {
 		all.Records = orEmpty(all.Records)
-		return a.printJSON(all)
+		err = a.printJSON(all)
+	} else {
+		err = a.printLines(ledgerListLines(a.out, all))
 	}
+	if err != nil {
+		return err
+	}
+	return failIfIncomplete(all.Problems)
+}
+
+func ledgerListLines(out term.Output, all ledgers.Listing) []string {
 	var lines []string
 	switch {
 	case len(all.Records) > 0:
-		lines = ledgerTable(all.Records).Lines(a.out)
+		lines = ledgerTable(all.Records).Lines(out)
 	case len(all.Problems) > 0:
 		lines = []string{"the ledgers that could be read are empty"}
 	default:
 		lines = []string{"the ledger is empty: there are no orphaned messages"}
 	}
-	return a.printLines(append(lines, problemLines(a.out, &api.Status{Problems: all.Problems})...))
+	return append(lines, problemLines(out, &api.Status{Problems: all.Problems})...)
 }
 
 // locateLedgers returns the ledgers of region, or of all regions if it is empty.

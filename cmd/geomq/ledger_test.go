@@ -43,6 +43,9 @@ func TestLedgersAreListed(t *testing.T) {
 		if err := json.Unmarshal([]byte(r.out), &all); err != nil || all.Records == nil || len(all.Records) != want || (len(all.Problems) > 0) != (args == "--limit 1") {
 			t.Errorf("%q: %v, %d records, want %d; problems %q", args, err, len(all.Records), want, all.Problems)
 		}
+		if failed := r.code == exitFailed; failed != (args == "--limit 1") {
+			t.Errorf("%q: exit code %d", args, r.code)
+		}
 	}
 	contains(t, runAgainst(t, d, "ledger", "ls", "ORDERS@ap-south").out, "the ledger is empty")
 	d.regions["ap-south"].stop()

@@ -24,6 +24,7 @@ lag. Percentages cover roughly the last ten seconds.`,
 	return newViewOf(a, cmd, &f, func(args []string) (view, error) {
 		from, to, err := fromTo(args[0])
 		return view{
+			code: alwaysOK,
 			check: func(st *api.Status) error {
 				if st.Explain(from, to) == nil {
 					return fmt.Errorf("%w: no link replicates logs of %s into %s; see geomq link ls", errNoSuchLog, from, to)

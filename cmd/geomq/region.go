@@ -30,6 +30,7 @@ names the failover region: "down, see eu-west".`,
 		Example: `  geomq region ls
   geomq region ls --json | jq -r '.regions[].nodes[].nats'`,
 	}, view{
+		code: alwaysOK,
 		lines: func(out term.Output, st *api.Status) []string {
 			return append(regionTable(st).Lines(out), problemLines(out, st)...)
 		},

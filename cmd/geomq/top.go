@@ -29,6 +29,7 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 	}, &f, func([]string) (view, error) {
 		f.watch = f.watch && (a.out.Terminal || f.json)
 		return view{
+			code: alwaysOK,
 			prepare: func(ctx context.Context, d *deployment) {
 				if reported, err := d.node.Lags(ctx, api.ScopeAll); err == nil { // the table is useful without it
 					history = reported

@@ -19,7 +19,7 @@ type view struct {
 	document func(st *api.Status) any
 	// prepare, if not nil, fetches additional data for lines.
 	prepare func(ctx context.Context, d *deployment)
-	// code returns the exit code. If nil, the code is 0.
+	// code returns the exit code. If nil, it is 1 for an incomplete status, and otherwise 0.
 	code func(st *api.Status) int
 	// check, if not nil, returns an error if the status has nothing to show.
 	check func(st *api.Status) error
@@ -89,11 +89,27 @@ func (a *app) show(ctx context.Context, d *deployment, asJSON bool, v view) erro
 	} else {
 		err = a.printLines(v.lines(a.out, &st))
 	}
-	if err != nil || v.code == nil || v.code(&st) == exitOK {
+	switch {
+	case err != nil:
 		return err
+	case v.code == nil:
+		return failIfIncomplete(st.Problems)
+	case v.code(&st) != exitOK:
+		return &quietExit{v.code(&st)}
 	}
-	return &quietExit{v.code(&st)}
+	return nil
 }
+
+// failIfIncomplete fails a listing that lacks the parts that problems describe. A script would take them for absent.
+func failIfIncomplete(problems []string) error {
+	if len(problems) > 0 {
+		return &quietExit{exitFailed}
+	}
+	return nil
+}
+
+// alwaysOK is the exit code of a view that shows an unreachable region as such, instead of omitting it.
+func alwaysOK(*api.Status) int { return exitOK }
 
 // watch shows v every tick until ctx is cancelled. It retries unreachable nodes, because it is used to watch outages.
 func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) error {

@@ -169,14 +169,25 @@ func TestUnreachableRegionIsListed(t *testing.T) {
 	contains(t, r.out, "ap-south  unreachable", "! ")
 }
 
-func TestListingsNameAMissingRegion(t *testing.T) {
+func TestIncompleteListingsFail(t *testing.T) {
 	d := newDeployment(t, 5)
-	d.regions["ap-south"].stop()
-	for _, args := range [][]string{{"log", "ls"}, {"log", "ls", "--json"}, {"link", "ls"}, {"ledger", "ls"}, {"ledger", "ls", "--json"}} {
-		if r := runAgainst(t, d, args...); r.code != exitOK || !strings.Contains(r.out, "not shown") {
-			t.Errorf("%v: exit code %d\n%s", args, r.code, r.out)
+	d.regions["us-east"].change = func(st *api.Status) { st.Buckets = []api.Bucket{{Name: "conf"}} }
+	check := func(want int) {
+		t.Helper()
+		for _, line := range []string{"log ls", "log show ORDERS", "link ls", "link show ORDERS", "ledger ls", "broker ls", "bucket ls", "bucket show conf"} {
+			text := runAgainst(t, d, strings.Fields(line)...)
+			if text.code != want || strings.Contains(text.out, "not shown") != (want == exitFailed) {
+				t.Errorf("%s: exit code %d, want %d\n%s%s", line, text.code, want, text.out, text.err)
+			}
+			document := runAgainst(t, d, strings.Fields(line+" --json")...)
+			if document.code != want || !json.Valid([]byte(document.out)) || strings.Contains(document.out, "not shown") != (want == exitFailed) {
+				t.Errorf("%s --json: exit code %d, want %d\n%s%s", line, document.code, want, document.out, document.err)
+			}
 		}
 	}
+	check(exitOK)
+	d.regions["ap-south"].stop()
+	check(exitFailed)
 }
 
 func TestStatusPrintsEachCauseOnce(t *testing.T) {

@@ -109,6 +109,9 @@ func (v *visible) status(st api.Status) api.Status {
 		return st
 	}
 	shown := api.Status{API: st.API, At: st.At, Region: st.Region, Node: st.Node, Scope: st.Scope, Regions: st.Regions, Logs: []api.Log{}}
+	if len(st.Problems) > 0 { // their texts may name the logs of other teams
+		shown.Problems = []string{"a node is unreachable or not ready, so some logs may not be shown; try again, or ask an operator"}
+	}
 	hidden := func(l api.Log) bool { return !v.log(l.Log) }
 	shown.Logs = slices.DeleteFunc(append(shown.Logs, st.Logs...), hidden)
 	shown.Retired = slices.DeleteFunc(slices.Clone(st.Retired), hidden)
