@@ -168,6 +168,7 @@ func (r *fakeRegion) handlers() *api.Handlers {
 	h := apitest.NewHandlers(r.execute)
 	api.HandleOperation(h, r.Republish)
 	api.Handle[api.ReadDigests](h, r.Digests)
+	api.Handle[api.ReadCopyDigests](h, r.Digests)
 	api.Handle[api.ReadEntry](h, r.Entry)
 	api.Handle[api.ListLedger](h, r.LedgerEntries)
 	api.Handle[api.ReadLedgerEntry](h, r.LedgerEntry)

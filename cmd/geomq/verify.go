@@ -32,26 +32,25 @@ seals. If they differ, it finds the first differing offset and shows each
 region's version of that message. LOG is a log name (ORDERS, for all origins) or
 one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
-verify reads one copy in each region: with several brokers, the leader's. With
---brokers it reads every broker's copy, and names a follower REGION/NODE. The
-output lists the brokers that were read. A block in it is 1,024 offsets, not a
-block file.
+verify reads every broker's copy, and names a follower REGION/NODE. With
+--brokers=false it reads only the leader's copy in each region. The output lists
+the brokers that were read. A block in it is 1,024 offsets, not a block file.
 
-With --quick it compares the stored seals, and reads only the messages that are
-not sealed yet or known to be damaged. That does not detect a message that
-changed on disk since its block was last scrubbed, so it shows when that was.
+With --quick it compares the leaders' stored seals, and reads only the messages
+that are not sealed yet or known to be damaged. That does not detect a message
+that changed on disk since its block was last scrubbed, so it shows when that
+was.
 
-The exit code is 0 if all regions are equal, and 1 if they differ or one could
+The exit code is 0 if all copies are equal, and 1 if they differ or one could
 not be read completely.`,
 		Example: `  geomq verify
   geomq verify ORDERS --quick
-  geomq verify ORDERS --brokers
   geomq verify ORDERS@us-east --json`,
 		Args: arguments("[LOG]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			depth := copies.Leaders
 			switch {
-			case quick && brokers:
+			case quick && brokers && cmd.Flags().Changed("brokers"):
 				return usagef("--brokers reads all messages, so it cannot be combined with --quick")
 			case quick:
 				depth = copies.Seals
@@ -64,7 +63,7 @@ not be read completely.`,
 	w.flags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object with the report of every log")
 	cmd.Flags().BoolVar(&quick, "quick", false, "compare stored seals instead of reading sealed messages")
-	cmd.Flags().BoolVar(&brokers, "brokers", false, "read the copy of every broker instead of one in each region")
+	cmd.Flags().BoolVar(&brokers, "brokers", true, "read the copy of every broker; if false, only one in each region")
 	a.completeFirst(cmd, &w, logNames)
 	return cmd
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -156,5 +157,26 @@ func TestVerifyQuickShowsScrubTimes(t *testing.T) {
 	}
 	if log := document.Logs[0]; !log.Quick || len(log.Scrubbed) != 5 || log.Scrubbed[1].State != copies.ScrubDone || !log.Scrubbed[1].Until.Equal(at) {
 		t.Errorf("the report is %+v", log)
+	}
+}
+
+func TestVerifyComparesAllBrokersByDefault(t *testing.T) {
+	d := newDeployment(t, 30)
+	slave := d.addSlave(t)
+	slave.entries = maps.Clone(slave.entries)
+	broken := order(7)
+	broken.Body = []byte("modified")
+	slave.entries[7] = broken
+	slave.change = func(st *api.Status) {
+		st.Logs[0].Copies = []api.Copy{{Node: "us-east-1", Master: true}, {Node: "us-east-2"}}
+	}
+	d.regions["us-east"].change = slave.change
+	for line, want := range map[string]int{
+		"verify": exitFailed, "verify --brokers": exitFailed, "verify --brokers=false": exitOK, "verify --quick": exitOK, "verify --quick --brokers": exitUsage,
+	} {
+		r := runAgainst(t, d, strings.Fields(line)...)
+		if r.code != want || strings.Contains(r.out, "DIFFERENT from offset 7") != (want == exitFailed) {
+			t.Errorf("%s: exit code %d, want %d\n%s%s", line, r.code, want, r.out, r.err)
+		}
 	}
 }

@@ -327,8 +327,8 @@ func TestSlowVerifyFindsCorruptCopyOfFollower(t *testing.T) {
 	l.verifyBrokers(3)
 	block := filepath.Join(datadir.Stream(l.site(t, "us-east-2").data, ack.Stream), "msgs", "1.blk")
 	editBlock(t, block, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("original"), []byte("modified")) })
-	l.expect(0, "; not read: ", "verify "+ack.Stream)
-	l.expect(1, "DIFFERENT", "verify --brokers "+ack.Stream)
+	l.expect(0, "; not read: ", "verify --brokers=false "+ack.Stream)
+	l.expect(1, "DIFFERENT", "verify "+ack.Stream)
 
 	// The repair fills a block that has no message left. That block must accept further messages, and survive a kill.
 	l.verifyBrokers(3)

@@ -64,6 +64,9 @@ func (l *Log) brokerHolders() (holders []verify.Holder) {
 	for _, region := range l.holders {
 		first := len(holders)
 		holders = append(holders, region)
+		if l.listsNoBrokers(region.Region()) {
+			continue
+		}
 		if l.nodes[region.Region()] != nil { // the leader's copy replaces it below
 			holders[first] = unreachableHolder{region.Region(), fmt.Errorf("%w: no broker reports that it leads %s", api.ErrNotReady, l.ID)}
 		}
@@ -84,6 +87,12 @@ func (l *Log) brokerHolders() (holders []verify.Holder) {
 		}
 	}
 	return holders
+}
+
+// listsNoBrokers reports whether a region has the log but does not say on which brokers, as for a log that its
+// configuration no longer includes.
+func (l *Log) listsNoBrokers(region geo.Region) bool {
+	return slices.ContainsFunc(l.copies, func(c api.Log) bool { return c.Region == region && !c.Unknown && len(c.Copies) == 0 })
 }
 
 // brokerHolder reads one broker's copy. It reports the extent of its region, so that a short copy fails the verification
