@@ -60,7 +60,7 @@ REGION fails back even if this command is interrupted or killed.
 
 Exit codes: 0 every path recovered, nothing was lost and the logs are equal, or
 with --dry-run the drill is possible; 5 refused or not confirmed, or a path
-cannot be probed, and the region was not drained; 1 otherwise.`,
+cannot be probed, and nothing was drained or stored; 1 otherwise.`,
 		Example: `  geomq drill us-east --subject orders.drill --dry-run
   geomq drill us-east --subject orders.drill --hold 1m --yes --json`,
 		Args: arguments("REGION"),
@@ -107,10 +107,10 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err != nil {
 		return err
 	}
+	if err := drill.Check(ctx, plan, access); err != nil {
+		return fmt.Errorf("%w; %w", err, errNothingDone)
+	}
 	if f.dryRun || !f.yes {
-		if err := drill.Check(ctx, plan, access); err != nil {
-			return fmt.Errorf("%w; %w", err, errNothingDone)
-		}
 		a.notice("The drill would probe %s.", term.Clean(plan.String()))
 		for _, warning := range plan.Warnings {
 			a.notice("warning: %s", term.Clean(warning))
@@ -126,7 +126,7 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	}
 	probes, err := drill.Start(ctx, plan, access)
 	if err != nil {
-		return fmt.Errorf("%w; %w", err, errNothingDone)
+		return fmt.Errorf("%w; %s was not drained, but probes may have been stored", err, region)
 	}
 	defer probes.Close()
 
@@ -135,7 +135,11 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 		return err
 	}
 	began := time.Now()
-	if err := probes.DrainAndFailBack(ctx, d.node, op, f.hold, send); err != nil {
+	err = probes.DrainAndFailBack(ctx, d.node, op, f.hold, send)
+	if nothingChanged(err) { // it is not wrapped, because the probes are a change
+		return fmt.Errorf("%v; %s was not drained, but probes were stored", err, region)
+	}
+	if err != nil {
 		return err
 	}
 	report := drillReport{Region: region, Seconds: time.Since(began).Seconds(), Warnings: orEmpty(plan.Warnings)}

@@ -14,7 +14,7 @@
 // The caller then calls [Probes.DrainAndFailBack] and [Probes.Finish]. All times are taken from the clock of this
 // process.
 //
-// [CheckHealth] refuses a drill if the deployment is unhealthy or a link is paused. A drill is also refused if a path
-// cannot be probed, such as a gateway that is stopped or that listens on another machine's loopback address. It fails
-// if a path has not recovered 45 s after the drain or the failback, or if a client can bypass its gateway.
+// [CheckHealth] refuses a drill if the deployment is unhealthy or a link is paused. [Check] refuses it, before any
+// probe is stored, if a gateway is stopped or a producer may not publish. A drill fails if a path has not recovered
+// 45 s after the drain or the failback, or if a client can bypass its gateway.
 package drill

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/client"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/sys"
@@ -58,6 +59,8 @@ type Plan struct {
 	consumers   bool
 	nameServers []string
 	brokers     []string // host:port of each node's broker
+
+	rocketMQSubjects string // matches the subjects of the RocketMQ probes
 }
 
 // log is a log that is probed.
@@ -74,7 +77,7 @@ func NewPlan(ctx context.Context, st *api.Status, o Options) (*Plan, error) {
 	if slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == o.Region }) {
 		return nil, fmt.Errorf("%s is a witness, and has no clients to fail over; name a region", o.Region)
 	}
-	p := &Plan{region: o.Region, consumers: !o.skips(SkipConsumers)}
+	p := &Plan{region: o.Region, consumers: !o.skips(SkipConsumers), rocketMQSubjects: rocketMQSubjects(st, o.RocketMQTopic)}
 	if err := p.addLogs(st, o); err != nil {
 		return nil, err
 	}
@@ -108,6 +111,26 @@ func NewPlan(ctx context.Context, st *api.Status, o Options) (*Plan, error) {
 		p.warn("%s", limit)
 	}
 	return p, nil
+}
+
+// rocketMQSubjects returns the pattern of the subjects at which listeners store a topic's messages without a tag. They
+// begin with the topic's name if a log stores those, and otherwise with rmq.
+func rocketMQSubjects(st *api.Status, topic string) string {
+	prefix := client.Token(topic) + "."
+	if !slices.ContainsFunc(st.Logs, func(l api.Log) bool { return geo.Topics(l.Topics).Covers(geo.Topic(prefix + "*.*")) }) {
+		prefix = "rmq." + prefix
+	}
+	return prefix + client.Token("") + ".*"
+}
+
+// withoutStoring returns a copy of p in which no log stores probes.
+func (p *Plan) withoutStoring() *Plan {
+	dry := *p
+	dry.logs = slices.Clone(p.logs)
+	for i := range dry.logs {
+		dry.logs[i].stored = false
+	}
+	return &dry
 }
 
 // storesAny reports whether a log stores messages of any of these topics.

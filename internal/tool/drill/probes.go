@@ -104,20 +104,24 @@ func Start(ctx context.Context, plan *Plan, access Access) (*Probes, error) {
 	return p, nil
 }
 
-// Check returns an error if a gateway or the RocketMQ listeners cannot be probed. It sends no probes.
+// Check returns an error if a producer cannot connect or may not publish. It stores nothing, because it sends only
+// probes that the logs reject.
 func Check(ctx context.Context, plan *Plan, access Access) error {
-	p := &Probes{plan: plan, access: access, replicas: newReplicas(""), cancel: func() {}}
+	p := &Probes{plan: plan.withoutStoring(), access: access, replicas: newReplicas("")}
+	ctx, p.cancel = context.WithCancel(ctx)
 	defer p.Close()
 	if err := p.addGateways(); err != nil {
 		return err
 	}
-	if len(plan.nameServers) == 0 {
-		return nil
+	if len(plan.nameServers) > 0 {
+		if err := p.newRocketMQProducer().check(ctx, plan.rocketMQSubjects); err != nil {
+			return fmt.Errorf("cannot probe the RocketMQ listeners: %w; fix that, or add --skip %s", err, SkipRocketMQ)
+		}
 	}
-	if err := p.newRocketMQProducer().check(ctx); err != nil {
-		return fmt.Errorf("cannot probe the RocketMQ listeners: %w; fix that, or add --skip %s", err, SkipRocketMQ)
+	if err := p.addDirect(ctx); err != nil {
+		return err
 	}
-	return nil
+	return p.startSending(ctx)
 }
 
 func (p *Probes) addGateways() error {
@@ -148,19 +152,8 @@ func (p *Probes) start(ctx context.Context) error {
 	if len(p.plan.nameServers) > 0 {
 		p.addRocketMQ()
 	}
-
-	var stop context.Context
-	stop, p.stopSending = context.WithCancel(ctx)
-	interval := max(minInterval, time.Duration(len(p.probers))*time.Second/maxRate)
-	for i, prober := range p.probers {
-		p.senders.Go(func() { prober.run(ctx, stop, fmt.Sprintf("%s-%d", p.id, i), interval) })
-	}
-	failures := p.awaitSuccess(ctx, startTimeout)
-	for _, prober := range p.probers {
-		if err := failures[prober]; err != nil {
-			path, _ := prober.result()
-			return fmt.Errorf("cannot probe %s: %w; fix that, or add --skip %s", path, err, prober.skip)
-		}
+	if err := p.startSending(ctx); err != nil {
+		return err
 	}
 	switch lost, err := p.replicas.await(ctx); {
 	case lost > 0 && err != nil:
@@ -173,6 +166,24 @@ func (p *Probes) start(ctx context.Context) error {
 	p.replicas.reset()
 	for _, prober := range p.probers {
 		prober.reset()
+	}
+	return nil
+}
+
+// startSending starts all probers, and returns once a probe has passed through every path.
+func (p *Probes) startSending(ctx context.Context) error {
+	var stop context.Context
+	stop, p.stopSending = context.WithCancel(ctx)
+	interval := max(minInterval, time.Duration(len(p.probers))*time.Second/maxRate)
+	for i, prober := range p.probers {
+		p.senders.Go(func() { prober.run(ctx, stop, fmt.Sprintf("%s-%d", p.id, i), interval) })
+	}
+	failures := p.awaitSuccess(ctx, startTimeout)
+	for _, prober := range p.probers {
+		if err := failures[prober]; err != nil {
+			path, _ := prober.result()
+			return fmt.Errorf("cannot probe %s: %w; fix that, or add --skip %s", path, err, prober.skip)
+		}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -70,12 +71,19 @@ func (p *Probes) addRocketMQPath(client string, attempt func(context.Context, st
 	p.probers = append(p.probers, &prober{path: Path{Client: client, Target: p.access.RocketMQ.Topic}, skip: SkipRocketMQ, attempt: attempt})
 }
 
-// check verifies the topic and the access key without sending a message. Only the route needs no key.
-func (r *rocketMQProducer) check(ctx context.Context) error {
+// check verifies the topic, the access key, and the permission to publish to subjects.
+//
+// The protocol has no send that stores nothing, so check recalls a message that cannot exist. A listener checks the
+// permission for the subject in the handle first, and then fails with SystemError.
+func (r *rocketMQProducer) check(ctx context.Context, subjects string) error {
 	if err := r.refresh(ctx); err != nil {
 		return err
 	}
-	_, err := r.call(ctx, r.queues[0].address, &remoting.Command{Code: remoting.ClusterInfo, Fields: remoting.Fields{}})
+	handle := base64.URLEncoding.EncodeToString([]byte("/0/" + subjects))
+	response, err := r.call(ctx, r.queues[0].address, &remoting.Command{Code: remoting.RecallMessage, Fields: remoting.Fields{"recallHandle": handle}})
+	if response != nil && response.Code == remoting.SystemError {
+		return nil
+	}
 	return err
 }
 
@@ -179,7 +187,7 @@ func (r *rocketMQProducer) fetchRoute(ctx context.Context, nameServer string) ([
 	return queues, nil
 }
 
-// call sends a request and returns its response, or an error unless that reports success.
+// call sends a request and returns its response, if there is one. It returns an error unless the response reports success.
 func (r *rocketMQProducer) call(ctx context.Context, address string, request *remoting.Command) (*remoting.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
@@ -201,10 +209,10 @@ func (r *rocketMQProducer) call(ctx context.Context, address string, request *re
 		return nil, fmt.Errorf("the listener at %s: %w", address, err)
 	}
 	if response.Code == remoting.NoPermission && r.access.AccessKey == "" {
-		return nil, errors.New("the listeners require an access key: set GEOMQ_ROCKETMQ_KEY and GEOMQ_ROCKETMQ_SECRET_FILE")
+		return response, errors.New("the listeners require an access key: set GEOMQ_ROCKETMQ_KEY and GEOMQ_ROCKETMQ_SECRET_FILE")
 	}
 	if response.Code != remoting.Success {
-		return nil, fmt.Errorf("the listener at %s: %s", address, response.Remark)
+		return response, fmt.Errorf("the listener at %s: %s", address, response.Remark)
 	}
 	return response, nil
 }
