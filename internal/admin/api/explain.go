@@ -71,7 +71,7 @@ func (l *Link) Bottleneck(at time.Time) Bottleneck {
 		return HeldByPause
 	case l.Cause == LinkDiskFull:
 		return HeldByDisk
-	case l.Silent(at) && l.backfilling():
+	case l.Silent(at) && (l.receivingFromOrigin() || l.backfilling()):
 		return l.bottleneck()
 	case l.Silent(at):
 		return HeldBySilence
@@ -86,6 +86,12 @@ func (l *Link) Bottleneck(at time.Time) Bottleneck {
 // Silent reports whether the origin's last offset has not been reported recently.
 func (l *Link) Silent(at time.Time) bool {
 	return l.OriginAsked.IsZero() || at.Sub(l.OriginAsked) > originTimeout
+}
+
+// receivingFromOrigin reports whether data arrives from the origin. A session ends after a few missed heartbeats, so the
+// origin is then reachable, even if the queries for its last offset time out in the queue of a saturated path.
+func (l *Link) receivingFromOrigin() bool {
+	return l.State == LinkStreaming && l.From == l.Origin && l.rate() > 0
 }
 
 // backfilling reports whether the replica has a large backlog at a source other than the origin.
@@ -158,7 +164,7 @@ func (s *Status) Explain(from, to geo.Region) *Explanation {
 }
 
 func (s *Status) explain(from, to geo.Region) *Explanation {
-	var worst *Link
+	var worst, worstReceiving *Link
 	for i := range s.Links {
 		l := &s.Links[i]
 		if l.Origin != from || l.To != to || l.Log.Internal() {
@@ -167,9 +173,15 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 		if worst == nil || l.worse(worst) {
 			worst = l
 		}
+		if l.receivingFromOrigin() && l.HeldBack != HeldByNothing && (worstReceiving == nil || l.worse(worstReceiving)) {
+			worstReceiving = l
+		}
 	}
 	if worst == nil {
 		return nil
+	}
+	if worst.HeldBack == HeldBySilence && worst.State != LinkStreaming && worstReceiving != nil {
+		worst = worstReceiving // its data fills the path, so that the other link's session has timed out
 	}
 	now := *worst // on a slow network the link's head is stale, and its rates are averages
 	origin := s.findLog(now.Stream, from)
@@ -276,7 +288,7 @@ func Diagnose(s *Status, l *Link, by Bottleneck, stream string) (text, command s
 	case HeldBySilence:
 		origin := s.region(l.Origin)
 		if origin.State == RegionUp || origin.State == RegionSlow {
-			return fmt.Sprintf("Network partition: %s cannot reach %s, but other regions can.", l.To, l.Origin), "geomq region ls"
+			return fmt.Sprintf("Network partition: %s cannot reach %s, although that region is up.", l.To, l.Origin), "geomq region ls"
 		}
 		return origin.unreachableText() + ".", "geomq region ls"
 	case HeldByCap:

@@ -23,7 +23,7 @@ func TestExplainIdentifiesBottleneck(t *testing.T) {
 			l.State, l.Cause, l.Settings = api.LinkWaiting, api.LinkPaused, []api.LinkSetting{{Name: "pause", Log: "ORDERS"}}
 		}, "geomq link resume us-east:eu-west --log ORDERS"},
 		api.HeldByDisk:    {func(l *api.Link) { l.State, l.Cause = api.LinkWaiting, api.LinkDiskFull }, "geomq log purge ORDERS@us-east --keep 1000000 --dry-run"},
-		api.HeldBySilence: {func(l *api.Link) { l.OriginAsked = now.Add(-time.Minute) }, "geomq region ls"},
+		api.HeldBySilence: {func(l *api.Link) { l.State, l.OriginAsked = api.LinkConnecting, now.Add(-time.Minute) }, "geomq region ls"},
 		api.HeldBySession: {func(l *api.Link) { l.State = api.LinkConnecting }, "geomq link show ORDERS@us-east --region eu-west"},
 		api.HeldByCap:     {func(l *api.Link) { l.Flow.Capped, l.MaxRate = 0.9, 1e6 }, "geomq link unset us-east:eu-west"},
 		api.HeldBySink:    {func(l *api.Link) { l.Flow.Unapplied = 0.9 }, ""},
@@ -157,5 +157,32 @@ func TestExplainUnreachableRegion(t *testing.T) {
 	}
 	if e := apitest.ThreeRegionStatus(apitest.Held("us-east", 9)); e.Explain("us-east", "eu-west") != nil {
 		t.Error("a reachable region must not get synthesized links")
+	}
+}
+
+// Queries for the origin's last offset time out in the queue of a full tunnel, and so do the sessions of some links.
+func TestFullTunnelIsNotAPartition(t *testing.T) {
+	now := time.Now()
+	streaming := laggingLink(now)
+	streaming.OriginAsked = now.Add(-time.Minute)
+	streaming.HeldBack = streaming.Bottleneck(now)
+	reconnecting := streaming
+	reconnecting.Stream = "AUDIT@us-east"
+	reconnecting.State = api.LinkWaiting
+	reconnecting.HeldBack = reconnecting.Bottleneck(now)
+	for name, c := range map[string]struct {
+		links []api.Link
+		by    api.Bottleneck
+	}{
+		"data arrives":                {[]api.Link{streaming}, api.HeldByPath},
+		"data of another log arrives": {[]api.Link{streaming, reconnecting}, api.HeldByPath},
+		"nothing arrives":             {[]api.Link{reconnecting}, api.HeldBySilence},
+	} {
+		s := apitest.ThreeRegionStatus()
+		s.Links = c.links
+		e := s.Explain("us-east", "eu-west")
+		if e.By != c.by || strings.Contains(e.Text, "partition") != (c.by == api.HeldBySilence) {
+			t.Errorf("%s: %+v", name, e)
+		}
 	}
 }
