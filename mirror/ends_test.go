@@ -88,6 +88,10 @@ func TestLagIsAgeOfOldestMissingEntry(t *testing.T) {
 		w.narrow(0)
 		w.net.set(func() { w.net.hole = true }) // only the link; queries still pass
 		o.watch(20*time.Second, 5, true)
+		o.watch(3*time.Second, 0, true)
+		if s := o.link.Status(); s.End != w.origin.end() || s.EndAt.IsZero() {
+			t.Errorf("without a session, the link knows offset %d of %d", s.End, w.origin.end())
+		}
 		o.unresponsive = true
 		o.watch(20*time.Second, 5, false)
 		w.net.set(func() { w.net.hole = false })

@@ -65,6 +65,10 @@ type LinkStatus struct {
 	// zero.
 	Age   time.Duration
 	Asked time.Time
+	// End is the origin's last offset as of EndAt, according to the latest query. Queries continue while the link has
+	// no session. EndAt is zero if none was answered.
+	End   geo.Offset
+	EndAt time.Time
 	// Behind is when the link learned of the oldest entry that the replica is missing; zero if there is no lag.
 	Behind time.Time
 	// RoundTrip is the round-trip time to the holder's broker at the start of the session; 0 if unknown.
@@ -175,6 +179,7 @@ func (l *Link) Status() LinkStatus {
 		status.Age, status.Asked = age, l.ends[len(l.ends)-1].at
 	}
 	l.mu.Unlock()
+	status.End, status.EndAt, _ = l.Ended()
 	status.Why, status.Holders = choice.Why, choice.holders()
 	status.Totals = l.stats.totals()
 	l.stats.mu.Lock()

@@ -98,8 +98,8 @@ type Link struct {
 	LastHeartbeat time.Time `json:"last_heartbeat,omitzero"`
 	RTTSeconds    *float64  `json:"rtt_seconds,omitempty"`
 
-	// OriginHeard is the origin's last heartbeat, regardless of the current source. It is nil if none has arrived since
-	// the node started.
+	// OriginHeard is the origin's last heartbeat, regardless of the current source, or its reply to a query if that has
+	// a higher offset. It is nil if neither has arrived since the node started.
 	OriginHeard *OriginHeartbeat `json:"origin_heard,omitempty"`
 
 	// NotOrigin explains why From is not the origin, if it is not.

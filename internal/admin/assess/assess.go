@@ -67,7 +67,7 @@ type evidence struct {
 	seconds       *float64             // the lag of the most advanced replica
 	numbered      bool                 // it is one of several queues
 	ended         geo.Offset           // the last offset known in the origin's region before the log became unavailable
-	heartbeat     *api.OriginHeartbeat // the origin's latest heartbeat to any reporting link
+	heartbeat     *api.OriginHeartbeat // the origin's most advanced heartbeat to any reporting link
 }
 
 // Assess computes the safety assessment from s alone.
@@ -230,14 +230,14 @@ func (e *evidence) addLink(l *api.Link) {
 		e.conflict = true // a diverged replica does not protect the origin's data
 		return
 	}
-	started := l.State == api.LinkStreaming || l.Applied != 0
+	started := l.State == api.LinkStreaming || l.Applied != 0 || l.OriginHeard != nil
 	if l.To == l.Origin || !started {
 		return
 	}
 	e.replicas = true
 	e.applied = max(e.applied, l.Applied)
-	if h := l.OriginHeard; h != nil && (e.heartbeat == nil || h.At.After(e.heartbeat.At)) {
-		e.heartbeat = h
+	if l.OriginHeard != nil {
+		e.addHeartbeat(l.OriginHeard)
 	}
 	if l.LagSeconds != nil && (e.seconds == nil || *l.LagSeconds < *e.seconds) {
 		e.seconds = l.LagSeconds // each is an upper bound, so the lowest counts
@@ -247,6 +247,16 @@ func (e *evidence) addLink(l *api.Link) {
 	}
 	e.head = max(e.head, l.Head)
 	e.fresh = e.fresh || l.LagEntries != nil
+}
+
+// addHeartbeat keeps the heartbeat with the highest offset. One that arrived later may have been sent earlier.
+func (e *evidence) addHeartbeat(h *api.OriginHeartbeat) {
+	if e.heartbeat == nil || cmp.Or(cmp.Compare(h.Last, e.heartbeat.Last), h.At.Compare(e.heartbeat.At)) > 0 {
+		e.heartbeat = h
+	}
+	if e.origin == nil {
+		e.head = max(e.head, h.Last)
+	}
 }
 
 // assess determines whether the CommitLog is replicated to another region within the tolerance.
@@ -290,7 +300,6 @@ func (e *evidence) estimate(a *api.LogAssessment) {
 		a.Entries = e.lag()
 		return
 	}
-	e.head = max(e.head, e.heartbeat.Last)
 	a.Entries = e.lag() + e.heartbeat.UnheardEntries
 	a.Heard = e.heartbeat.At
 	a.Seconds = e.heartbeat.WindowSeconds

@@ -114,6 +114,13 @@ func TestRegionSafetyAssessment(t *testing.T) {
 		"silent, and a replica is level with its relay": {apitest.ThreeRegionStatus(unreachable("us-east"), apitest.Held("eu-west", 8), apitest.Held("ap-south", 8),
 			apitest.Pulled("eu-west", 8, 8, nil), apitest.Pulled("ap-south", 8, 8, new(0.0), from("eu-west"), lastHeartbeat(9, 100, 1))),
 			"unknown, it was last seen 12 s ago: about 101 entries of its last 1.0 s (estimated from its rate) may not be replicated, nor any later writes; none of its nodes responds", 2},
+		"silent, and the link with the later heartbeat knows less": {apitest.ThreeRegionStatus(unreachable("us-east"),
+			apitest.Pulled("eu-west", 8, 8, nil, lastHeartbeat(908, 0, 40)),
+			apitest.Pulled("ap-south", 8, 8, nil, lastHeartbeat(8, 0, 1), func(l *api.Link) { l.OriginHeard.At = apitest.StatusTime })),
+			"unknown, it was last seen 12 s ago: about 900 entries of its last 40.0 s (estimated from its rate) may not be replicated, nor any later writes; none of its nodes responds", 2},
+		"silent, and a fresh link knows less than a paused one": {apitest.ThreeRegionStatus(unreachable("us-east"),
+			apitest.Pulled("eu-west", 8, 8, nil, lastHeartbeat(908, 0, 40)), apitest.Pulled("ap-south", 8, 8, new(40.0))),
+			"no, ≤ 900 entries (40.0 s) are not replicated, as of the last heartbeat; none of its nodes responds", 1},
 		"silent and nothing known": {apitest.ThreeRegionStatus(unreachable("us-east")), "unknown, none of its nodes responds", 2},
 		"not asked": {apitest.ThreeRegionStatus(apitest.Local, func(s *api.Status) { s.Region = "eu-west" }, apitest.Held("eu-west", 8), apitest.Pulled("eu-west", 8, 8, new(0.0))),
 			"unknown, it was not queried", 2},
@@ -162,5 +169,30 @@ func TestWitnessIsNotAssessed(t *testing.T) {
 	}))
 	if len(v.Regions) != 3 || v.Code != 0 {
 		t.Errorf("%+v", v)
+	}
+}
+
+func TestLogWithoutHeartbeatDoesNotHideTheEstimate(t *testing.T) {
+	idle := func(l *api.Link) { l.Log, l.Stream, l.State = "IDLE", "IDLE@us-east", api.LinkWaiting }
+	idleReplica := apitest.Held("eu-west", 0, func(l *api.Log) { l.Log, l.Stream = "IDLE", "IDLE@us-east" })
+	orders := apitest.Pulled("eu-west", 5, 8, nil, lastHeartbeat(8, 2000, 1.2))
+	const estimate = "it was last seen 12 s ago: about 2003 entries of its last 1.2 s (estimated from its rate) may not be replicated, nor any later writes; "
+	for name, c := range map[string]struct {
+		link func(*api.Status)
+		text string
+	}{
+		"an empty log":  {apitest.Pulled("eu-west", 0, 0, nil, idle, lastHeartbeat(0, 0, 1)), estimate},
+		"an unseen log": {apitest.Pulled("eu-west", 0, 0, nil, idle), estimate + "no reachable region knows the last offset of IDLE, so more may be unreplicated; "},
+	} {
+		got := Assess(apitest.ThreeRegionStatus(unreachable("us-east"), orders, idleReplica, c.link)).Regions[0].Text
+		if want := "SAFE to lose us-east: unknown, " + c.text + "none of its nodes responds"; got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+
+	// The origin's region knows where the log ended, although no link has had a heartbeat.
+	got := Assess(apitest.ThreeRegionStatus(apitest.Held("us-east", 908, in(api.LogWaiting)), apitest.Held("eu-west", 8))).Regions[0].Text
+	if want := "SAFE to lose us-east: unknown, about 900 entries may not be replicated, nor any later writes"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

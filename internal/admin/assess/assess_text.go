@@ -67,26 +67,23 @@ func withRPOZero(z *api.RPOZero, reasons []string) []string {
 	return []string{describeRPOZero(z), "other logs: " + strings.Join(reasons, "; ")}
 }
 
-// sumLogs totals the logs that are unsafe for the given reason, with the worst Seconds and Heard. known is false if any of
-// them has no recorded heartbeat.
-func sumLogs(region *api.RegionAssessment, reason string) (sum api.LogAssessment, logs int, known bool) {
-	known = true
+// sumLogs totals the logs that are unsafe for the given reason, with the worst Seconds and Heard.
+func sumLogs(region *api.RegionAssessment, reason string) (sum api.LogAssessment, logs int) {
 	for _, log := range region.Logs {
 		if log.Reason != reason {
 			continue
 		}
 		logs++
-		known = known && !log.Heard.IsZero()
 		sum.Entries += log.Entries
 		sum.Seconds = MaxLag(sum.Seconds, log.Seconds)
 		sum.Heard = earlier(sum.Heard, log.Heard)
 	}
-	return sum, logs, known
+	return sum, logs
 }
 
 // lagText summarizes the logs with lagging replicas. If the region did not respond, it uses the last heartbeat.
 func lagText(region *api.RegionAssessment, reported bool) string {
-	sum, logs, _ := sumLogs(region, reasonBehind)
+	sum, logs := sumLogs(region, reasonBehind)
 	if logs == 0 {
 		return ""
 	}
@@ -104,12 +101,33 @@ func lagText(region *api.RegionAssessment, reported bool) string {
 // unreachableText summarizes the logs of an unreachable origin. Writes after its last heartbeat are an estimate, never
 // a bound.
 func unreachableText(region *api.RegionAssessment, now time.Time, reported bool) string {
-	sum, logs, known := sumLogs(region, reasonNoOrigin)
-	if logs == 0 {
-		return ""
+	sum, logs := sumLogs(region, reasonNoOrigin)
+	var unseen []string
+	for _, log := range region.Logs {
+		if log.Reason == reasonNoOrigin && log.Heard.IsZero() && log.Entries == 0 {
+			unseen = append(unseen, logLabel(log))
+		}
 	}
-	if !known {
+	switch {
+	case logs == 0:
+		return ""
+	case len(unseen) == logs:
 		return "no reachable region knows its last offset, so the number of unreplicated entries is unknown"
+	case len(unseen) == 0:
+		return estimateText(sum, logs, now, reported)
+	}
+	names := abbreviateNames(unseen, 0)
+	if sum.Entries == 0 { // the logs that were seen say nothing about the region as a whole
+		return fmt.Sprintf("no reachable region knows the last offset of %s, so the number of unreplicated entries is unknown", names)
+	}
+	estimate := estimateText(sum, logs-len(unseen), now, reported)
+	return fmt.Sprintf("%s; no reachable region knows the last offset of %s, so more may be unreplicated", estimate, names)
+}
+
+// estimateText describes sum, the total of that many logs of an unreachable origin.
+func estimateText(sum api.LogAssessment, logs int, now time.Time, reported bool) string {
+	if sum.Heard.IsZero() {
+		return fmt.Sprintf("about %s may not be replicated, nor any later writes", geo.Entries(sum.Entries))
 	}
 	who := "it was"
 	if reported { // the region is up, but these logs are waiting for a broker
@@ -127,11 +145,16 @@ func unreachableText(region *api.RegionAssessment, now time.Time, reported bool)
 		last, geo.Entries(sum.Entries), window)
 }
 
-func describeLog(log api.LogAssessment) string {
-	name := string(log.Log)
+// logLabel names a log, with its queue if it has several.
+func logLabel(log api.LogAssessment) string {
 	if log.Numbered {
-		name += " queue " + log.Queue
+		return fmt.Sprintf("%s queue %s", log.Log, log.Queue)
 	}
+	return string(log.Log)
+}
+
+func describeLog(log api.LogAssessment) string {
+	name := logLabel(log)
 	switch log.Reason {
 	case reasonOnlyHere:
 		return fmt.Sprintf("%s is kept only here (≤ %s)", name, geo.Entries(log.Entries))

@@ -1,6 +1,10 @@
 package status
 
 import (
+	"math"
+	"time"
+
+	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/mirror"
 )
@@ -50,7 +54,7 @@ func describeLink(s mirror.LinkStatus, node string) api.Link {
 		Resent: s.Resent, Repeated: s.Repeated, Seals: s.Seals, LastHeartbeat: s.HeadAt,
 		NotOrigin: s.Why, Switches: s.Switches, Missing: s.MissingOffsets(),
 	}
-	if heard := s.LastHeartbeat(); heard != nil {
+	if heard := lastSeen(&s); !heard.At.IsZero() {
 		link.OriginHeard = &api.OriginHeartbeat{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
 		if heard.Window > 0 {
 			seconds := heard.Window.Seconds()
@@ -85,6 +89,31 @@ func describeLink(s mirror.LinkStatus, node string) api.Link {
 		}
 	}
 	return link
+}
+
+const (
+	// queryInterval is how often a replica queries its origin's last offset.
+	queryInterval = time.Second
+	// maxHeartbeatAge is how much older than the latest query a heartbeat may be for its write rate to count.
+	maxHeartbeatAge = 3 * time.Second
+)
+
+// lastSeen returns the most advanced known state of the origin. Heartbeats stop while a link is paused, and are late on a
+// saturated path. The queries for the origin's last offset continue, so they may know of a larger backlog.
+func lastSeen(s *mirror.LinkStatus) geo.LastHeartbeat {
+	seen := s.Heard
+	if s.End > seen.Last || seen.At.IsZero() {
+		if s.EndAt.Sub(seen.At) > maxHeartbeatAge {
+			seen.Unheard = uint64(math.Round(s.Flow.Written * queryInterval.Seconds()))
+		}
+		seen.At = s.EndAt
+		seen.Last = s.End
+	}
+	if s.End > s.Applied && !s.Asked.IsZero() {
+		lagAtQuery := s.Age - time.Since(s.Asked)
+		seen.Window = max(seen.Window, lagAtQuery+queryInterval)
+	}
+	return seen
 }
 
 func describeHolder(h mirror.HolderStatus) api.LinkHolder {
