@@ -226,6 +226,16 @@ groups:
           summary: "The last backup of {{ $labels.region }} is {{ $value | humanizeDuration }} old"
           runbook: docs/on-call.md#a-backup-is-overdue
           runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#a-backup-is-overdue{{ end }}"
+      - alert: GeomqBackupMissing # the region holds logs, as it did 26 hours ago; a witness has only control logs
+        expr: >
+          count by (region) (label_replace(geomq_log_open{log!="GEOMQ"}, "region", "$1", "exported_region", "(.+)"))
+          and on (region) label_replace(last_over_time(geomq_log_open{log!="GEOMQ"}[1h] offset 26h), "region", "$1", "exported_region", "(.+)")
+          unless on (region) label_replace(last_over_time(geomq_backup_timestamp_seconds[1h]), "region", "$1", "exported_region", "(.+)")
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.region }} has run for more than a day and has never had a backup"
+          runbook: docs/on-call.md#a-backup-is-overdue
       - alert: GeomqCertificateExpires
         expr: >
           label_replace(label_replace(geomq_certificate_expiration_timestamp_seconds, "region", "$1", "exported_region", "(.+)"),

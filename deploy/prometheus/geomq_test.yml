@@ -284,3 +284,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, region: eu-west, node: eu-west-1}
             exp_annotations: {summary: "The disk of eu-west-1 in eu-west is nearly full or failing", runbook: "docs/on-call.md#a-disk-is-full"}
+  - name: us-east never had a backup, eu-west had one, ap-south is new, tokyo is down, and office is a witness
+    interval: 1m
+    input_series:
+      - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="target",exported_region="us-east"}', values: 1x1700}
+      - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="eu-west"}', values: 1x1700}
+      - {series: 'geomq_backup_timestamp_seconds{region="target",exported_region="eu-west"}', values: _x600 36000x1100}
+      - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="ap-south"}', values: _x600 1x1100}
+      - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="tokyo"}', values: 1x100 stale}
+      - {series: 'geomq_log_open{log="GEOMQ",origin="office",region="office"}', values: 1x1700}
+    alert_rule_test:
+      - {eval_time: 25h, alertname: GeomqBackupMissing}
+      - eval_time: 27h
+        alertname: GeomqBackupMissing
+        exp_alerts:
+          - exp_labels: {severity: ticket, region: us-east}
+            exp_annotations: {summary: us-east has run for more than a day and has never had a backup, runbook: "docs/on-call.md#a-backup-is-overdue"}
