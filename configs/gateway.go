@@ -18,6 +18,8 @@ type Gateway struct {
 	// picks a free one.
 	Listen string
 	Admin  string
+	// Metrics, if set, serves nothing but the metrics, so it need not be a loopback address.
+	Metrics string
 	// Advertise lists the addresses of this and other gateways to announce to clients.
 	Advertise []string
 	// Insecure allows plaintext clients on non-loopback listeners.
@@ -94,6 +96,7 @@ func (g *Gateway) fields() section {
 	return section{
 		{"listen", textOf(&g.Listen), "", "Where clients connect; port 0 picks a free one."},
 		{"admin", textOf(&g.Admin), "", "Address of metrics, status and health checks."},
+		{"metrics", textOf(&g.Metrics), "none", "A second address that serves only /metrics, without a login; it need not be on loopback."},
 		{"advertise", textsOf(&g.Advertise), "none", "host:port of this and other gateways, announced to clients; with two, clients reconnect without delay."},
 		{"insecure", flagOf(&g.Insecure), "", "Allow plaintext clients on non-loopback listeners."},
 		{"region", textOf(&g.Region), "none", "The gateway's own region, whose backends come first."},

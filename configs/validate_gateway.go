@@ -55,12 +55,30 @@ func (g *Gateway) validateListeners(ps *Problems) {
 		ps.add("admin", "%v", err)
 	case !admin.loopback() && !g.Insecure:
 		ps.add("admin", "%s can be reached from other machines without authentication; "+
-			"listen on 127.0.0.1, or set insecure: true inside a private network or VPN", quote(g.Admin))
+			"listen on 127.0.0.1, or set insecure: true inside a private network or VPN; for Prometheus, set metrics instead", quote(g.Admin))
 	case wrong == nil && admin.conflicts(clients):
 		ps.add("admin", "%s is already taken by listen (%s); use another port", quote(g.Admin), quote(g.Listen))
 	}
+	g.validateMetrics(ps)
 	for i, address := range g.Advertise {
 		checkDialled(ps, index("advertise", i), address)
+	}
+}
+
+func (g *Gateway) validateMetrics(ps *Problems) {
+	if g.Metrics == "" {
+		return
+	}
+	metrics, err := parseAddress(g.Metrics)
+	if err != nil {
+		ps.add("metrics", "%v", err)
+		return
+	}
+	for _, other := range []struct{ name, address string }{{"listen", g.Listen}, {"admin", g.Admin}} {
+		taken, err := parseAddress(other.address)
+		if err == nil && metrics.conflicts(taken) {
+			ps.add("metrics", "%s is already taken by %s (%s); use another port", quote(g.Metrics), other.name, quote(other.address))
+		}
 	}
 }
 

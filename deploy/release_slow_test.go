@@ -135,8 +135,10 @@ func TestSlowDebianPackage(t *testing.T) {
 	if out, _ := m.run("systemctl is-active geomq"); out != "inactive" {
 		t.Errorf("before its region has a name the node is %s", out)
 	}
-	m.mustRun(t, "systemd-analyze verify --man=no geomq.service")
-	m.mustRun(t, "systemd-analyze security --offline=yes --threshold=20 geomq.service")
+	for _, unit := range []string{"geomq.service", "geomq-gateway.service"} {
+		m.mustRun(t, "systemd-analyze verify --man=no "+unit)
+		m.mustRun(t, "systemd-analyze security --offline=yes --threshold=20 "+unit)
+	}
 	m.mustRun(t, "sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl enable --now geomq")
 	m.await(t, "geomq pub orders.created.42 paid", "ORDERS@berlin  offset 1 ")
 	message()

@@ -28,6 +28,7 @@ type gatewayFlags struct {
 	join      []string
 	listen    string
 	admin     string
+	metrics   string
 	region    string
 	prefer    []string
 	advertise []string
@@ -53,7 +54,7 @@ used for health checks. TLS is passed through unless the file gives the gateway
 a certificate. Its client certificate for nodes and brokers comes from the file,
 or from GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. It logs in to nodes with that
 certificate or as GEOMQ_USER, who needs the role view. Metrics and status are at
---admin.
+--admin, and the metrics alone at --metrics, which Prometheus can reach.
 
 SIGHUP reloads the file without closing any connection. Changes to the brokers
 and routing preferences take effect; changes that need a restart are reported.`,
@@ -71,7 +72,11 @@ and routing preferences take effect; changes that need a restart are reported.`,
 				return err
 			}
 			if f.check {
-				return a.printLines([]string{fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))})
+				summary := fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))
+				if cfg.Metrics != "" {
+					summary += ", metrics at " + cfg.Metrics
+				}
+				return a.printLines([]string{summary})
 			}
 			ignoreBrokenPipes()
 			output := sys.NewLogWriter(a.err)
@@ -103,6 +108,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 	cmd.Flags().StringArrayVar(&f.backends, "backend", nil, "`BACKEND`: REGION=nats://[USER:PASSWORD@]HOST:PORT[,admin=URL][,name=NAME]; may be repeated")
 	cmd.Flags().StringVar(&f.listen, "listen", configs.GatewayDefaults().Listen, "`HOST:PORT` for clients")
 	cmd.Flags().StringVar(&f.admin, "admin", configs.GatewayDefaults().Admin, "`HOST:PORT` of metrics and status")
+	cmd.Flags().StringVar(&f.metrics, "metrics", "", "`HOST:PORT` that serves only the metrics, without a login")
 	cmd.Flags().StringVar(&f.region, "region", "", "the gateway's own `REGION`, whose backends are preferred")
 	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "other `REGIONS` in order of preference (default: the failover order, or with --backend by round-trip time)")
 	cmd.Flags().StringSliceVar(&f.advertise, "advertise", nil, "`HOST:PORT` of this and other gateways, advertised to clients; with two or more, clients reconnect without delay")
@@ -127,7 +133,7 @@ func (f *gatewayFlags) config(changed func(string) bool) (*configs.Gateway, erro
 	if f.file == "" {
 		return f.fromFlags()
 	}
-	for _, name := range []string{"join", "backend", "listen", "admin", "region", "prefer", "advertise", "insecure"} {
+	for _, name := range []string{"join", "backend", "listen", "admin", "metrics", "region", "prefer", "advertise", "insecure"} {
 		if changed(name) {
 			return nil, usagef("-c FILE and --%s are mutually exclusive; put the setting in the file", name)
 		}
@@ -146,6 +152,7 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 	cfg := configs.GatewayDefaults()
 	cfg.Listen = f.listen
 	cfg.Admin = f.admin
+	cfg.Metrics = f.metrics
 	cfg.Region = geo.Region(f.region)
 	cfg.Advertise = f.advertise
 	cfg.Insecure = f.insecure
@@ -195,25 +202,45 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reloa
 		next, err := reload()
 		cfg = reloadGateway(g, cfg, next, err, env, log)
 	})()
-	status, err := gatewayhttp.New(cfg.Admin, g.Status)
+	servers, err := gatewayServers(cfg, g, log)
 	if err != nil {
 		g.Close()
 		return err
 	}
-	log.Info("serving metrics and status", "admin", "http://"+status.Addr())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var failed error
+	failures := make([]error, len(servers))
 	var group sync.WaitGroup
-	group.Go(func() {
-		defer cancel()
-		failed = status.Run(ctx)
-	})
+	for i, server := range servers {
+		group.Go(func() {
+			defer cancel()
+			failures[i] = server.Run(ctx)
+		})
+	}
 	err = g.Run(ctx)
 	cancel()
 	group.Wait()
 	log.Info("stopped")
-	return errors.Join(err, failed)
+	return errors.Join(err, errors.Join(failures...))
+}
+
+// gatewayServers opens the HTTP listeners of g.
+func gatewayServers(cfg *configs.Gateway, g *gateway.Gateway, log *slog.Logger) ([]*gatewayhttp.Server, error) {
+	status, err := gatewayhttp.New(cfg.Admin, g.Status)
+	if err != nil {
+		return nil, err
+	}
+	log.Info("serving metrics and status", "admin", "http://"+status.Addr())
+	if cfg.Metrics == "" {
+		return []*gatewayhttp.Server{status}, nil
+	}
+	metrics, err := gatewayhttp.NewMetrics(cfg.Metrics, g.Status)
+	if err != nil {
+		status.Close()
+		return nil, err
+	}
+	log.Info("serving only metrics", "metrics", "http://"+metrics.Addr())
+	return []*gatewayhttp.Server{status, metrics}, nil
 }
 
 // advertisedAddress returns the element of advertise that names this gateway, or else listen. The list may also name

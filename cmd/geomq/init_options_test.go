@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // succeed runs a command that must exit with 0, and returns its output.
@@ -39,7 +43,10 @@ func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 	s := startLayout(t, "--region", "us=@1", "--gateway", "us="+gateway, "--users", users, "--node-gateways")
 	file := filepath.Join(s.dir, "gateway.127.0.0.40", "gateway.yaml")
 	text, err := os.ReadFile(file)
-	if err == nil { // the default port may be in use
+	contains(t, string(text), `metrics: "127.0.0.40:8311"`)
+	metrics := testkit.FreePort(t)
+	if err == nil { // the default ports may be in use
+		text = bytes.Replace(text, []byte("127.0.0.40:8311"), []byte(metrics), 1)
 		err = os.WriteFile(file, fmt.Appendf(text, "admin: %s\n", testkit.FreePort(t)), 0o644)
 	}
 	if err != nil {
@@ -47,6 +54,7 @@ func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 	}
 	testkit.Start(t, "gateway", "-c", file)
 	s.await(t, "", "pub", "orders.created.1", "hello", "--nats", "nats://"+gateway)
+	checkServesOnlyMetrics(t, metrics)
 
 	// This certificate is from the deployment's CA, but belongs to no user.
 	env, stranger := s.env(t), certs.In(t.TempDir(), "stranger")
@@ -57,6 +65,31 @@ func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 	if r := newCLI(env).run(t.Context(), "log", "ls"); r.code == exitOK || !strings.Contains(r.err, "not in the users file") {
 		t.Errorf("an unlisted client: %+v", r)
 	}
+}
+
+// checkServesOnlyMetrics requests each route of a gateway by the host's name, as Prometheus does.
+func checkServesOnlyMetrics(t *testing.T, address string) {
+	t.Helper()
+	for path, want := range map[string]int{"/metrics": http.StatusOK, "/status": http.StatusNotFound, "/readyz": http.StatusNotFound} {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+path, nil)
+		must.NoError(t, err)
+		request.Host = "g.example.com:8311"
+		response, err := http.DefaultClient.Do(request)
+		must.NoError(t, err)
+		body, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		must.NoError(t, err)
+		if response.StatusCode != want || bytes.Contains(body, []byte("geomq_gateway_serves 1")) != (want == http.StatusOK) {
+			t.Errorf("%s: %s\n%s", path, response.Status, body)
+		}
+	}
+}
+
+func TestGeneratedGatewayExposesOnlyItsMetrics(t *testing.T) {
+	dir := t.TempDir()
+	succeed(t, "init", "--dir", dir, "--region", "us=a.example.com", "--gateway", "us=g.example.com")
+	file := filepath.Join(dir, "gateway.g.example.com", "gateway.yaml")
+	contains(t, succeed(t, "gateway", "-c", file, "--check"), "status at 127.0.0.1:8310", "metrics at 0.0.0.0:8311")
 }
 
 func TestInitListsTheUsersThatItNeeds(t *testing.T) {
@@ -133,11 +166,12 @@ func TestInitOptionsReachLaterNodes(t *testing.T) {
 
 func TestInitRejectsInvalidOptions(t *testing.T) {
 	for flag, says := range map[string]string{
-		"--gateway=eu=g.example.com": "not a region",
-		"--gateway=us=a.example.com": "another port",
-		"--data=data":                "is relative",
-		"--alerts=pager":             "is not a URL",
-		"--users=missing.yaml":       "missing.yaml",
+		"--gateway=eu=g.example.com":      "not a region",
+		"--gateway=us=a.example.com":      "another port",
+		"--gateway=us=g.example.com:8311": "metrics",
+		"--data=data":                     "is relative",
+		"--alerts=pager":                  "is not a URL",
+		"--users=missing.yaml":            "missing.yaml",
 	} {
 		dir := filepath.Join(t.TempDir(), "deployment")
 		r := newCLI(nil).run(t.Context(), "init", "--dir", dir, "--region", "us=a.example.com", flag)

@@ -13,6 +13,8 @@
 listen: 127.0.0.1:4222
 # HTTP: /metrics for Prometheus, /status, /healthz, /readyz.
 admin: 127.0.0.1:8310
+# Only /metrics, for a Prometheus on another machine.
+# metrics: 0.0.0.0:8311
 
 # This region's brokers come first, then eu-west's, then all others by round-trip time.
 region: us-east

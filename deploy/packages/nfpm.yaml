@@ -25,6 +25,7 @@ overrides:
 contents:
   - {src: $FILES/linux_$ARCH/geomq, dst: /usr/bin/geomq, expand: true}
   - {src: deploy/systemd/geomq.service, dst: /usr/lib/systemd/system/geomq.service, file_info: {mode: 0644}}
+  - {src: deploy/systemd/geomq-gateway.service, dst: /usr/lib/systemd/system/geomq-gateway.service, file_info: {mode: 0644}}
   - {src: deploy/packages/modules-load.conf, dst: /usr/lib/modules-load.d/geomq.conf, file_info: {mode: 0644}}
   - {dst: /etc/geomq, type: dir, file_info: {mode: 0750, group: geomq}}
   - {src: deploy/packages/geomq.yaml, dst: /etc/geomq/geomq.yaml, type: config|noreplace, file_info: {mode: 0640, group: geomq}}

@@ -1,5 +1,6 @@
 # Alerts for geomq. One Prometheus has to scrape the nodes of all regions (/metrics at their admin
-# addresses): a failed region cannot report its own failure. `runbook` links to the on-call procedure.
+# addresses), because a failed region cannot report its own failure, and the standalone gateways (at their
+# metrics addresses). `runbook` links to the on-call procedure.
 #
 # If a target has a label `region` or `node`, Prometheus renames the metric's own label to exported_region or
 # exported_node, unless the job has honor_labels. The rules use label_replace to undo that.
@@ -45,6 +46,24 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape the node {{ $labels.instance }}"
           runbook: docs/on-call.md#a-node-is-down
+      - alert: GeomqGatewayDown # a node's own gateway is covered by GeomqNodeDown
+        expr: >
+          up == 0 and on (job, instance) max_over_time(geomq_gateway_serves[7d])
+          unless on (job, instance) max_over_time(geomq_build_info[7d])
+        for: 2m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Prometheus cannot scrape the gateway {{ $labels.instance }}"
+          runbook: docs/on-call.md#a-gateway-is-down
+      - alert: GeomqGatewayHasNoBroker
+        expr: max by (instance) (geomq_gateway_serves) == 0
+        for: 2m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The gateway {{ $labels.instance }} has no broker that accepts clients"
+          runbook: docs/on-call.md#a-gateway-is-down
       - alert: GeomqRegionDegraded # each failed region also counts as one problem, but has its own alert
         expr: >
           max by (instance) (geomq_troubles{kind="region"}) > 0

@@ -300,3 +300,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, region: us-east}
             exp_annotations: {summary: us-east has run for more than a day and has never had a backup, runbook: "docs/on-call.md#a-backup-is-overdue"}
+  - name: a standalone gateway dies, another has no broker, and a node with a gateway dies
+    interval: 30s
+    input_series:
+      - {series: 'up{job="gateways",instance="ga1"}', values: 1x4 0x30}
+      - {series: 'geomq_gateway_serves{job="gateways",instance="ga1"}', values: 1x4 stale}
+      - {series: 'up{job="gateways",instance="ga2"}', values: 1x35}
+      - {series: 'geomq_gateway_serves{job="gateways",instance="ga2"}', values: 1x4 0x30}
+      - {series: 'up{job="gateways",instance="ga3"}', values: 1x35}
+      - {series: 'geomq_gateway_serves{job="gateways",instance="ga3"}', values: 1x35}
+      - {series: 'up{job="nodes",instance="a1"}', values: 1x4 0x30}
+      - {series: 'geomq_gateway_serves{job="nodes",instance="a1"}', values: 1x4 stale}
+      - {series: 'geomq_build_info{job="nodes",instance="a1"}', values: 1x4 stale}
+      - {series: 'up{job="other",instance="db"}', values: 0x35}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: GeomqGatewayDown}
+      - {eval_time: 3m, alertname: GeomqGatewayHasNoBroker}
+      - eval_time: 15m
+        alertname: GeomqGatewayDown
+        exp_alerts:
+          - exp_labels: {severity: page, job: gateways, instance: ga1}
+            exp_annotations: {summary: Prometheus cannot scrape the gateway ga1, runbook: "docs/on-call.md#a-gateway-is-down"}
+      - eval_time: 15m
+        alertname: GeomqGatewayHasNoBroker
+        exp_alerts:
+          - exp_labels: {severity: page, instance: ga2}
+            exp_annotations: {summary: The gateway ga2 has no broker that accepts clients, runbook: "docs/on-call.md#a-gateway-is-down"}

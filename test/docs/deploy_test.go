@@ -5,6 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"geomq/geo/gateway"
+	"geomq/internal/admin/gatewayhttp"
 )
 
 // Alerts and dashboards must use metrics that exist and link to runbook sections that exist.
@@ -17,6 +22,15 @@ func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
 			served = append(served, name+"_bucket")
 		}
 	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(gatewayhttp.Collector{Source: func() gateway.Status { return gateway.Status{} }})
+	ofGateways, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, family := range ofGateways {
+		served = append(served, family.GetName())
+	}
 	rules := read(t, "deploy/prometheus/geomq.yml")
 	names := regexp.MustCompile(`\bgeomq_[a-z_]+`).FindAllString(rules+read(t, "deploy/grafana/geomq.json"), -1)
 	if len(names) < 10 {
@@ -24,7 +38,7 @@ func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
 	}
 	for _, name := range names {
 		if !slices.Contains(served, name) {
-			t.Errorf("no node serves %s", name)
+			t.Errorf("no node or gateway serves %s", name)
 		}
 	}
 	alerts, runbooks := strings.Count(rules, "- alert:"), regexp.MustCompile(`runbook: (\S+)#(\S+)`).FindAllStringSubmatch(rules, -1)

@@ -8,6 +8,7 @@
 //	GET /metrics  Prometheus metrics
 //	GET /status   gateway.Status as JSON, only for this machine, because it names logs
 //
-// The server is read-only. To prevent DNS rebinding, it accepts only an IP address or localhost as the Host. Everything
-// in the package is safe for concurrent use.
+// The server is read-only. To prevent DNS rebinding, it accepts only an IP address or localhost as the Host. The
+// Server of NewMetrics is for other machines: it has only /metrics, which names brokers and regions but no log or client.
+// Everything in the package is safe for concurrent use.
 package gatewayhttp

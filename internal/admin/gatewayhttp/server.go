@@ -40,20 +40,35 @@ type Server struct {
 // New opens the listener, so Addr is valid and a port in use is reported immediately, with an error that matches
 // syscall.EADDRINUSE. Requests are served once Run is called.
 func New(listen string, source Source) (*Server, error) {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(Collector{source}, collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	listener, err := net.Listen("tcp", listen)
-	if err != nil {
-		return nil, fmt.Errorf("metrics and status at %s: %w", listen, err)
-	}
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}))
+	mux.Handle("/metrics", metricsHandler(source))
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { serveReady(w, source()) })
 	mux.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) { serveStatus(w, source()) })
+	return listenAt(listen, guard(mux))
+}
+
+// NewMetrics is like New, but the Server has only the metrics. It accepts any Host, because Prometheus uses host names.
+func NewMetrics(listen string, source Source) (*Server, error) {
+	mux := http.NewServeMux()
+	mux.Handle("/metrics", metricsHandler(source))
+	return listenAt(listen, mux)
+}
+
+func metricsHandler(source Source) http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(Collector{source}, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+}
+
+func listenAt(address string, handler http.Handler) (*Server, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("metrics and status at %s: %w", address, err)
+	}
 	return &Server{listener: listener, http: &http.Server{
-		Handler: guard(mux), ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxRequest,
+		Handler: handler, ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxRequest,
 	}}, nil
 }
 

@@ -18,6 +18,8 @@ const (
 	gatewayFile = "gateway.yaml"
 	// gatewayPrefix and the host form the name of a gateway's directory. No node's name contains a dot.
 	gatewayPrefix = "gateway."
+	// gatewayMetricsPort is where Prometheus scrapes a gateway. A machine has at most one gateway.
+	gatewayMetricsPort = 8311
 )
 
 // GatewayTLS is what a standalone gateway does with its clients' TLS.
@@ -80,12 +82,19 @@ func (p *Plan) placeGateways(site Site) {
 			p.problems = append(p.problems, err)
 		case slices.ContainsFunc(p.gateways, func(g gateway) bool { return same(g.host, m.host) }):
 			p.refuse("%s has two gateways; list it once", m.host)
-		case slices.ContainsFunc(p.nodes, func(n *node) bool { return same(n.host, m.host) && slices.Contains(n.ports.all(), m.port) }):
+		case m.port == gatewayMetricsPort || p.nodeUses(m.host, gatewayMetricsPort):
+			p.refuse("the gateway needs %s for its metrics; give the node or the gateway there another port", at(m.host, gatewayMetricsPort))
+		case p.nodeUses(m.host, m.port):
 			p.refuse("a node uses %s; give the gateway another port, such as %s", at(m.host, m.port), at(m.host, m.port-1))
 		default:
 			p.gateways = append(p.gateways, gateway{m, site.Name})
 		}
 	}
+}
+
+// nodeUses reports whether a node listens on this port of host.
+func (p *Plan) nodeUses(host string, port int) bool {
+	return slices.ContainsFunc(p.nodes, func(n *node) bool { return same(n.host, host) && slices.Contains(n.ports.all(), port) })
 }
 
 // Gateways returns the requested gateways. Those without a directory in dir are new.
@@ -153,12 +162,14 @@ func (p *Plan) writeGateways(d *staging) ([]string, error) {
 		if listenHost(g.host) != g.host {
 			advertise = fmt.Sprintf("advertise: [%q]\n", at(g.host, g.port))
 		}
-		text := fmt.Sprintf(`# Run on %s: geomq gateway -c /etc/geomq/%s
+		text := fmt.Sprintf(`# Copy this directory to /etc/geomq on %s, and run: systemctl enable --now geomq-gateway
 listen: %q
+metrics: %q
 %sregion: %q
 join: [%s]
 
-%s`, g.host, gatewayFile, at(listenHost(g.host), g.port), advertise, g.region, strings.Join(join, ", "), fmt.Sprintf(section, caFile))
+%s`, g.host, at(listenHost(g.host), g.port), at(listenHost(g.host), gatewayMetricsPort),
+			advertise, g.region, strings.Join(join, ", "), fmt.Sprintf(section, caFile))
 		if err := write(filepath.Join(d.stage, name, gatewayFile), []byte(text), 0o644); err != nil {
 			return nil, err
 		}

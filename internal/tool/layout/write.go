@@ -87,7 +87,8 @@ func (p *Plan) Write(dir string) error {
 	}
 	ports := "Connections that firewalls must allow, by source.\n\n" + Table(p.Rules())
 	if p.hasGateways() {
-		ports += "\nClients and operators must also reach each standalone gateway, at the port in its gateway.yaml.\n"
+		ports += "\nClients and operators must also reach each standalone gateway, at the port in its gateway.yaml.\n" +
+			"Prometheus must reach its metrics port, which is also in that file.\n"
 	}
 	return errors.Join(replace(filepath.Join(dir, PortsFile), ports), replace(filepath.Join(dir, EnvFile), env))
 }
