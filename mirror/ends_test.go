@@ -2,10 +2,12 @@ package mirror
 
 import (
 	"context"
+	"encoding/json"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/geo"
@@ -73,6 +75,31 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 			return
 		}
 	}
+}
+
+// endReporter answers queries for a log's last offset in place of its origin.
+type endReporter struct{ Ended }
+
+func (r endReporter) Ask(_ context.Context, to geo.Region, _ []byte) ([]byte, error) {
+	return json.Marshal(HolderState{Region: to, Ends: []*Ended{&r.Ended}})
+}
+
+func TestPausedLinkRemembersTheBacklogOfAWipedOrigin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link := NewLink(LinkConfig{Holders: []geo.Region{"us-east"}})
+		link.status.Applied = 10
+		link.lastHeartbeat = lastHeartbeat{at: time.Now(), head: Head{Last: 10}}
+		for _, answer := range []Ended{{Last: 910}, {Last: 0, Shut: true}, {Last: 50_000, Shut: true}, {Last: 10}} {
+			time.Sleep(time.Second)
+			if err := QueryEnds(t.Context(), endReporter{answer}, "us-east", []*Link{link}); err != nil {
+				t.Fatal(err)
+			}
+			s := link.Status()
+			if missing := s.LastHeartbeat().Beyond(10); s.End != 910 || missing != 900 {
+				t.Errorf("after %+v, the log ended at %d, and %d entries are missing", answer, s.End, missing)
+			}
+		}
+	})
 }
 
 func TestLagIsAgeOfOldestMissingEntry(t *testing.T) {

@@ -90,6 +90,7 @@ type Link struct {
 	choice        choice
 	hasPosition   bool       // Applied is known
 	ends          endHistory // recent end offsets of the log's origin
+	highestEnd    endSample  // see LinkStatus.End
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
 	retuned sys.Notifier                   // notified when the session must restart with new settings

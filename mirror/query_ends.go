@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -123,7 +124,11 @@ func queryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) err
 	}
 	for i, ended := range s.Ends[:min(len(s.Ends), len(links))] {
 		if ended != nil {
-			links[i].ended(endSample{asked.Add(-max(0, ended.Ago)), ended.Last})
+			sample := endSample{asked.Add(-max(0, ended.Ago)), ended.Last}
+			links[i].ended(sample)
+			if !ended.Shut {
+				links[i].raiseHighestEnd(sample)
+			}
 			links[i].setStarved(to, ended.Starved)
 		}
 		if links[i].cfg.Holders[0] == to {
@@ -210,6 +215,16 @@ func (l *Link) ended(e endSample) {
 	defer l.mu.Unlock()
 	l.meter.recordEnd(e)
 	l.ends = l.ends.add(e, l.status.Applied)
+}
+
+// raiseHighestEnd keeps the sample with the highest offset. An origin that has lost its disk reports a lower one, which
+// must not hide the backlog that it had.
+func (l *Link) raiseHighestEnd(e endSample) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if cmp.Or(cmp.Compare(e.last, l.highestEnd.last), e.at.Compare(l.highestEnd.at)) > 0 {
+		l.highestEnd = e
+	}
 }
 
 // needsAgeQuery reports whether the origin must be queried for this log individually. The result is false until the

@@ -65,8 +65,8 @@ type LinkStatus struct {
 	// zero.
 	Age   time.Duration
 	Asked time.Time
-	// End is the origin's last offset as of EndAt, according to the latest query. Queries continue while the link has
-	// no session. EndAt is zero if none was answered.
+	// End is the highest last offset of the open origin that a query has returned, as of EndAt. Queries continue while
+	// the link has no session. EndAt is zero if none was answered.
 	End   geo.Offset
 	EndAt time.Time
 	// Behind is when the link learned of the oldest entry that the replica is missing; zero if there is no lag.
@@ -92,12 +92,18 @@ func (s *LinkStatus) MissingOffsets() geo.Ranges {
 	return geo.Ranges{s.Missing}
 }
 
-// LastHeartbeat returns the origin's last heartbeat, or nil if the link has received none.
+// LastHeartbeat returns the origin's last heartbeat, or nil if the link has received none. Heartbeats stop while a link is
+// paused, so its Unheard includes the backlog that queries have found since.
 func (s *LinkStatus) LastHeartbeat() *geo.LastHeartbeat {
 	if s.Heard.At.IsZero() {
 		return nil
 	}
-	return &s.Heard
+	heard := s.Heard
+	if known := max(heard.Last, s.Applied); s.End > known {
+		heard.Unheard += uint64(s.End - known)
+		heard.Window = 0
+	}
+	return &heard
 }
 
 // HolderStatus describes a region that a link may pull from.
@@ -178,8 +184,8 @@ func (l *Link) Status() LinkStatus {
 	if age, known := l.ends.lag(status.Applied, time.Now()); known && l.hasPosition {
 		status.Age, status.Asked = age, l.ends[len(l.ends)-1].at
 	}
+	status.End, status.EndAt = l.highestEnd.last, l.highestEnd.at
 	l.mu.Unlock()
-	status.End, status.EndAt, _ = l.Ended()
 	status.Why, status.Holders = choice.Why, choice.holders()
 	status.Totals = l.stats.totals()
 	l.stats.mu.Lock()
