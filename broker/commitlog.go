@@ -94,7 +94,7 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	err := l.stream().Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		known := streams.Extent(info).Epochs
 		if !epochs.Extends(known) {
-			return info.Config, fmt.Errorf("%w: %v does not extend %v", geo.ErrEpochs, epochs, known)
+			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
 		}
 		return streams.WithMetadata(info.Config, streams.EpochsKey, epochs.String()), nil
 	})

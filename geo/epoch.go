@@ -165,6 +165,25 @@ func (epochs Epochs) Validate() error {
 	return nil
 }
 
+// Describe formats the table for an operator, as in "[1 at offsets 1…20, 2 from offset 500]".
+func (epochs Epochs) Describe() string {
+	parts := make([]string, len(epochs))
+	for i, e := range epochs {
+		switch {
+		case i == len(epochs)-1:
+			parts[i] = fmt.Sprintf("%d from offset %d", e.Number, e.First)
+		case epochs[i+1].PrevEnd < e.First:
+			parts[i] = fmt.Sprintf("%d empty at offset %d", e.Number, e.First)
+		default:
+			parts[i] = fmt.Sprintf("%d at offsets %s", e.Number, Range{First: e.First, Last: epochs[i+1].PrevEnd})
+		}
+		if e.Generation > 0 {
+			parts[i] += fmt.Sprintf(" with queue layout %d", e.Generation)
+		}
+	}
+	return "[" + strings.Join(parts, ", ") + "]"
+}
+
 // String formats the table for stream metadata, as comma-separated "number:prevEnd:first". An epoch that starts a
 // generation has the suffix ":generation:queues:sole".
 func (epochs Epochs) String() string {

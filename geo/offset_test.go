@@ -120,3 +120,15 @@ func FuzzParseEpochs(f *testing.F) {
 		}
 	})
 }
+
+func TestEpochsAreDescribedInWords(t *testing.T) {
+	for stored, want := range map[string]string{
+		"1:0:1,2:20:500":             "[1 at offsets 1…20, 2 from offset 500]",
+		"1:0:1,1799150233:0:2:1:0:1": "[1 empty at offset 1, 1799150233 from offset 2 with queue layout 1]",
+	} {
+		table, err := ParseEpochs(stored)
+		if err != nil || table.Describe() != want || table.String() != stored {
+			t.Errorf("%s is described as %s, and stored as %s: %v", stored, table.Describe(), table, err)
+		}
+	}
+}

@@ -205,7 +205,7 @@ func (f *fetch) validate(epochs geo.Epochs) error {
 	if epochs.Extends(f.epochs) && r.Last < epochs[known].First {
 		return nil // the holder's additional epochs begin after the range
 	}
-	return f.failed(CauseEpochs, fmt.Sprintf("offsets %s may be different entries in the holder's epochs %s and the local epochs %s", r, epochs, f.epochs))
+	return f.failed(CauseEpochs, fmt.Sprintf("offsets %s may be different entries in the holder's epochs %s and the local epochs %s", r, epochs.Describe(), f.epochs.Describe()))
 }
 
 func (f *fetch) failed(cause Cause, text string) error {

@@ -125,7 +125,7 @@ func (s *Sink) Step(ev Event) []Action {
 	case Tick:
 		return s.tick(ev.Now)
 	case Renewed:
-		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.initial.Epochs, s.holder))
+		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.initial.Epochs.Describe(), s.holder))
 	case Allowed:
 		return s.allow(ev)
 	case CreditBorrowed:

@@ -60,7 +60,7 @@ func (s *sinkSession) renew(ctx context.Context, a Renew) *Failed {
 		return failed
 	}
 	if err := s.renewed(ctx, a); err != nil {
-		return &Failed{localCause(err), fmt.Sprintf("could not update the replica of %s to the epochs %s: %v", s.link.cfg.Log, a.Epochs, err)}
+		return &Failed{localCause(err), fmt.Sprintf("could not update the replica of %s to the epochs %s: %v", s.link.cfg.Log, a.Epochs.Describe(), err)}
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (s *sinkSession) checkEpochEnd(ctx context.Context, a Renew) *Failed {
 
 func (s *sinkSession) renewed(ctx context.Context, a Renew) error {
 	if a.Retire.Len() > 0 {
-		s.log.Warn("entries of the replica are no longer part of the log; moving them to the ledger", "offsets", a.Retire.String(), "epochs", a.Epochs.String())
+		s.log.Warn("entries of the replica are no longer part of the log; moving them to the ledger", "offsets", a.Retire.String(), "epochs", a.Epochs.Describe())
 		if err := s.replica.Retire(ctx, a.Retire, retired(a.Epochs)); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (s *sinkSession) renewed(ctx context.Context, a Renew) error {
 
 // retired returns the reason that is recorded in the ledger.
 func retired(epochs geo.Epochs) string {
-	return fmt.Sprintf("beyond the end of an epoch: the log's epochs are %s", epochs)
+	return fmt.Sprintf("beyond the end of an epoch: the log's epochs are %s", epochs.Describe())
 }
 
 // repair removes retired or deleted entries that reappeared because a power cut lost their removal. It also removes

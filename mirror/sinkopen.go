@@ -94,7 +94,7 @@ func (s *Sink) validateEpochs(m *Welcome) (Cause, string) {
 			cause = CauseStale
 		}
 		return cause, fmt.Sprintf("%s has epochs %s and would resume at %d; the replica has epochs %s and ends at %d",
-			m.Holder, m.Epochs, m.From, ours, s.initial.Last)
+			m.Holder, m.Epochs.Describe(), m.From, ours.Describe(), s.initial.Last)
 	}
 	if len(m.Epochs) > len(ours) && s.initial.Last >= m.Epochs[len(ours)].First {
 		return CauseEpochs, beyondEpoch(s.cfg.Log, s.cfg.To, s.initial.Last, m.Epochs[len(ours)])

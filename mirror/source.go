@@ -162,7 +162,7 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	}
 	s.looking = false
 	if extent.Epochs.String() != s.held.Extent.Epochs.String() {
-		return s.refuse(nil, CauseDone, fmt.Sprintf("the epochs of %s are now %s in %s", s.hello.Log, extent.Epochs, s.held.Region))
+		return s.refuse(nil, CauseDone, fmt.Sprintf("the epochs of %s are now %s in %s", s.hello.Log, extent.Epochs.Describe(), s.held.Region))
 	}
 	switch {
 	case extent.Last >= s.looked:

@@ -90,7 +90,7 @@ func (s *Source) validateEpochs(id geo.CommitLog) (Cause, string) {
 		if h.Epochs.Extends(ours) && s.held.Region != id.Origin {
 			cause = CauseStale // this relay will learn them through its own link
 		}
-		return cause, fmt.Sprintf("%s has the epochs %s of %s, %s has %s", s.held.Region, ours, h.Log, h.To, h.Epochs)
+		return cause, fmt.Sprintf("%s has the epochs %s of %s, %s has %s", s.held.Region, ours.Describe(), h.Log, h.To, h.Epochs.Describe())
 	case len(ours) == len(h.Epochs):
 		return "", ""
 	case h.From > ours[len(h.Epochs)].First:

@@ -21,7 +21,7 @@ func (f *Fencer) Respread(ctx context.Context, epochs geo.Epochs, s geo.Spread, 
 			return info.Config, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
 		}
 		if known := streams.Extent(info).Epochs; !epochs.Extends(known) {
-			return info.Config, fmt.Errorf("%w: %v does not extend %v", geo.ErrEpochs, epochs, known)
+			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
 		}
 		var spread, topicList string
 		if s.Several() {

@@ -76,7 +76,7 @@ func (s Stored) sharedWith(ctx context.Context, epochs geo.Epochs) (shared geo.O
 		return 0, false, err
 	}
 	if !epochs.Extends(own.Epochs) {
-		return 0, false, fmt.Errorf("%w: the epochs are %s there and %s here", ErrContradicts, epochs, own.Epochs)
+		return 0, false, fmt.Errorf("%w: the epochs are %s there and %s here", ErrContradicts, epochs.Describe(), own.Epochs.Describe())
 	}
 	shared = own.Last
 	if len(epochs) > len(own.Epochs) {
