@@ -69,6 +69,8 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 			d.shared.Log.Error("skipping an invalid record of a dedupe_window", "from", d.region, "error", err)
 		}
 		return false
+	case control.ReplicaEnds:
+		return false
 	case control.SequenceSegment:
 		d.metadata.sequences.Read(r)
 		return false

@@ -98,7 +98,7 @@ func (p *planner) workerWithoutLink(id geo.CommitLog, config configs.Log) *worke
 	w := &worker{
 		Log: log, shared: p.shared, components: p.components, queue: queue,
 		origin: p.components.recovery.Origin(log, queue), copy: p.components.replicas.Copy(log),
-		lagLimiter: replication.NewLagLimiter(log, queue),
+		lagLimiter: replication.NewLagLimiter(log, queue, p.shared.ControlLog),
 	}
 	w.statusLog = &status.Log{Log: log, Queue: queue, Copy: w.copy, Tuner: w.copy.Tuner(), Worker: w}
 	return w

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
@@ -72,6 +74,34 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	testkit.Await(t, startTimeout, func(context.Context) error { return publish() })
 }
 
+// The backlog of an unreachable region neither restarts from zero nor includes the messages that the region has.
+func TestMaxUnreplicatedSurvivesARestart(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) {
+		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Regions: 1, Action: configs.ActionWarn}
+	}, "us-east", "eu-west")
+	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 200))
+	var stored struct{ Payload map[string]int }
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		entries, err := w.nodes["us-east"].Held(ctx, geo.ControlLog("us-east"))
+		for _, e := range entries {
+			if string(e.Subject) == "geomq.control.replica.ends" {
+				err = json.Unmarshal(e.Body, &stored)
+			}
+		}
+		if err == nil && stored.Payload["eu-west"] < 200-50/4 {
+			err = fmt.Errorf("the stored offsets are %v", stored.Payload)
+		}
+		return err
+	})
+	w.stop("eu-west")
+	w.publish(w.client("us-east"), 70)
+	w.stop("us-east")
+	w.start("us-east")
+	w.await("us-east")
+	w.awaitProblem("us-east", fmt.Sprintf("up to %d messages", 270-stored.Payload["eu-west"]))
+}
+
 // With action slow, a gateway delays publishes increasingly, but accepts them.
 func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 	parallel.Long(t)
@@ -93,7 +123,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 	}
 	w.stop("eu-west")
 	direct := w.client("us-east")
-	testkit.Await(t, startTimeout, func(context.Context) error { // entries present at the first check count as replicated
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if backpressure() == "" {
 			w.publish(direct, 10)
 			return errors.New("producers are not held back")

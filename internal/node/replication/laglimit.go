@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 )
 
@@ -18,7 +19,8 @@ type Queue interface {
 // LagLimiter tracks the replication backlog of one log.
 type LagLimiter struct {
 	*logs.Log
-	queue Queue
+	queue      Queue
+	controlLog service.ControlLog
 
 	mu   sync.Mutex // guards the fields below
 	text string     // the current problem, or ""
@@ -29,8 +31,8 @@ type LagLimiter struct {
 }
 
 // NewLagLimiter returns a Log that is ready to Watch.
-func NewLagLimiter(log *logs.Log, queue Queue) *LagLimiter {
-	return &LagLimiter{Log: log, queue: queue}
+func NewLagLimiter(log *logs.Log, queue Queue, controlLog service.ControlLog) *LagLimiter {
+	return &LagLimiter{Log: log, queue: queue, controlLog: controlLog}
 }
 
 func (l *LagLimiter) setDelay(delay time.Duration) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -24,6 +23,9 @@ const (
 	LagPollInterval = time.Second
 	// lagQueryTimeout limits those queries.
 	lagQueryTimeout = 800 * time.Millisecond
+	// storesPerLimit is how often a replica's last offset is stored while it advances by the limit. After a restart, the
+	// backlog of an unreachable region can be overestimated by that fraction of the limit.
+	storesPerLimit = 4
 )
 
 // Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled. The limit
@@ -42,7 +44,7 @@ func (l *LagLimiter) Watch(ctx context.Context) {
 
 func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated) {
 	defer l.release()
-	ends := map[geo.Region]geo.Offset{}
+	var ends *replicaEnds // nil unless this node leads the open log
 	task := l.Task("enforce max_unreplicated")
 	defer task.Report(ctx, nil)
 	var th throttle
@@ -50,6 +52,7 @@ func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated)
 	for ; sys.Sleep(ctx, LagPollInterval); l.refuse() {
 		if !l.Opened() || !l.Leads.Load() {
 			task.Report(ctx, nil)
+			ends = nil
 			th = throttle{}
 			l.setDelay(0)
 			continue
@@ -59,8 +62,15 @@ func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated)
 		if err != nil {
 			continue
 		}
-		l.poll(ctx, ends, extent.Last)
-		copied := min(reached(ends, limit.Regions), extent.Last)
+		if ends == nil {
+			ends = newReplicaEnds(l.Log, l.controlLog)
+		}
+		others := l.OtherRegions()
+		if !ends.update(others, l.poll(ctx, others)) {
+			continue
+		}
+		ends.store(uint64(limit.Entries) / storesPerLimit)
+		copied := min(reached(ends.current, limit.Regions), extent.Last)
 		backlog := extent.Epochs.Between(copied, extent.Last)
 		if limit.Action == configs.ActionSlow {
 			l.setDelay(th.step(extent.Last, extent.Last-geo.Offset(backlog), limit.Entries, time.Since(last)))
@@ -89,29 +99,26 @@ func (l *LagLimiter) release() {
 	l.refuse()
 }
 
-// poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
-// is the local last offset at the first poll.
-func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
-	others := l.OtherRegions()
-	ctx, cancel := wan.WithTimeout(ctx, lagQueryTimeout, l.Querier, others...)
+// poll returns the last offsets of the regions that respond.
+func (l *LagLimiter) poll(ctx context.Context, regions []geo.Region) map[geo.Region]geo.Offset {
+	ctx, cancel := wan.WithTimeout(ctx, lagQueryTimeout, l.Querier, regions...)
 	defer cancel()
+	ends := map[geo.Region]geo.Offset{}
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	maps.DeleteFunc(ends, func(region geo.Region, _ geo.Offset) bool { return !slices.Contains(others, region) })
-	for _, region := range others {
+	for _, region := range regions {
 		asking.Go(func() {
 			end, err := l.end(ctx, region)
+			if err != nil {
+				return
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			if _, known := ends[region]; !known {
-				ends[region] = own
-			}
-			if err == nil {
-				ends[region] = end
-			}
+			ends[region] = end
 		})
 	}
 	asking.Wait()
+	return ends
 }
 
 // end queries a region for its last offset.

@@ -11,7 +11,7 @@ import (
 
 func TestFormerLeaderNoLongerLimitsProducers(t *testing.T) {
 	limit := configs.MaxUnreplicated{Entries: 50, Action: configs.ActionRefuse}
-	l := NewLagLimiter(&logs.Log{Config: configs.Log{MaxUnreplicated: limit}, Gate: logs.NewGate()}, nil)
+	l := NewLagLimiter(&logs.Log{Config: configs.Log{MaxUnreplicated: limit}, Gate: logs.NewGate()}, nil, nil)
 	l.set("too many messages are unreplicated")
 	l.setDelay(time.Second)
 	l.refuse()
