@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -67,6 +68,31 @@ func (b *Broker) OwnStreams(ctx context.Context) ([]tenants.ClientStream, error)
 		all, err = append(all, teamStreams...), errors.Join(err, failed)
 	}
 	return all, err
+}
+
+// UnreplicatedOwnStreams returns the names of the clients' streams that were created before the given time, and are on this
+// broker's disk only. complete is false if some stream did not respond.
+func (b *Broker) UnreplicatedOwnStreams(ctx context.Context, before time.Time) (names []string, complete bool, err error) {
+	accounts := map[string]string{"": datadir.AppAccount}
+	for _, team := range b.teams.Names() {
+		accounts[team] = tenants.Account(team)
+	}
+	complete = true
+	for team, account := range accounts {
+		infos, responded, err := b.own.InfosOf(ctx, account)
+		if err != nil {
+			return nil, false, err
+		}
+		complete = complete && responded
+		for _, info := range infos {
+			here := !b.cfg.clustered() || (info.Cluster != nil && info.Cluster.Leader == b.cfg.Name)
+			oneFile := info.Config.Replicas <= 1 && info.Config.Storage == server.FileStorage
+			if here && oneFile && info.Created.Before(before) {
+				names = append(names, tenants.ClientStream{Team: team, Name: info.Config.Name}.String())
+			}
+		}
+	}
+	return names, complete, nil
 }
 
 // BlockOwn prevents clients from creating streams and from publishing to the given ones. A client that tries to create

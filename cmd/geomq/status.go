@@ -27,7 +27,7 @@ Exit codes:
   1  the deployment could not be queried
   3  a region is not safe to lose, or is not known to be
   4  all are, but a log refuses publishes, a replica or slave has stopped
-     replicating, messages are corrupt, or a disk is full
+     replicating, messages are corrupt or may have been lost, or a disk is full
 
 With --watch the exit code is 0 after Ctrl-C.`,
 		Example: `  geomq status

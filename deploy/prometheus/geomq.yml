@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has stopped replicating its master's logs and needs an operator; see geomq status"
           runbook: docs/operating.md#replacing-a-disk
+      - alert: GeomqPossibleLoss # every node reports the losses of all regions
+        expr: max(geomq_troubles{kind="loss"}) > 0
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Acknowledged messages may have been lost; see geomq log accept-loss --dry-run"
+          runbook: docs/on-call.md#messages-may-have-been-lost
       - alert: GeomqDamage
         expr: >
           max by (log, queue, origin, region) (

@@ -326,3 +326,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: ga2}
             exp_annotations: {summary: The gateway ga2 has no broker that accepts clients, runbook: "docs/on-call.md#a-gateway-is-down"}
+  - name: two nodes report a possible loss, one restarts, and an operator accepts it
+    interval: 1m
+    input_series:
+      - {series: 'geomq_troubles{kind="loss",instance="a"}', values: 0x4 1x4 stale _ 1x18 0x10}
+      - {series: 'geomq_troubles{kind="loss",instance="b"}', values: 0x4 1x25 0x10}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: GeomqPossibleLoss}
+      - eval_time: 25m
+        alertname: GeomqPossibleLoss
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations: {summary: Acknowledged messages may have been lost; see geomq log accept-loss --dry-run, runbook: "docs/on-call.md#messages-may-have-been-lost"}
+      - {eval_time: 40m, alertname: GeomqPossibleLoss}

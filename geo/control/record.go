@@ -51,7 +51,7 @@ const (
 	LinkPaused         Kind = "link.paused"      // an operator paused or resumed links
 	LinkSet            Kind = "link.set"         // an operator changed link settings
 	GapAccepted        Kind = "gap.accepted"     // an operator abandoned missing offsets
-	LossAccepted       Kind = "loss.accepted"    // an operator accepted data loss in an operation
+	LossAccepted       Kind = "loss.accepted"    // an operator accepted a possible loss, or data loss in an operation
 	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
 	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
 	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one of a log's block files, was repaired
@@ -66,6 +66,7 @@ const (
 	RegionState        Kind = "region.state"     // the state decided for a region
 	RegionChanged      Kind = "region.changed"   // a region was added or removed
 	ClientStreams      Kind = "streams.own"      // the set of client-created streams changed; the last record applies
+	ClientStreamsLost  Kind = "streams.lost"     // a broker may have lost messages of client-created streams
 	BucketDefined      Kind = "bucket.defined"   // a KV bucket's definition; Payload is a kv.Definition
 	BackupCompleted    Kind = "backup.completed" // the region's last backup
 	AlertSent          Kind = "alert.told"       // the webhook was notified of a problem or its resolution
@@ -95,7 +96,7 @@ func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogConfirmation, LogAdmitted, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, FileRepaired, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
-		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, BucketDefined, OperationRequested,
+		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, ClientStreamsLost, BucketDefined, OperationRequested,
 	}
 }
 
@@ -145,6 +146,10 @@ func (r Record) StoredAt(region geo.Region, offset geo.Offset) Record {
 
 // Payload is a JSON value.
 type Payload string
+
+// PossibleLoss is the payload of an event after which acknowledged messages may be missing. It is a critical problem until
+// an operator accepts it.
+const PossibleLoss Payload = `{"possible_loss":true}`
 
 // MarshalJSON returns the value unchanged.
 func (p Payload) MarshalJSON() ([]byte, error) { return []byte(p), nil }

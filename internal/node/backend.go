@@ -50,6 +50,7 @@ func (n *Node) newHandlers(b backend) *api.Handlers {
 	c.buckets.Register(h)
 	c.logAdmin.Register(h)
 	c.retired.Register(h)
+	c.losses.Register(h)
 	c.migration.Register(h)
 	groups.Operations{Coordinator: c.groups}.Register(h)
 	export.Saver{Shared: &n.shared, Version: n.opts.Version, Secret: n.secret, Groups: n.metadata.positions.Snapshot}.Register(h)

@@ -23,6 +23,7 @@ import (
 	"geomq/internal/node/messaging/view"
 	"geomq/internal/node/operations/alerts"
 	"geomq/internal/node/operations/logadmin"
+	"geomq/internal/node/operations/losses"
 	"geomq/internal/node/operations/migrate"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
@@ -72,6 +73,7 @@ type components struct {
 	clientStreams *status.ClientStreams
 	leafs         *status.LeafMonitor
 	alerts        *alerts.Watcher
+	losses        *losses.Tracker
 	logAdmin      *logadmin.Service
 	retired       *logadmin.RetiredLogs
 	migration     *migrate.Migrator

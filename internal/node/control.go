@@ -79,6 +79,8 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 		return false
 	case control.LogConfirmation, control.LogAdmitted:
 		d.components.confirmations.Read(r)
+	case control.LogEpoch, control.ClientStreamsLost, control.LossAccepted:
+		d.components.losses.Read(r)
 	case control.RegionState:
 		d.components.failover.Read(d.region, r)
 	case control.LogQueues:

@@ -22,5 +22,6 @@ func (c *components) features(remote *peers.Peers, users *settings.Users) []life
 		settings.Lifecycle{Users: users},
 		logadmin.Lifecycle{},
 		c.confirmations,
+		c.losses,
 	}
 }

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		"TestBroadcastReachesEachSubscriberOnce",
 		"TestRocketMQRedeliversUncommittedMessages",
 		"TestStreamMigration",
+		"TestLostDiskFailsStatusUntilAccepted",
 		"TestPurge",
 		"TestPauseLinks",
 		"TestReloadAppliesConfiguration",

@@ -106,7 +106,7 @@ func (m *metadata) isTransient(r control.Record) bool {
 		return true
 	}
 	id, err := geo.ParseCommitLog(r.Log)
-	if err != nil {
+	if err != nil || r.Payload == control.PossibleLoss {
 		return false
 	}
 	_, holdsDeadLetters := id.Log.CutDeadLetter()

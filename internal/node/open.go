@@ -21,6 +21,7 @@ import (
 	"geomq/internal/node/messaging/broadcast"
 	"geomq/internal/node/messaging/rocketmq"
 	"geomq/internal/node/messaging/view"
+	"geomq/internal/node/operations/losses"
 	"geomq/internal/node/operations/migrate"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
@@ -146,6 +147,9 @@ func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 		return err == nil && n.shared.Configured.Flushes(id) && !n.cfg.Broker.Elects()
 	}
 	dir, err := checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed)
+	if err == nil {
+		err = losses.MarkClientStreams(dir.Marker)
+	}
 	if err != nil || !dir.Marker.Previous().Killed() || !n.shared.Configured.SomeFlushed() {
 		return dir, err
 	}
@@ -183,6 +187,7 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 	c.clientStreams = status.NewClientStreams(&n.shared)
 	c.leafs = status.NewLeafMonitor(&n.shared)
 	c.alerts = n.newAlerts()
+	c.losses = losses.New(&n.shared)
 	c.failover = n.newFailover()
 	c.queues = n.newQueues()
 	c.logAdmin = n.newLogAdmin()

@@ -58,7 +58,8 @@ func (s *statusExtension) show(to *api.Status, held []cluster.Held) {
 }
 
 // findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
-// configuration that is not applied, mismatched gossip keys, a failing alert webhook, stalled groups, and failing tasks.
+// configuration that is not applied, mismatched gossip keys, a failing alert webhook, stalled groups, possible losses, and
+// failing tasks.
 func (s *statusExtension) findings() (all []api.Problem) {
 	cfg := s.shared.Config
 	add := func(kind api.ProblemKind, texts []string) {
@@ -82,7 +83,7 @@ func (s *statusExtension) findings() (all []api.Problem) {
 		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})
 	}
 	tasks := status.TaskProblems(cfg.Region, cfg.Node, s.failures.Failures())
-	return slices.Concat(all, s.shared.Role.Copies(), s.components.groups.Problems(), tasks)
+	return slices.Concat(all, s.shared.Role.Copies(), s.components.groups.Problems(), s.components.losses.Problems(), tasks)
 }
 
 // explains reports whether the status already shows why a task cannot succeed.

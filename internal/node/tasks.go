@@ -95,6 +95,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.start(n.metadata.sequences.Run)
 	g.start(c.commits.Run)
 	g.start(c.clientStreams.Run)
+	g.start(c.losses.CheckClientStreams)
 	g.start(func(ctx context.Context) { n.users.Watch(ctx, reloads.setUsers) })
 	g.start(c.broadcast.Run)
 	g.start(c.leafs.Run)

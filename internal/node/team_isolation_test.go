@@ -234,7 +234,7 @@ var (
 	// roleRoutes are refused to a user without a role.
 	roleRoutes = strings.Fields(`/ /metrics /debug/pprof/{name} status desk lags links digests digests/copy ledger ledger/entry events reach durables/{name} logs/kept later/backlog
 		backup backup/stream backup/messages do/backup/done do/ledger/republish do/failover do/failback do/drill do/broker/drain do/broker/evacuate do/broker/remove
-		do/log/purge do/log/delete do/log/repair do/log/admit do/log/even do/log/queues do/log/retire do/log/remove do/log/take
+		do/log/purge do/log/delete do/log/repair do/log/admit do/log/accept-loss do/log/even do/log/queues do/log/retire do/log/remove do/log/take
 		do/link/accept-gap do/link/pause do/link/set do/bucket/create do/bucket/move do/bucket/delete
 		do/region/promote do/region/drain do/region/rebuild do/region/open do/region/add do/region/remove
 		do/group/republish-dead do/group/accept-loss do/group/create do/group/adopt do/group/delete`)

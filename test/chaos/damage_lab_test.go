@@ -206,6 +206,7 @@ func (l *damageLab) checkStatus(at *site) error {
 		l.operate(at.Name, "group accept-loss "+damageGroup+" --yes")
 		l.result.Faults["cleared report of a skip"] = 1
 	}
+	acceptReportedLoss(l.t, out, at.Admin) // checkCopies has shown what is left
 	return fmt.Errorf("exit code %d:\n%s", code, out)
 }
 

@@ -71,6 +71,7 @@ func TestSlowManyLogsOpenAfterAPowerCut(t *testing.T) {
 	}
 	testkit.Await(t, 2*time.Minute, func(context.Context) error {
 		if out, code := testkit.Run(t, "status", "--admin", r.admin("eu-west")); code != 0 {
+			acceptReportedLoss(t, out, r.admin("eu-west"))
 			return fmt.Errorf("status: %s", out)
 		}
 		return nil

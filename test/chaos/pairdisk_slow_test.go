@@ -135,7 +135,7 @@ func (p *pair) checkStatusNames(at, node string) {
 	}
 }
 
-// awaitHealthy waits until there is no critical problem.
+// awaitHealthy waits until there is no critical problem. It accepts the possible loss that a master's failure causes.
 func (p *pair) awaitHealthy(at string) {
 	p.t.Helper()
 	testkit.Await(p.t, time.Minute, func(ctx context.Context) error {
@@ -144,6 +144,7 @@ func (p *pair) awaitHealthy(at string) {
 			return err
 		}
 		if assessment := assess.Assess(status); assessment.Critical() {
+			acceptReportedLoss(p.t, fmt.Sprint(assessment.Troubles), p.nodes[at].Admin)
 			return fmt.Errorf("%+v", assessment.Troubles)
 		}
 		return nil

@@ -375,7 +375,15 @@ func growToCluster(t *testing.T, brokers int) {
 	l.sites = append(cluster, l.sites...)
 	l.AwaitFailover(t, 2*time.Minute, "us-east", "us-east", "eu-west")
 	l.verifyBrokers(3)
-	l.expect(0, "", "status")
+	l.expect(anyCode, possibleLoss, "status")
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		out, code := testkit.Run(t, "status", "--admin", l.admin("eu-west"))
+		if code != 0 {
+			acceptReportedLoss(t, out, l.admin("eu-west"))
+			return fmt.Errorf("status: %s", out)
+		}
+		return nil
+	})
 
 	js = connect(t, l.All()[0])
 	for _, stream := range consumed {

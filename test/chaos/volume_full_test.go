@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +50,9 @@ func TestSlowGeneratedRegionSurvivesFailedVolumes(t *testing.T) {
 			testkit.Await(t, time.Minute, func(context.Context) error { return g.try("verify") })
 			status, code := g.run("status")
 			t.Logf("%d messages were lost; status exits with %d:\n%s", lost, code, status)
+			if code == 0 || !strings.Contains(status, origin+" "+possibleLoss) {
+				t.Error("I14: the status does not report the loss")
+			}
 			epochs, _ := g.run("events", "--kind", "log.epoch", "--json")
 			report := regexp.MustCompile(stream(origin) + ` continues [^"]*(?:upper bound is the|≤) (\d+)`).FindStringSubmatch(epochs)
 			if report == nil {
@@ -70,6 +74,7 @@ func TestSlowClusterSurvivesRepeatedVolumeFailures(t *testing.T) {
 		g.publishEvents("east", events, acked)
 		g.awaitMissing("east", "west", acked, 0)
 		g.failVolumes("east")
+		g.mayLose = true
 		g.awaitHealthy()
 	}
 	g.awaitMissing("east", "east", acked, 0)

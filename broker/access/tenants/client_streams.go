@@ -66,23 +66,43 @@ func (s *ClientStreams) ListOf(ctx context.Context, team, account string) ([]Cli
 	return list(ctx, s.api.In(account), team)
 }
 
-func list(ctx context.Context, api *jsapi.Client, team string) (all []ClientStream, err error) {
+// InfosOf describes the clients' streams in an account whose leaders respond. complete reports whether all did.
+func (s *ClientStreams) InfosOf(ctx context.Context, account string) (infos []*server.StreamInfo, complete bool, err error) {
+	if account == datadir.AppAccount {
+		return infosOf(ctx, s.api)
+	}
+	return infosOf(ctx, s.api.In(account))
+}
+
+func infosOf(ctx context.Context, api *jsapi.Client) (all []*server.StreamInfo, complete bool, err error) {
 	names, err := namesOf(ctx, api, "")
 	if err != nil || len(names) == 0 {
-		return nil, err
+		return nil, err == nil, err
 	}
 	infos, err := api.Infos(ctx, names, cluster.LeaderTimeout)
+	complete = err == nil
 	for _, name := range names {
-		if info := infos[name]; info != nil && info.Config.Metadata[jsapi.MetaBucket] == "" {
-			own := ClientStream{Team: team, Name: name, Bytes: info.State.Bytes}
-			for _, subject := range info.Config.Subjects {
-				own.Subjects = append(own.Subjects, geo.Topic(subject))
-			}
-			for _, source := range info.Config.Sources {
-				own.Sources = append(own.Sources, source.Name)
-			}
-			all = append(all, own)
+		switch info := infos[name]; {
+		case info == nil:
+			complete = false
+		case info.Config.Metadata[jsapi.MetaBucket] == "":
+			all = append(all, info)
 		}
+	}
+	return all, complete, err
+}
+
+func list(ctx context.Context, api *jsapi.Client, team string) (all []ClientStream, err error) {
+	infos, _, err := infosOf(ctx, api)
+	for _, info := range infos {
+		own := ClientStream{Team: team, Name: info.Config.Name, Bytes: info.State.Bytes}
+		for _, subject := range info.Config.Subjects {
+			own.Subjects = append(own.Subjects, geo.Topic(subject))
+		}
+		for _, source := range info.Config.Sources {
+			own.Sources = append(own.Sources, source.Name)
+		}
+		all = append(all, own)
 	}
 	return all, err
 }

@@ -61,6 +61,9 @@ const ProblemRisk ProblemKind = "risk"
 // ProblemTask is background work of a node that has been failing for at least 30 s.
 const ProblemTask ProblemKind = "task"
 
+// ProblemLoss is a possible loss of acknowledged messages that no operator has accepted.
+const ProblemLoss ProblemKind = "loss"
+
 // ProblemSubjects is a log whose distinct subjects take much memory. It is never critical.
 const ProblemSubjects ProblemKind = "subjects"
 

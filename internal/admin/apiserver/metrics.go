@@ -257,5 +257,5 @@ func diskStalled(d api.Disk) bool { return d.State == api.DiskStalled }
 // problemKinds lists the kinds that can be critical at one node, for the metric.
 var problemKinds = []api.ProblemKind{
 	api.ProblemLog, api.ProblemLink, api.ProblemDamage, api.ProblemDisk, api.ProblemRegion, api.ProblemCertificate, api.ProblemLedger,
-	api.ProblemGroup, api.ProblemConfiguration, api.ProblemRefusing, api.ProblemUnconfirmed, api.ProblemTask,
+	api.ProblemGroup, api.ProblemConfiguration, api.ProblemRefusing, api.ProblemUnconfirmed, api.ProblemTask, api.ProblemLoss,
 }

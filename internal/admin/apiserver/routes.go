@@ -101,6 +101,8 @@ func (s *Server) operationTable() map[string]anyOperation {
 		"log/retire": operation[api.RetireRequest]{role: users.Operate},
 		"log/take":   operation[api.MigrateRequest]{role: users.Operate},
 
+		"log/accept-loss": operation[api.AcceptLossRequest]{role: users.Operate},
+
 		"link/accept-gap":  operation[api.AcceptGapRequest]{role: users.Admin},
 		"link/pause":       operation[api.PauseLinksRequest]{role: users.Operate},
 		"link/set":         operation[api.SetLinksRequest]{role: users.Operate},

@@ -73,4 +73,6 @@ await publishes_in us-east
 check_traffic
 probe $clients get saved
 await geomq verify
-await no_warnings run_notes
+await prints 'possible loss' geomq log accept-loss --dry-run
+accept_loss() { geomq log accept-loss --yes && no_warnings run_notes; }
+await accept_loss

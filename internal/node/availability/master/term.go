@@ -143,12 +143,14 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 	} else if used > vote.MinMargin {
 		f.Checkpoint = checkpoint.Bounds{Known: true, Ceiling: used - vote.MinMargin}
 	}
+	complete := hasAllEntries(f, own, t.election.FinalEnds())
+	f.Checkpoint.Flushed = complete
 	if f.Fresh {
 		return
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
 	if f.TailSafe || checkpoint.CauseOf(f.UncleanReason) == checkpoint.HandedOver {
-		if hasAllEntries(f, own, t.election.FinalEnds()) {
+		if complete {
 			f.Confirmers = 0
 		}
 		f.TailSafe = false

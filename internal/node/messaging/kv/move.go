@@ -13,6 +13,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/lifecycle"
@@ -254,7 +255,33 @@ func (mgr *Manager) copyInto(ctx context.Context, from logs.Stored, d Definition
 	if err == nil {
 		err = mgr.Node.Settle(next.Log(), end)
 	}
+	if err == nil {
+		err = mgr.reportEpoch(ctx, log, d, op)
+	}
 	return next, err
+}
+
+// reportEpoch records the event of the last epoch in a bucket's next log. Without it, the log's recovery would report an
+// epoch that was only copied as a possible loss.
+func (mgr *Manager) reportEpoch(ctx context.Context, log logs.Stored, d Definition, op api.MoveBucketRequest) error {
+	extent, err := log.Extent(ctx)
+	if err != nil || len(extent.Epochs) <= 1 {
+		return err
+	}
+	id := d.movedTo(op.Home, 0).Log()
+	epoch := extent.Epochs.Latest()
+	event := logs.EpochEvent(id, epoch, fmt.Sprintf("%s continues epoch %d of %s, with all of its puts.", id, epoch.Number, d.Log()))
+	if op.Lost {
+		event.Text = fmt.Sprintf("%s continues in epoch %d at offset %d: the bucket was moved without %s. Puts that it acknowledged after revision %d are missing.",
+			id, epoch.Number, epoch.First, d.Home, epoch.PrevEnd)
+		event.Payload = control.PossibleLoss
+	}
+	select {
+	case <-mgr.Events.Record(event):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // copyEntries copies entries and preserves their offsets.

@@ -52,6 +52,8 @@ type recovery struct {
 	rebuilding bool
 	kept       map[geo.Offset]string
 	confirmers int // the result of Confirmations.Required at the start
+
+	fresh bool // see checkpoint.Facts
 }
 
 // queriedRegions returns the regions of a log, except those whose removal this node knows but has yet to apply. After a
@@ -97,6 +99,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	return &recovery{
 		origin: l, held: held, machine: machine.New(facts), start: time.Now(), regions: regions,
 		answers: make(chan answer, len(regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding, confirmers: confirmers,
+		fresh: facts.Fresh,
 	}, nil
 }
 

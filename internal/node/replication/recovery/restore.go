@@ -174,7 +174,7 @@ func (rec *recovery) newEpoch(ctx context.Context, step machine.NewEpoch) (machi
 	if err := rec.setEpochs(ctx, step.Table); err != nil {
 		return nil, err
 	}
-	rec.origin.Events.Record(epochEvent(rec.origin, step.Epoch, step.String()))
+	rec.reportEpoch(step)
 	return rec.skip(ctx, step.Epoch.First-1)
 }
 

@@ -65,7 +65,8 @@ type Bounds struct {
 	Known bool
 	// Seen is the log's end at the checkpoint; all entries through it were acknowledged. None after Ceiling was.
 	Seen, Ceiling geo.Offset
-	// Flushed is set if entries were fsynced before they were acknowledged.
+	// Flushed is set if the local copy has received every acknowledged entry: they were fsynced before they were
+	// acknowledged, or the previous master has handed them over.
 	Flushed bool
 	// Stale is set if the checkpoint comes from a restored directory, so the log continued after it for an unknown
 	// time.

@@ -98,5 +98,6 @@
 //
 // The feature "purges" carries the pending purges of a removed region over. log purge and log delete have the effects
 // above even if the origin is down or removed. The feature "confirm" keeps no data, and lists the effects on logs that
-// need the confirmations of a region; see docs/confirm.md.
+// need the confirmations of a region; see docs/confirm.md. The feature "losses" carries the acceptances of possible losses
+// over from a removed region.
 package lifecycle

@@ -2,6 +2,7 @@ package logs
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -145,6 +146,14 @@ func (l *Log) Event(kind control.Kind, text string) {
 // Key returns the control log key for the log's state in this region.
 func (l *Log) Key(kind control.Kind) string {
 	return string(kind) + "/" + l.ID.Stream() + "/" + string(l.Region)
+}
+
+// EpochEvent returns the event that reports a new epoch of a region's own log.
+func EpochEvent(log geo.CommitLog, epoch geo.Epoch, text string) control.Record {
+	return control.Record{
+		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%s/%s/%d", control.LogEpoch, log.Stream(), log.Origin, epoch.Number),
+		Log: log.Stream(), Epoch: epoch.Number, Offset: epoch.First - 1, Text: text,
+	}
 }
 
 // Denied reports whether the holder refuses to replicate the log to this region although it is configured here.
