@@ -83,7 +83,7 @@ func (m *Machine) evaluate() {
 		if h.agrees() {
 			h.conflict = conflict(h.extent, m.own)
 			if before := m.holes.epochs; h.conflict == "" && !before.Extends(h.extent.Epochs) && !h.extent.Epochs.Extends(before) {
-				h.conflict = fmt.Sprintf("its epochs %s conflict with the origin's %s", h.extent.Epochs, before)
+				h.conflict = fmt.Sprintf("its epochs %s conflict with the origin's %s", h.extent.Epochs.Describe(), before.Describe())
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (m *Machine) evaluate() {
 	m.table = m.withOpened(m.table)
 	for _, h := range m.holders {
 		if h.agrees() && !m.table.Extends(h.extent.Epochs) {
-			h.conflict = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs, m.table)
+			h.conflict = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs.Describe(), m.table.Describe())
 		}
 	}
 	if m.uncleanReason == "" && !m.made {
@@ -124,7 +124,7 @@ func conflict(theirs, own geo.Extent) string {
 		return err.Error()
 	}
 	if latest := theirs.Epochs.Latest(); latest.Number >= maxNumber || latest.First >= maxOffset {
-		return fmt.Sprintf("its epochs %s are invalid", theirs.Epochs)
+		return fmt.Sprintf("its epochs %s are invalid", theirs.Epochs.Describe())
 	}
 	if theirs.Last >= maxOffset || theirs.First > theirs.Last+1 {
 		return fmt.Sprintf("it claims to hold %d to %d", theirs.First, theirs.Last)
@@ -132,7 +132,7 @@ func conflict(theirs, own geo.Extent) string {
 	a, b := theirs.Epochs, own.Epochs
 	switch {
 	case !a.Extends(b) && !b.Extends(a):
-		return fmt.Sprintf("its epochs %s conflict with the origin's %s", a, b)
+		return fmt.Sprintf("its epochs %s conflict with the origin's %s", a.Describe(), b.Describe())
 	case len(a) > len(b) && own.Last >= a[len(b)].First:
 		return fmt.Sprintf("its epoch %d begins at %d, and the origin reached %d without it", a[len(b)].Number, a[len(b)].First, own.Last)
 	}
