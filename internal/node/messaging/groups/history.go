@@ -153,7 +153,9 @@ func (r reconciler) findDivergence(ctx context.Context, all group.Fingerprints) 
 			}
 			extent = &current
 		}
-		through, conflicts, err := compareHistory(ctx, r.held, *extent, f)
+		// An open origin has every entry of its history that is older than this node, or has skipped its offset.
+		complete := r.IsOrigin() && r.Opened() && f.Last.Time < r.coord.started.UnixNano()
+		through, conflicts, err := compareHistory(ctx, r.held, *extent, f, complete)
 		if f.ID == h.previous.ID {
 			// A repair may have put an older and shorter history in place, of which all entries that can be compared match.
 			inGap := extent.Epochs.LastUsed(f.Last.Offset) < f.Last.Offset
@@ -185,8 +187,9 @@ func (l *groupLog) isCompleteAt(end geo.Offset, t time.Time) bool {
 	return s.State == mirror.StateStreaming && s.Origin && s.HeadAt.After(t) && s.Head.Last <= end
 }
 
-// compareHistory reports whether a copy of a log contradicts f, and returns an offset through which it has f's history.
-func compareHistory(ctx context.Context, held logs.Stored, extent geo.Extent, f group.Fingerprint) (shared geo.Offset, conflicts bool, err error) {
+// compareHistory reports whether a copy of a log contradicts f, and returns an offset through which it has f's history. A complete
+// copy also contradicts f by ending before it.
+func compareHistory(ctx context.Context, held logs.Stored, extent geo.Extent, f group.Fingerprint, complete bool) (shared geo.Offset, conflicts bool, err error) {
 	for _, anchor := range f.Anchors() {
 		found, err := lastEntry(ctx, held, anchor.Offset)
 		switch {
@@ -195,13 +198,15 @@ func compareHistory(ctx context.Context, held logs.Stored, extent geo.Extent, f 
 		case found == anchor:
 			shared = anchor.Offset
 			continue
+		case complete && anchor.Offset > extent.Last: // its next entries will reuse the offsets
 		case !anchor.ConflictsWith(found):
 			continue
 		case found.Time < anchor.Time: // the copy has the earlier history, and times do not show where the later one began
 			return shared, true, nil
+		default:
+			extent.Last = found.Offset - 1
 		}
 		// The copy's own entries were written after f's history had ended, so those before the anchor's time belong to both.
-		extent.Last = found.Offset - 1
 		older, err := logs.Before(ctx, held, extent, time.Unix(0, anchor.Time).Add(-geo.ClockTolerance))
 		if at := slices.IndexFunc(extent.Epochs, func(e geo.Epoch) bool { return e.Number > f.Epoch }); at > 0 {
 			older = min(older, extent.Epochs[at].PrevEnd) // the origin's clock may have been set back

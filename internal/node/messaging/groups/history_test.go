@@ -46,9 +46,14 @@ func TestCompareHistory(t *testing.T) {
 		"nothing is provably shared": {group.Fingerprint{Last: geo.Anchor{Offset: 8, Time: later}}, nil, true, 0},
 	} {
 		extent.Epochs = c.epochs
-		shared, conflicts, err := compareHistory(t.Context(), held, extent, c.fingerprint)
+		shared, conflicts, err := compareHistory(t.Context(), held, extent, c.fingerprint, false)
 		if err != nil || conflicts != c.conflicts || shared != c.shared {
 			t.Errorf("%s: conflict %t after offset %d, %v; want %t after %d", name, conflicts, shared, err, c.conflicts, c.shared)
 		}
+	}
+	ahead := group.Fingerprint{Last: geo.Anchor{Offset: 20, Time: later}}
+	extent.Epochs = nil
+	if shared, conflicts, err := compareHistory(t.Context(), held, extent, ahead, true); err != nil || !conflicts || shared != 10 {
+		t.Errorf("an origin that ends before the position: conflict %t after offset %d, %v; want one after 10", conflicts, shared, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 // any set of reachable regions. It checks that:
 //
 //   - an offset is reused only if the log grew unseen by more than the jump, or no copy has a trace of its later history;
+//   - a group skips no message;
 //   - the log opens without an operator once all regions respond;
 //   - as long as the origin keeps its own disk and checkpoint, an acknowledged offset is never reused and no link
 //     halts, however much of the tail is lost;
@@ -28,6 +29,8 @@ func TestRecoveryNeverReusesOffsets(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"publish":   w.publishSome,
 			"publish+":  w.publishSome,
+			"consume":   w.consume,
+			"consume+":  w.consume,
 			"link":      w.link,
 			"link+":     w.link,
 			"relay":     w.relay,
@@ -488,6 +491,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 	}
 	w.open, w.settled, w.stale, w.remounted = true, true, false, false
 	w.promise()
+	w.group.restart(w.log)
 	if !w.amnesia {
 		w.unsure = false
 	}

@@ -96,6 +96,7 @@ type world struct {
 	*disk
 	open      bool
 	holders   []*stored
+	group     consumerGroup
 	given     map[geo.Offset]int // the last publish acknowledged at each offset
 	published int
 	image     *disk
@@ -112,6 +113,7 @@ type world struct {
 
 func newWorld() *world {
 	w := &world{disk: &disk{log: &stored{region: "us-east"}}, given: map[geo.Offset]int{}, hint: 1_700_000_000}
+	w.group = consumerGroup{processed: map[int]bool{}, lost: map[int]bool{}}
 	for _, region := range []geo.Region{"eu-west", "ap-south", "sa-east"} {
 		w.holders = append(w.holders, &stored{region: region, up: true})
 	}
