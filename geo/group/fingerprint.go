@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// maxFingerprints is the number of fingerprints that a part remembers.
+// maxFingerprints is the number of recent fingerprints that a part remembers.
 const maxFingerprints = 6
 
 // A Fingerprint identifies the history of a log in which one cursor has passed offsets, during one run of its node.
@@ -35,7 +35,7 @@ func (f Fingerprint) compare(g Fingerprint) int {
 	return cmp.Or(cmp.Compare(f.Last.Offset, g.Last.Offset), cmp.Compare(f.First.Offset, g.First.Offset), cmp.Compare(f.Base.Offset, g.Base.Offset))
 }
 
-// Fingerprints lists the latest fingerprints of a part by ascending ID. It is immutable.
+// Fingerprints lists the latest fingerprints of a part, and the one that reaches furthest, by ascending ID. It is immutable.
 //
 // A position is the union of what several cursors have passed, and each may have read another history. One fingerprint for the
 // highest offset would therefore not do.
@@ -49,7 +49,12 @@ func (all Fingerprints) NextID(now int64) int64 {
 	return max(now, all[len(all)-1].ID+1)
 }
 
-// Merge returns the latest fingerprints in all or more.
+// Displaces reports whether all has too many fingerprints that are newer than id to remember that one.
+func (all Fingerprints) Displaces(id int64) bool {
+	return len(all) >= maxFingerprints && id < all[len(all)-maxFingerprints].ID
+}
+
+// Merge returns the fingerprints to remember of those in all or more.
 func (all Fingerprints) Merge(more Fingerprints) Fingerprints {
 	if len(more) == 0 || slices.Equal(all, more) {
 		return all
@@ -63,5 +68,11 @@ func (all Fingerprints) Merge(more Fingerprints) Fingerprints {
 			all[at] = f
 		}
 	}
-	return all[max(len(all)-maxFingerprints, 0):]
+	// After a jump, later runs may have passed no entry as high as the position's last.
+	furthest := slices.MaxFunc(all, func(a, b Fingerprint) int { return cmp.Or(cmp.Compare(a.Last.Offset, b.Last.Offset), cmp.Compare(a.ID, b.ID)) })
+	latest := all[max(len(all)-maxFingerprints, 0):]
+	if latest.Displaces(furthest.ID) {
+		return append(Fingerprints{furthest}, latest...)
+	}
+	return latest
 }

@@ -111,7 +111,7 @@ func (r reconciler) updateFingerprint(ctx context.Context, p *group.Progress) {
 	if h.own == (group.Fingerprint{}) {
 		return
 	}
-	if h.own.ID == 0 || (len(p.Fingerprints) > 0 && h.own.ID < p.Fingerprints[0].ID) { // later runs may have displaced it
+	if h.own.ID == 0 || p.Fingerprints.Displaces(h.own.ID) {
 		h.own.ID = p.Fingerprints.NextID(time.Now().UnixMilli())
 	}
 	p.Fingerprints = p.Fingerprints.Merge(group.Fingerprints{h.own})
