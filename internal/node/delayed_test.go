@@ -551,5 +551,6 @@ func TestRetiredLogRefusesDelayedMessages(t *testing.T) {
 	w.awaitOutcome("us-east", "Drop", pending, schedule.Dropped)
 
 	retire(true)
-	w.awaitDelivered("us-east", w.schedule(w.client("us-east"), "accepted", "Deliver-After", "0s"), "accepted")
+	accepted := w.schedule(w.client("us-east"), "accepted", "Deliver-After", "0s")
+	w.awaitDelivered("us-east", strings.TrimPrefix(accepted, "ORDERS-LATER@"), "accepted")
 }

@@ -673,13 +673,14 @@ func TestGroupOnSeveralQueues(t *testing.T) {
 	})
 }
 
-// The dead-letter log cannot open while a region is down. The operation reports that instead of waiting.
+// A dead-letter log is provably new, so it opens while a region is down. The operation does not wait for that region.
 func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
 		w.awaitState(region, states.Up, region)
 	}
+	w.awaitCaughtUp("us-east")
 	w.stop("ap-south")
 	delete(w.nodes, "ap-south")
 	w.awaitState("ap-south", states.Down, "us-east")
@@ -691,7 +692,7 @@ func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 			last = s
 		}
 	})
-	if err != nil || last.Done != 0 || !strings.Contains(last.Note, "ORDERS-DLQ in us-east is waiting for ap-south, until ") {
+	if err != nil || last.Done != 1 || !strings.Contains(last.Note, "ORDERS-DLQ is open in us-east; no response from ap-south") {
 		t.Errorf("%v, after %v: %+v", err, time.Since(began), last)
 	}
 	t.Log(time.Since(began), last.Note)

@@ -3,15 +3,12 @@ package node_test
 import (
 	"os"
 	"testing"
-	"time"
-
-	"geomq/configs"
 )
 
-// The origin loses its disk and opens a new log without the replica. Its next recovery finds the replica's old entries.
+// The origin loses its disk and an operator opens its log without the replica. Its next recovery finds the replica's old entries.
 func TestRecoveryWarnsOfAReplicaThatDiffers(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, func(cfg *configs.Config) { cfg.Broker.OpenWait = time.Second }, "us-east", "eu-west")
+	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", orders.Stream(), 20)
 	w.stop("eu-west")
@@ -19,7 +16,8 @@ func TestRecoveryWarnsOfAReplicaThatDiffers(t *testing.T) {
 	cfg := w.cfgs["us-east"]
 	cfg.Data += "-empty"
 	w.start("us-east")
-	w.await("us-east")
+	w.awaitRecovering("us-east")
+	w.openRegion("us-east")
 	w.publish(w.client("us-east"), 5)
 	w.stop("us-east")
 
@@ -28,7 +26,6 @@ func TestRecoveryWarnsOfAReplicaThatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.Data += "-copy"
-	cfg.Broker.OpenWait = time.Minute
 	w.start("us-east", "eu-west")
 	w.await("us-east")
 	w.awaitEvent("us-east", "us-east", "ORDERS@us-east in eu-west ")

@@ -182,7 +182,7 @@ func TestRestoredClusterYieldsToItsReplica(t *testing.T) {
 func (w *deployment) awaitCaughtUp(node geo.Region) {
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		marker, err := checkpoint.Load(filepath.Join(w.cfgs[node].Data, "running"))
-		if err == nil && bytes.Contains(marker, []byte("may_lack_logs")) {
+		if err == nil && bytes.Contains(marker, []byte(`"remounted"`)) {
 			return errors.New("it has not caught up")
 		}
 		return err

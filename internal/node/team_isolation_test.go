@@ -647,6 +647,7 @@ func TestTeamRetriesOnlyTheDeadLettersOfItsOwnLogs(t *testing.T) {
 func TestTeamResetsASharedGroupOnlyOnItsOwnLogs(t *testing.T) {
 	t.Parallel()
 	withTeam := withUsers(t, `
+unlisted: allow
 teams: [{name: pay, read: [CARDS], groups: [audit], create_groups: true}]
 users: [{name: bob, password: %s, team: pay}]`)
 	w := &teamDeployment{deployment: newDeployment(t, func(c *configs.Config) {

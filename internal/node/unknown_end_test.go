@@ -51,12 +51,7 @@ func checkEmptyOrigin(t *testing.T, w *deployment, nodes ...geo.Region) {
 		return err
 	})
 	w.awaitRejected(w.client(nodes[0]))
-	testkit.Await(t, startTimeout, func(context.Context) error { // a log's leader may change, and then waits again
-		if _, err := w.execute(nodes[0], open); err != nil && !errors.Is(err, api.ErrRefused) {
-			return err
-		}
-		return w.nodes[nodes[0]].Backend().Ready()
-	})
+	w.openRegion(nodes[0])
 	next := w.awaitAccepted(w.client(nodes[0]))
 	if next < 1_000_000_000 {
 		t.Fatalf("the log continues at offset %d", next)
@@ -84,5 +79,16 @@ func TestNewLogOpensWithoutOtherRegions(t *testing.T) {
 			t.Errorf("the new log begins at offset %d", ack.Sequence)
 		}
 		return err
+	})
+}
+
+// openRegion overrides the wait of a region on empty disks until the node is ready. A log waits again if its leader changes.
+func (w *deployment) openRegion(node geo.Region) {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		_, err := w.execute(node, api.OpenRegionRequest{Region: w.cfgs[node].Region})
+		if err != nil && !errors.Is(err, api.ErrRefused) {
+			return err
+		}
+		return w.nodes[node].Backend().Ready()
 	})
 }

@@ -186,7 +186,11 @@ func (d *DataDir) FillFacts(f *Facts, alone bool) {
 	f.Checkpoint = Bounds{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.isStale(), Removed: checkpoint.Removed}
 	f.RestoredFrom = checkpoint.RestoredFrom
 	f.Unverified = d.Marker.Unverified(f.Log.Stream())
-	f.ProvablyNew = d.standalone || !d.Marker.MayLackLogs()
+	isNew, caughtUp := d.Marker.New()
+	f.HasAllLogs = !isNew || caughtUp || d.standalone
+	if !known && f.HasAllLogs && !d.standalone {
+		f.Unverified = d.Marker.Remounted()
+	}
 	f.Now = time.Now()
 	f.Backup = checkpoint.Backup
 	f.Checkpoint.Flushed = checkpoint.Flushed && !d.Marker.MarkedUnclean(f.Log.Stream())

@@ -14,9 +14,9 @@ type Facts struct {
 	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
 	// empty or zero.
 	Fresh bool
-	// ProvablyNew is set if the data directory would have a checkpoint of any log that the region has ever opened. It matters only
-	// if there is none.
-	ProvablyNew bool
+	// HasAllLogs is set if the data directory has a checkpoint of each log that the region had opened by the time in Unverified, or
+	// by now if that is zero. It is not set while a directory that started empty catches up.
+	HasAllLogs bool
 	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise UncleanReason gives the reason as a
 	// clause ("its machine lost power"). The tail of a fresh log is never safe.
 	TailSafe      bool

@@ -98,8 +98,8 @@ func TestDirectoryMayLackLogsUntilItHasCaughtUp(t *testing.T) {
 	}{{"1", true, false}, {"1", true, true}, {"1", false, false}, {"2", true, false}, {"2", true, true}, {"2", false, false}} {
 		m, err := openOn(dir, func(string) host { return host{"monday", start.mount, "a"} })
 		must.NoError(t, err)
-		if got := m.MayLackLogs(); got != start.mayLack {
-			t.Fatalf("%+v: MayLackLogs is %v", start, got)
+		if got := !m.Remounted().IsZero(); got != start.mayLack {
+			t.Fatalf("%+v: it may lack logs: %v", start, got)
 		}
 		if start.catchesUp {
 			must.NoError(t, m.MarkCaughtUp())

@@ -100,8 +100,8 @@ type record struct {
 	// New indicates that the directory started empty, and Whole that it has since caught up with the other regions.
 	New   bool `json:"new,omitempty"`
 	Whole bool `json:"whole,omitempty"`
-	// MayLackLogs indicates that the volume was mounted again or copied, and the region has not caught up since.
-	MayLackLogs bool `json:"may_lack_logs,omitempty"`
+	// Remounted is like a time in Unverified, for the logs that the directory does not have. It is reset once the region has caught up.
+	Remounted time.Time `json:"remounted,omitzero"`
 	// NeedsRejoin indicates that the directory may be missing state that the node had committed with its cluster.
 	NeedsRejoin bool `json:"strange,omitempty"`
 }
@@ -190,8 +190,8 @@ func (m *Marker) open() error {
 	if !m.now.New {
 		m.now.Whole = false
 	}
-	if m.now.New || m.previous.Restored || !m.previous.SameMount {
-		m.now.MayLackLogs = true
+	if m.previous.Restored || !m.previous.SameMount {
+		m.now.Remounted = cmp.Or(prev.Remounted, m.previousAt)
 	}
 	if !m.previous.SameMount {
 		for stream := range prev.Settled {
@@ -336,22 +336,22 @@ func (m *Marker) MarkRejoined() error {
 	return m.change(func(r *record) { r.NeedsRejoin = false })
 }
 
-// MayLackLogs reports whether the region may have opened logs of which this directory has no trace, because it is new or may be
-// a snapshot. That ends with MarkCaughtUp.
-func (m *Marker) MayLackLogs() bool {
+// Remounted returns the time after which the region may have opened logs that this directory lacks, because it may be a snapshot.
+// It is zero if the volume has stayed mounted since MarkCaughtUp.
+func (m *Marker) Remounted() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now.MayLackLogs
+	return m.now.Remounted
 }
 
 // MarkCaughtUp records that all logs of the region are open, and its replicas have caught up with the other regions.
 func (m *Marker) MarkCaughtUp() error {
-	if !m.MayLackLogs() {
+	if is, whole := m.New(); is == whole && m.Remounted().IsZero() {
 		return nil
 	}
 	return m.change(func(r *record) {
 		r.Whole = r.New
-		r.MayLackLogs = false
+		r.Remounted = time.Time{}
 	})
 }
 

@@ -66,7 +66,7 @@ func (m *Machine) describeNoRecord(awaited []*holder) description {
 
 func (m *Machine) describeWait(awaited []*holder, until time.Duration) description {
 	list := listFailures(awaited)
-	if m.uncleanReason == "" && m.facts.Fresh && m.facts.ProvablyNew {
+	if m.uncleanReason == "" && m.facts.Fresh && m.facts.HasAllLogs && !m.awaitsVerification() {
 		return description(fmt.Sprintf("%s is closed while it asks %s for a copy; the log is new, so it opens within %s even without an answer.", m.facts.Log, list, until))
 	}
 	if m.uncleanReason == "" && !m.facts.Fresh && !m.awaitsVerification() {
@@ -76,7 +76,7 @@ func (m *Machine) describeWait(awaited []*holder, until time.Duration) descripti
 	switch {
 	case m.facts.Migrating:
 		then = "it continues its migration"
-	case m.uncleanReason == "" && m.facts.Fresh:
+	case m.uncleanReason == "" && m.facts.Fresh && !m.awaitsVerification():
 		then = "it begins at offset 1"
 	}
 	return description(fmt.Sprintf("%s is closed: %s. It waits for %s, up to %s in total (open_wait), then %s. Start them or repair the network, and it opens as soon as they respond.", m.facts.Log, m.why(), list, until, then))

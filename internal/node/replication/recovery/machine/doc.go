@@ -9,8 +9,8 @@
 //
 //   - A log accepts no writes until all regions have reported where their copies end, unless its tail is known to be
 //     intact or Facts.RecoveryTimeout has passed. Facts.Confirmers can extend that wait.
-//   - If neither the origin nor a responding region has a record of the log, it waits for all regions, unless it is provably new
-//     or an operator overrides that.
+//   - If neither the origin nor a responding region has a record of the log, it waits for all regions or an operator.
+//     A directory with Facts.HasAllLogs is such a record: it shows that the log was empty.
 //   - If an outdated origin ends with entries that differ from a replica's, and nothing shows that they were committed, they
 //     move to the ledger, and the log is fetched again.
 //   - Entries that a responding region has and the origin does not are first fetched at their original offsets.

@@ -85,7 +85,7 @@ func (m *Machine) awaitsVerification() bool {
 // has no such time, because its link may have lagged.
 func (m *Machine) unseenTime() time.Duration {
 	since := m.facts.RestoredFrom
-	if since.IsZero() && !m.facts.Fresh {
+	if since.IsZero() {
 		since = m.facts.Unverified
 	}
 	if h := m.latestHeartbeat(); h != nil && h.heartbeat.At.After(since) && h.heartbeat.Last < maxOffset {

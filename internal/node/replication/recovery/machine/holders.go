@@ -148,7 +148,7 @@ func (m *Machine) tailLossEvidence() string {
 			}
 			return fmt.Sprintf("this region has no copy of it, but %s does", h.region)
 		}
-		return ""
+		return m.missingVerification()
 	}
 	if note := m.facts.Checkpoint; note.Known && note.Seen > m.own.Last {
 		return fmt.Sprintf("it ends at %d, but %d had been acknowledged", m.own.Last, note.Seen)
@@ -173,6 +173,11 @@ func (m *Machine) tailLossEvidence() string {
 	if h := m.findHolder(func(h *holder) bool { return h.agrees() && h.heartbeat != nil && h.heartbeat.Last > m.own.Last }); h != nil {
 		return fmt.Sprintf("it ends at %d, but had reported offset %d to %s", m.own.Last, h.heartbeat.Last, h.region)
 	}
+	return m.missingVerification()
+}
+
+// missingVerification returns mayBeReverted once the wait for the regions that could rule that out has ended, and otherwise "".
+func (m *Machine) missingVerification() string {
 	if m.awaitsVerification() && m.elapsed >= m.facts.RecoveryTimeout {
 		return mayBeReverted
 	}

@@ -211,7 +211,8 @@ func (m *Machine) inDoubt() bool {
 	if m.facts.Migrating {
 		return false
 	}
-	return m.uncleanReason != "" || m.facts.Fresh && !m.facts.ProvablyNew
+	mayBeLost := m.facts.Fresh && !m.facts.HasAllLogs
+	return m.uncleanReason != "" || mayBeLost
 }
 
 // hasNoRecord reports whether the log may have had entries, although neither the origin nor a responding region knows it.

@@ -93,7 +93,8 @@ func (m *Machine) retired() geo.Ranges {
 
 // count bounds the acknowledged entries that no responding region has.
 func (m *Machine) count() Lost {
-	if m.isPrecaution() || m.facts.Fresh && m.uncleanReason == "" {
+	isNew := m.facts.Fresh && m.uncleanReason == ""
+	if isNew || m.isPrecaution() {
 		return Lost{Known: true}
 	}
 	note, end := m.facts.Checkpoint, m.kept()
@@ -137,7 +138,7 @@ func (m *Machine) why() string {
 	switch {
 	case m.uncleanReason != "":
 		return m.uncleanReason
-	case !m.facts.Fresh && m.awaitsVerification():
+	case m.awaitsVerification():
 		return mayBeReverted
 	case len(m.awaited()) == 0:
 		return "it has a new master"

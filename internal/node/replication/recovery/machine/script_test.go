@@ -66,9 +66,12 @@ func fewer(before, now Decision) bool {
 // "origin new" has no stream.
 func facts(line script.Line) checkpoint.Facts {
 	f := checkpoint.Facts{
-		Migrating: line.Text("migrating", "") != "", ProvablyNew: line.Text("provably", "") != "",
+		Migrating: line.Text("migrating", "") != "", HasAllLogs: line.Text("complete", "") != "",
 		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second,
 		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), MinEpoch: line.Number("minepoch", 0),
+	}
+	if remounted := line.Duration("remounted", "0s"); remounted > 0 {
+		f.Unverified, f.Now = snapshotAt, snapshotAt.Add(remounted)
 	}
 	if line.At(1) == "new" {
 		f.Fresh = true
