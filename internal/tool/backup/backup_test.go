@@ -446,7 +446,8 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	west.Region, west.Node, west.Data = "eu-west", "", filepath.Join(t.TempDir(), "west")
 	west.Listen.Gossip, west.Advertise = testkit.FreePort(t), configs.Advertise{}
 	west.FillDefaults()
-	lost, other := start(t, east), start(t, &west)
+	both := startAll(t, []*configs.Config{east, &west})
+	lost, other := both[0], both[1]
 	lost.publish(t, 1, 100)
 	other.publish(t, 1, 1100)
 	awaitSeals(t, lost, "ORDERS@eu-west", 1024)
