@@ -20,7 +20,8 @@ be new, or its messages may be in an unreachable region. It therefore stays
 closed until all regions have responded. Start them if you can.
 
 Otherwise this command opens such logs after a gap of a billion offsets. If a
-region returns with their earlier messages, those go to its ledger.` + operationHelp,
+region returns with their earlier messages, those go to its ledger. Its link may
+halt until you run "geomq log repair".` + operationHelp,
 		Example: `  geomq region open us-east --dry-run
   geomq region open us-east --reason "eu-west has no power" --yes`,
 		Args: arguments("REGION"),

@@ -11,12 +11,15 @@ import (
 	"geomq/internal/testkit"
 )
 
-// An origin loses its disk while its only replica is down, so it restarts at offset 1. When the replica returns, its
-// link halts with a reason. `log repair` rebuilds the replica and moves its old entries to the ledger, so neither side
+// An origin loses its disk while its only replica is down, and an operator opens it without the epochs that the replica knows.
+// When the replica returns, its link halts with a reason. `log repair` rebuilds the replica and moves its old entries to the ledger, so neither side
 // loses data.
 func TestWipedOriginConflictsWithReplica(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	r.Kill(t, "us-east")
+	r.RestoreImage(t, "us-east", r.Image(t, "us-east")) // begins a second epoch
+	r.Restart(t, "us-east")
 	publish(t, r, "us-east", 500)
 	old := NewHistory()
 	holds(t, r, old, "eu-west", 500)
@@ -24,7 +27,16 @@ func TestWipedOriginConflictsWithReplica(t *testing.T) {
 	r.Kill(t, "eu-west")
 	r.Kill(t, "us-east")
 	r.Wipe(t, "us-east")
-	r.Restart(t, "us-east")
+	r.Launch(t, "us-east")
+	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
+		out, code := testkit.Run(t, "region", "open", "us-east", "--dry-run", "--admin", r.site(t, "us-east").Admin)
+		if code != 0 || !strings.Contains(out, stream("us-east")) || !strings.Contains(out, "GEOMQ@us-east") {
+			return fmt.Errorf("geomq region open exits with %d:\n%s", code, out)
+		}
+		return nil
+	})
+	runOperation(t, r, "region", "open", "us-east")
+	r.site(t, "us-east").awaitReady(t)
 	publish(t, r, "us-east", 1100)
 	r.Restart(t, "eu-west")
 	r.AwaitLink(t, 30*time.Second, "eu-west", "us-east", "halted", func(l api.Link) bool {
