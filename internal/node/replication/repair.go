@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -192,13 +193,10 @@ func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 	if err != nil {
 		return err
 	}
-	r.orphaned = nil
-	if theirs.Epochs.Extends(r.extent.Epochs) {
-		r.orphaned = theirs.Epochs.Skipped()
-	}
+	r.orphaned = theirs.Epochs.Skipped()
 	if r.copy.ID.Control() && !r.copy.Link.Status().Cause.Contradicts() {
 		// Unless the copies have diverged, differences within an epoch are records that compaction has replaced or that have not arrived yet.
-		r.only = theirs.Epochs.Skipped().Intersect(r.extent.Range())
+		r.only = r.orphaned.Intersect(r.extent.Range())
 		return nil
 	}
 	shared := r.extent.Range().Intersect(theirs.Range())
@@ -209,9 +207,21 @@ func (r *repair) compareWith(ctx context.Context, holder verify.Holder) error {
 			return err
 		}
 	}
-	// Entries beyond the other holder's end exist only here. Those that it has trimmed do not count.
+	// Entries beyond the other holder's end exist only here. Those before its start do not count if it has trimmed them.
 	r.only = r.only.Add(geo.Range{First: max(theirs.Last+1, r.extent.First), Last: r.extent.Last})
+	neverThere := r.orphaned.Add(geo.Range{First: firstUnknown(r.extent.Epochs, theirs.Epochs), Last: r.extent.Last})
+	r.only = geo.Union(r.only, neverThere.Intersect(geo.Range{First: r.extent.First, Last: min(max(theirs.First, 1)-1, r.extent.Last)}))
 	return nil
+}
+
+// firstUnknown returns the first offset of the first epoch in ours that theirs does not have, or the highest offset.
+func firstUnknown(ours, theirs geo.Epochs) geo.Offset {
+	for _, epoch := range ours {
+		if !slices.Contains(theirs, epoch) {
+			return epoch.First
+		}
+	}
+	return math.MaxUint64
 }
 
 // survey determines which of the entries that only this region has are readable.
