@@ -12,8 +12,11 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/geo/wan"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/lifecycle"
+	"geomq/internal/node/service/logs"
+	"geomq/mirror"
 )
 
 const (
@@ -41,7 +44,6 @@ type expiryMonitor struct {
 	markedAt           time.Time
 
 	suspects    geo.Ranges // removed offsets that include the suspected messages, and have no recorded reason yet
-	explained   geo.Ranges // the offsets that had one at the previous check; nil while nothing is suspected
 	suspectedAt time.Time  // when purgeGrace began; zero while nothing is suspected
 
 	reported   uint64 // the count in the latest event
@@ -89,6 +91,12 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		s.Pending = m.matching
 	}
 	lostPending := e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed
+	// This precedes reading the deletions, so that a loss is confirmed only against all of them.
+	due := !m.suspectedAt.IsZero() && time.Since(m.suspectedAt) > purgeGrace
+	if due && !slices.Contains(w.coord.Regions.Silent(), w.ID.Origin) && mayLackDeletions(ctx, w.Log, w.held) {
+		due = false
+		m.suspectedAt = time.Now()
+	}
 	var explained geo.Ranges
 	if lostPending || e.Suspected > 0 {
 		if explained, err = explainedOffsets(ctx, w); err != nil {
@@ -101,7 +109,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 			return before.Expiry, err
 		}
 	}
-	e = m.report(w, g, before.Part, m.observe(e, s, explained))
+	e = m.report(w, g, before.Part, m.observe(e, s, explained), due)
 	if e != before.Expiry || e.Version == 0 {
 		e.Version++
 	}
@@ -144,15 +152,24 @@ func explainedOffsets(ctx context.Context, w *logWorker) (geo.Ranges, error) {
 	return explained.Add(geo.Range{First: 1, Last: w.coord.purgedThrough(w.ID)}), err
 }
 
-// observe returns e updated with a sample, and without the suspected messages whose removal has been explained since.
-//
-// A replica removes messages before it records their deletion, and follows its origin's first offset while those records are still
-// queued. For a large purge that can take longer than purgeGrace, which therefore restarts while the records keep arriving.
-func (m *expiryMonitor) observe(e group.Expiry, s group.Sample, explained geo.Ranges) group.Expiry {
-	if len(geo.Minus(explained.Intersect(geo.Range{First: 1, Last: e.SuspectedThrough}), m.explained)) > 0 {
-		m.suspectedAt = time.Time{}
+// mayLackDeletions reports whether a replica may have yet to receive the records of deletions. It follows its origin's first offset
+// while those are still queued, for any length of time.
+func mayLackDeletions(ctx context.Context, log *logs.Log, held logs.Stored) bool {
+	if log.IsOwn() || log.NoOrigin() {
+		return false
 	}
-	m.explained = explained
+	ctx, cancel := wan.WithTimeout(ctx, logs.QueryTimeout, log.Querier, log.ID.Origin)
+	defer cancel()
+	origin, _, err := mirror.QueryHolder(ctx, log.Querier, log.ID.Origin, log.ID, log.Region)
+	if err != nil || origin.Problem != "" {
+		return true
+	}
+	recorded, err := held.Store.Records.Deletions.Last(ctx, log.ID)
+	return err != nil || recorded < origin.Deletions
+}
+
+// observe returns e updated with a sample, and without the suspected messages whose removal has been explained since.
+func (m *expiryMonitor) observe(e group.Expiry, s group.Sample, explained geo.Ranges) group.Expiry {
 	m.suspects = geo.Minus(m.suspects, explained)
 	e = e.Narrow(m.suspects)
 	next := e.Observe(s)
@@ -174,20 +191,19 @@ func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sampl
 	return err
 }
 
-// report confirms a suspected loss after purgeGrace and records an event about it.
-func (m *expiryMonitor) report(w *logWorker, g *group.Definition, part group.Part, e group.Expiry) group.Expiry {
+// report confirms a suspected loss if that is due, and records an event about it.
+func (m *expiryMonitor) report(w *logWorker, g *group.Definition, part group.Part, e group.Expiry, due bool) group.Expiry {
 	accepted := g.Start(part).AcceptedLoss
 	e.Lost = max(e.Lost, accepted) // a failover may have dropped the latest count
 	switch {
 	case e.Suspected == 0:
 	case m.suspectedAt.IsZero():
 		m.suspectedAt = time.Now()
-	case time.Since(m.suspectedAt) > purgeGrace:
+	case due:
 		e = e.Confirm()
 	}
 	if e.Suspected == 0 {
 		m.suspects = nil
-		m.explained = nil
 		m.suspectedAt = time.Time{}
 	}
 	if e.Lost > max(accepted, m.reported) && (m.reported <= accepted || time.Since(m.reportedAt) > lossEventInterval) {

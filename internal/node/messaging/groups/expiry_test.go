@@ -1,30 +1,38 @@
 package groups
 
 import (
+	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/node/service/logs"
 	"geomq/internal/testkit/must"
+	"geomq/mirror"
 )
 
-func TestGraceRestartsWhileRecordsOfDeletionsArrive(t *testing.T) {
-	began := time.Now()
-	m := expiryMonitor{suspects: geo.Ranges{{First: 91, Last: 100}}}
-	e := group.Expiry{Version: 1, Checked: 100, Suspected: 10, SuspectedThrough: 100}
-	for _, step := range []struct {
-		explained geo.Ranges
-		restarts  bool
-	}{
-		{geo.Ranges{{First: 1, Last: 10}}, true},
-		{geo.Ranges{{First: 1, Last: 10}}, false},
-		{geo.Ranges{{First: 1, Last: 10}, {First: 200, Last: 210}}, false}, // retention has not reached those
-		{geo.Ranges{{First: 1, Last: 20}}, true},
-	} {
-		m.suspectedAt = began
-		if e = m.observe(e, group.Sample{Removed: 100}, step.explained); m.suspectedAt.IsZero() != step.restarts || e.Suspected != 10 {
-			t.Errorf("%+v: %d suspected since %v", step, e.Suspected, m.suspectedAt)
+// originWith answers queries as an origin with that many deletions.
+type originWith uint64
+
+func (deletions originWith) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
+	extent := geo.Extent{First: 1, Epochs: geo.FirstEpochs()}
+	return json.Marshal(mirror.HolderState{Region: "us-east", Origin: true, Exists: true, Extent: extent, Deletions: uint64(deletions)})
+}
+
+func TestReplicaConfirmsNoLossBeforeItHasAllDeletions(t *testing.T) {
+	t.Parallel()
+	w := startWorker(t)
+	w.publish("orders.created")
+	deletion := geo.Deletion{Block: geo.BlockOf(1), Offsets: []geo.Offset{1}, Digests: make([][16]byte, 1)}
+	must.NoError(t, w.held.RecordDeletions(t.Context(), []geo.Deletion{deletion}, "purged", func(uint64) {}))
+	for origin, want := range map[mirror.Querier]bool{originWith(1): false, originWith(2): true, unreachable{}: true} {
+		replica := &logs.Log{ID: w.held.ID(), Region: "eu-west", Querier: origin}
+		replica.Reconfigure(configs.Log{Regions: []geo.Region{"us-east", "eu-west"}})
+		if got := mayLackDeletions(t.Context(), replica, w.held); got != want {
+			t.Errorf("with one deletion, and the origin %#v: %v, want %v", origin, got, want)
 		}
 	}
 }
