@@ -31,6 +31,8 @@ type Query struct {
 	ProvisionalAfter *uint64 `json:"provisional_after,omitempty"`
 	// Lacking requests the offsets that are missing at the holder.
 	Lacking bool `json:"lacking,omitempty"`
+	// Recovering is set by an origin that is closed. The holder may then spend a request on finding its last heartbeat.
+	Recovering bool `json:"recovering,omitempty"`
 	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed.
 	Beyond *geo.Offset `json:"beyond,omitempty"`
 	// Behind requests the age of the first entry after this offset.
@@ -137,7 +139,7 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 	state.Ready = s.ready(id)
 	state.Flushed = s.Flushed != nil && s.Flushed(id)
 	if s.Heard != nil {
-		state.Heard = s.Heard(id)
+		state.Heard = s.Heard(ctx, id, a.Recovering)
 	}
 	if state.Heard != nil {
 		state.Now = time.Now()
@@ -281,6 +283,12 @@ func QueryHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLo
 // QueryMissing is like QueryHolder but also requests the offsets that are missing at the holder.
 func QueryMissing(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
 	return queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Lacking: true})
+}
+
+// QueryForRecovery is like QueryHolder, or like QueryMissing if lacking is set, for an origin that is recovering.
+func QueryForRecovery(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, lacking bool) (HolderState, error) {
+	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: log.Origin, Lacking: lacking, Recovering: true})
+	return state, err
 }
 
 // QueryBeyond is like QueryHolder but lets the holder wait up to half a second for its log to grow past an offset.

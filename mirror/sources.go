@@ -34,8 +34,8 @@ type Sources struct {
 	// Strange authenticates the peer. It returns the reason why conn cannot belong to the region that it claims, or ""
 	// if it may. If Strange is nil, every claim is accepted.
 	Strange func(conn Conn, to geo.Region) string
-	// Heard, if not nil, returns the last heartbeat of a log's origin, or nil if there is none.
-	Heard func(geo.CommitLog) *geo.LastHeartbeat
+	// Heard, if not nil, returns the last heartbeat of a log's origin, or nil if there is none. recovering is Query.Recovering.
+	Heard func(ctx context.Context, log geo.CommitLog, recovering bool) *geo.LastHeartbeat
 	// Ended, if not nil, returns the latest known sample of the origin's last offset and its time.
 	Ended func(context.Context, geo.CommitLog) (last geo.Offset, at time.Time, ok bool)
 	// Purged, if not nil, reports whether entries of a log were deleted without its origin, which has yet to apply that.

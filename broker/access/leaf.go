@@ -8,7 +8,7 @@ import (
 
 // internalNamespaces are the second tokens of the brokers' subjects below "geomq.", except for confirm and fetch.
 var internalNamespaces = []string{
-	"ask", "consumers", "control", "echo", "hole", "inbox", "j", "judged", "later", "later-peer", "of", "order", "override", "protected", "q", "r", "raw", "recovered",
+	"ask", "consumers", "control", "echo", "heard", "hole", "inbox", "j", "judged", "later", "later-peer", "of", "order", "override", "protected", "q", "r", "raw", "recovered",
 	"restored", "rocketmq", "seal", "teams", "to", "virtual",
 }
 

@@ -161,15 +161,6 @@ func (s *responder) serves(id geo.CommitLog) bool {
 	return !w.copy.Paused()
 }
 
-// lastHeartbeat returns the last heartbeat received from the origin of another region's log.
-func (s *responder) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
-	if w := s.workers.of(id); w != nil && !w.IsOwn() {
-		link := w.Link.Status()
-		return link.LastHeartbeat()
-	}
-	return nil
-}
-
 // serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.
 func (s *responder) serveConfirms(ctx context.Context) error {
 	return replication.ServeConfirms(ctx, replication.ConfirmConfig{

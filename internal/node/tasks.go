@@ -79,6 +79,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.startCritical(n.unlessStalled(n.responder.serveFetches))
 	g.startCritical(n.unlessStalled(c.status.ServeFailbackChecks))
 	g.startCritical(c.recovery.ServeBrokers)
+	g.startCritical(n.responder.serveHeartbeats)
 	g.start(n.newSupervisor().run)
 	g.start(c.failover.Run)
 	g.startCritical(c.status.Availability.Run)

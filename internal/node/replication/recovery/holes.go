@@ -239,7 +239,7 @@ func (rec *recovery) confirmed(ctx context.Context, step machine.Rebuild) bool {
 	l := rec.origin
 	for _, region := range step.From {
 		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
-		state, _, err := mirror.QueryMissing(ctx, l.Querier, region, l.ID, l.Region)
+		state, err := mirror.QueryForRecovery(ctx, l.Querier, region, l.ID, true)
 		cancel()
 		if err != nil {
 			state.Problem = err.Error()

@@ -292,11 +292,7 @@ func (rec *recovery) ask(ctx context.Context, region geo.Region) {
 func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
 	ctx, cancel := wan.WithTimeout(ctx, timeout, l.Querier, region)
 	defer cancel()
-	ask := mirror.QueryHolder
-	if whole {
-		ask = mirror.QueryMissing
-	}
-	state, _, err := ask(ctx, l.Querier, region, l.ID, l.Region)
+	state, err := mirror.QueryForRecovery(ctx, l.Querier, region, l.ID, whole)
 	if err != nil {
 		return answer{region: region, event: machine.NoResponse{Region: region, Reason: err.Error()}, failed: true}
 	}
