@@ -19,7 +19,7 @@ If neither the region nor any that responds has a record of a log, the log may
 be new, or its messages may be in an unreachable region. It therefore stays
 closed until all regions have responded. Start them if you can.
 
-Otherwise this command opens such logs after a gap of a billion offsets. If a
+Otherwise this command opens such logs at an offset of about 18 billion. If a
 region returns with their earlier messages, those go to its ledger. Its link may
 halt until you run "geomq log repair".` + operationHelp,
 		Example: `  geomq region open us-east --dry-run

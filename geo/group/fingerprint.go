@@ -69,7 +69,9 @@ func (all Fingerprints) Merge(more Fingerprints) Fingerprints {
 		}
 	}
 	// After a jump, later runs may have passed no entry as high as the position's last.
-	furthest := slices.MaxFunc(all, func(a, b Fingerprint) int { return cmp.Or(cmp.Compare(a.Last.Offset, b.Last.Offset), cmp.Compare(a.ID, b.ID)) })
+	furthest := slices.MaxFunc(all, func(a, b Fingerprint) int {
+		return cmp.Or(cmp.Compare(a.Last.Offset, b.Last.Offset), cmp.Compare(a.ID, b.ID))
+	})
 	latest := all[max(len(all)-maxFingerprints, 0):]
 	if latest.Displaces(furthest.ID) {
 		return append(Fingerprints{furthest}, latest...)

@@ -143,7 +143,7 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 	w.await("us-east")
 	w.holds("us-east", stream, 2*each)
 	w.awaitCount(stream, "orders.>", each-1, "us-east")
-	w.acceptLosses("us-east", "its previous data directory")
+	w.acceptLosses("us-east", "any unreplicated log or stream on its previous disks")
 	w.awaitNoProblems("us-east")
 
 	w.start("tokyo")
@@ -152,7 +152,7 @@ func TestRemovedRegionsMessagesKeepAnOwner(t *testing.T) {
 	w.awaitCount(stream, "orders.>", each-1, "tokyo")
 	w.publishRange("tokyo", "orders.erased", 1, 1)
 	w.awaitCount(stream, "orders.erased", 1, "eu-west", "us-east", "tokyo")
-	w.acceptLosses("tokyo", "ORDERS@tokyo, its previous data directory")
+	w.acceptLosses("tokyo", "ORDERS@tokyo, any unreplicated log or stream on its previous disks")
 	w.awaitNoProblems("tokyo")
 }
 

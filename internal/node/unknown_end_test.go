@@ -53,9 +53,10 @@ func checkEmptyOrigin(t *testing.T, w *deployment, nodes ...geo.Region) {
 	w.awaitRejected(w.client(nodes[0]))
 	w.openRegion(nodes[0])
 	next := w.awaitAccepted(w.client(nodes[0]))
-	if next < 1_000_000_000 {
+	if next < 17_000_000_000 {
 		t.Fatalf("the log continues at offset %d", next)
 	}
+	w.acceptLosses(nodes[0], orders.Stream())
 	w.start("eu-west")
 	w.await("eu-west")
 	w.holds("eu-west", orders.Stream(), next)
@@ -91,4 +92,21 @@ func (w *deployment) openRegion(node geo.Region) {
 		}
 		return w.nodes[node].Backend().Ready()
 	})
+}
+
+// Only one of the cluster's brokers has the origin's heartbeats, and any may answer its query.
+func TestClusterTellsARecoveringOriginItsLastHeartbeat(t *testing.T) {
+	parallel.Long(t)
+	w, brokers := newCluster(t)
+	west := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
+	for range 3 {
+		used := w.publish(w.client("eu-west"), 10)
+		w.holds(brokers[0], west.Stream(), used)
+		w.wipe("eu-west")
+		w.start("eu-west")
+		w.await("eu-west")
+		if gap := w.awaitAccepted(w.client("eu-west")) - used; gap >= 1_000_000_000 {
+			t.Fatalf("the log has skipped %d offsets, as if no time were known", gap)
+		}
+	}
 }

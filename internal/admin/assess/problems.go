@@ -285,7 +285,7 @@ func ledgerProblems(l *api.Log) []api.Problem {
 	if n == 1 {
 		offsets = "its offset"
 	}
-	remedy := fmt.Sprintf("unless that happens automatically, republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
+	remedy := fmt.Sprintf("if they stay there, as with hold_orphans, republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
 	if bucket, _, is := l.Log.Bucket(); is {
 		remedy = fmt.Sprintf("rewrite the values that are still valid: nats kv put %s KEY VALUE", bucket)
 	}

@@ -93,7 +93,7 @@ func subjectOf(report control.Record) string {
 	case report.Kind == control.ClientStreamsLost:
 		return "clients' streams on " + report.Node
 	case report.Log == geo.ControlLog(report.Region).Stream():
-		return "its previous data directory"
+		return "any unreplicated log or stream on its previous disks"
 	}
 	return report.Log
 }

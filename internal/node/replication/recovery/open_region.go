@@ -50,7 +50,7 @@ func (m *Manager) OpenRegion(ctx context.Context, op api.OpenRegionRequest, repo
 	if op.DryRun {
 		opens = "would open"
 	}
-	text := fmt.Sprintf("%s %s %s without the regions that do not respond, and after a gap of a billion offsets", op.Region, opens, names)
+	text := fmt.Sprintf("%s %s %s without the regions that do not respond, and after a large gap", op.Region, opens, names)
 	return api.Outcome{Text: text}, err
 }
 

@@ -8,11 +8,18 @@ import (
 	"geomq/internal/node/service/checkpoint"
 )
 
+// overrideOffsetsPerSecond, times the seconds since 1970, is the floor of a log that an operator has opened: about 18 billion.
+const overrideOffsetsPerSecond = 10
+
 // floor returns the highest offset that may have been used or reserved.
 func (m *Machine) floor() geo.Offset {
 	floor := m.highestRecorded()
 	if m.mayHaveGrownUnseen() {
 		floor += geo.GrowthBound(m.unseenTime())
+	}
+	if m.uncleanReason == overridden {
+		// Earlier recoveries may have skipped a billion offsets each, and so may an earlier Override. The clock puts this epoch beyond those.
+		floor = max(floor, overrideOffsetsPerSecond*geo.Offset(max(m.facts.Now.Unix(), 0)))
 	}
 	if note := m.facts.Checkpoint; note.Known {
 		floor = max(floor, min(max(note.Seen, note.Ceiling), maxOffset))

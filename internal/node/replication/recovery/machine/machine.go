@@ -17,6 +17,9 @@ const (
 	maxNumber = uint64(1) << 60
 )
 
+// overridden is the reason why a log is unclean after an Override.
+const overridden = "this region has no copy of it, and an operator opened it without the regions that may have one"
+
 // Machine decides how one log is recovered. It is not safe for concurrent use.
 type Machine struct {
 	facts   checkpoint.Facts
@@ -87,7 +90,7 @@ func (m *Machine) Step(event Event) Decision {
 		}
 	case Override:
 		if m.hasNoRecord() {
-			m.uncleanReason = "this region has no copy of it, and an operator opened it without the regions that may have one"
+			m.uncleanReason = overridden
 			m.elapsed = max(m.elapsed, m.facts.RecoveryTimeout)
 		}
 	case Tick:
@@ -146,9 +149,9 @@ func (m *Machine) MayHaveLostRecords() bool { return m.needsNewEpoch() }
 // because the region that reported it may be unreachable when an interrupted recovery restarts.
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
-// IsNew reports whether neither the origin nor any region that has responded knows of an entry.
+// IsNew reports whether neither the origin nor any region that has responded knows of an entry. It is false after an Override.
 func (m *Machine) IsNew() bool {
-	return m.facts.Fresh && max(m.highestRecorded(), m.facts.Checkpoint.Ceiling) == 0
+	return m.facts.Fresh && m.uncleanReason != overridden && max(m.highestRecorded(), m.facts.Checkpoint.Ceiling) == 0
 }
 
 // Responders returns the regions that have responded.
