@@ -101,9 +101,11 @@ func (o *Order) renumber(ctx context.Context, newest Segment, rank, lowest uint6
 }
 
 // startGeneration makes the region order all messages again. Segments may have been lost together with the end of the
-// order, so the new numbers leave a margin.
+// order, so the new numbers leave a margin. It includes the gap that the recovery has left in the order log, whose offsets
+// number the generations, because that gap allows for the time in which the region was not heard from.
 func (o *Order) startGeneration(ctx context.Context, newest Segment, generation uint64) error {
 	next := Segment{Generation: generation, FirstRank: 1, EndRank: max(newest.EndRank, o.reserve)}
-	next.FirstIndex = newest.indexOf(newest.EndRank) + lostReserves*o.reserve
+	margin := lostReserves*o.reserve + generation - newest.Generation
+	next.FirstIndex = newest.indexOf(newest.EndRank) + margin
 	return o.add(ctx, newest, next)
 }

@@ -500,6 +500,26 @@ func TestBacklogIsOrderedByTimeWhoeverReadsFirst(t *testing.T) {
 	}
 }
 
+// A partitioned region reserves and issues far more numbers than usual, and then loses its disk.
+func TestLostSegmentsAreNotIssuedAgain(t *testing.T) {
+	w := replicatedWorld(t, 3)
+	r := w.regions[0]
+	unseen := geo.Offset(10 * lostReserves * r.order.reserve)
+	c := &simClient{region: r, batch: 10, filter: 1, seen: map[simMessage]bool{}}
+	c.resume()
+	replicated := len(r.segments)
+	r.publish(unseen)
+	c.resume()
+
+	r.segments = r.segments[:replicated]
+	r.log.last += unseen // the gap of its recovery
+	must.Get(r.newOrder().readTail(t.Context()))(t)
+	newest := r.segments[len(r.segments)-1]
+	if first := newest.number(1); first <= c.highest {
+		t.Errorf("the numbers continue at %d, but had reached %d", first, c.highest)
+	}
+}
+
 func TestClientCannotPushTheNumbersUp(t *testing.T) {
 	w := replicatedWorld(t, 3)
 	r := w.regions[0]
