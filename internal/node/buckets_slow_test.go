@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 )
@@ -85,4 +86,20 @@ func TestSlowBucketMoveOverPausedLinkAndRecreation(t *testing.T) {
 		t.Errorf("the recreated bucket reuses revision %d", revision)
 	}
 	w.awaitValue(kv["eu-west"], "color", "new", revision)
+}
+
+// The home of a bucket accepts puts until it learns of the deletion, which may take arbitrarily long.
+func TestSlowBucketDeletedWithoutItsHomeReusesNoRevision(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
+	old := putEventually(t, kv["us-east"], "color", "old")
+	w.stop("us-east")
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().DeleteBucket(t.Context(), api.DeleteBucketRequest{Bucket: "conf"}, ignoreSteps))
+	w.start("us-east")
+	w.await("us-east")
+	kv = w.bucket("conf", "eu-west", "us-east", "eu-west")
+	if revision := putEventually(t, kv["eu-west"], "color", "new"); geo.Offset(revision-old) < geo.GrowthBound(0) {
+		t.Errorf("the recreated bucket continues at revision %d after %d", revision, old)
+	}
 }

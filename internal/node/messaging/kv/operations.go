@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -65,17 +66,21 @@ func (mgr *Manager) createAfterFloor(ctx context.Context, d Definition) error {
 }
 
 // floor returns an offset above the bucket's revisions. The margin covers puts that the home accepts before it
-// learns of the deletion.
+// learns of the deletion, which may take arbitrarily long if it does not respond now.
 func (mgr *Manager) floor(ctx context.Context, d Definition) geo.Offset {
 	last := max(d.Floor, d.minOffset())
+	margin := geo.GrowthBound(math.MaxInt64)
 	if log := mgr.Workers.Find(d.Log()); log != nil {
-		reply, _ := log.QueryAll(ctx, log.OtherRegions())
+		reply, failed := log.QueryAll(ctx, log.OtherRegions())
 		for _, there := range reply {
 			last = max(last, there.Extent.Last)
 		}
 		last = max(last, localEnd(ctx, log))
+		if failed[d.Home] == nil {
+			margin = checkpoint.Margin
+		}
 	}
-	return last + checkpoint.Margin
+	return last + margin
 }
 
 // checkCreate returns an error if the bucket cannot be created.
