@@ -60,6 +60,42 @@ func TestRevertedClusterReusesNoOffset(t *testing.T) {
 	checkRevertedVolumes(t, w, brokers...)
 }
 
+// The master and its slave are a majority of the voters, so they elect a master by their outdated votes.
+func TestRevertedPairReusesNoOffset(t *testing.T) {
+	parallel.Long(t)
+	w := newPairDeployment(t)
+	pair := []geo.Region{"us-east-1", "us-east-2"}
+	publish := func() uint64 {
+		_, js := dialGateway(t, w.cfgs["us-east-1"].Listen.Gateway)
+		return w.awaitAccepted(js)
+	}
+	stop := func() {
+		master, slave := w.master()
+		w.stop(slave)
+		w.stop(master)
+	}
+	first := publish()
+	w.holds("eu-west-1", orders.Stream(), first)
+	stop()
+	revert := w.snapshot("old", pair...)
+	w.remount(pair...)
+	w.start(pair...)
+	used := publish()
+	if must.Timed() && geo.Offset(used-first) > geo.GrowthBound(0) { // a slow region counts as unreachable
+		t.Errorf("on its original volumes, the log continues at offset %d after %d", used, first)
+	}
+	w.holds("eu-west-1", orders.Stream(), used)
+
+	w.stop("eu-west-1")
+	stop()
+	revert()
+	w.remount(pair...)
+	w.start(pair...)
+	if next := publish(); next <= used {
+		t.Fatalf("on reverted volumes, the log continues at offset %d, but had reached %d", next, used)
+	}
+}
+
 // checkRevertedVolumes mounts the volumes of us-east again, first as they were, and then reverted while eu-west is down.
 func checkRevertedVolumes(t *testing.T, w *deployment, nodes ...geo.Region) {
 	stop := func() {

@@ -121,6 +121,7 @@ func (n *Node) newSupervisor() *supervisor {
 			c.views.Run,
 			c.retired.Run,
 			c.recovery.Watch,
+			c.recovery.RefreshMarker,
 			func(ctx context.Context) { n.shared.Disk.Watch(ctx, n.shared.Gate, c.hasSuccessor) },
 			c.recovery.SyncFences,
 			c.queues.WatchBrokers,

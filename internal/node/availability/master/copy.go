@@ -94,7 +94,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	task := log.Task("record that its copy is complete")
 	var goal geo.Offset // the master's last offset when this copy began to follow it
 	for sys.Sleep(ctx, settleInterval) {
-		if l.settled() {
+		if l.settled() && l.DataDir.Marker.Unverified(l.ID.Stream()).IsZero() {
 			task.Report(ctx, nil)
 			goal = 0
 			continue

@@ -134,10 +134,10 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 		}
 	}
 	// The voters' state is newer than this node's checkpoint, which dates from its own last term. After a restore they
-	// have none, and the checkpoint has the higher ceiling.
+	// have none, and the checkpoint has the higher ceiling. The voters' volumes may also have been reverted together with this
+	// one, so f.Unverified applies to their state too.
 	own := f.Checkpoint
 	f.Margin, f.Checkpoint = vote.MinMargin, checkpoint.Bounds{}
-	f.Unverified = time.Time{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
 		f.Checkpoint = own
 	} else if used > vote.MinMargin {

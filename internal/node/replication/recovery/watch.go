@@ -18,6 +18,16 @@ type leaderReports interface {
 // Watch keeps the checkpoints of this region's open logs ahead of their ends until ctx is cancelled.
 func (m *Manager) Watch(ctx context.Context) { m.watch(ctx, m.Broker.Reports()) }
 
+// RefreshMarker keeps the time in the shutdown marker current until ctx is cancelled. In a region of several nodes, that time would
+// say nothing about the age of a lagging copy.
+func (m *Manager) RefreshMarker(ctx context.Context) {
+	if m.Role.SharesStreams() || m.Role.HasStandbys() {
+		<-ctx.Done()
+		return
+	}
+	m.DataDir.Marker.Refresh(ctx)
+}
+
 func (m *Manager) watch(ctx context.Context, reports leaderReports) {
 	open := func() []checkpoint.WatchedLog { return m.watched(reports) }
 	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.MessagesReceived, Checkpoint: m.DataDir.Checkpoints.Seen}

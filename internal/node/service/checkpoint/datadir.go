@@ -41,7 +41,7 @@ const settleDelay = time.Second
 // SettleReplica records that a replica has no missing entries in its middle. Calls are batched, because there may be
 // many replicas, and origin logs in recovery write to the same file.
 func (d *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
-	if safe, _ := d.Marker.TailSafe(log.Stream()); safe {
+	if d.Marker.settled([]string{log.Stream()}) {
 		return nil
 	}
 	d.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/geo"
@@ -42,6 +43,18 @@ func TestCopyIsRememberedUntilFloorIsRaised(t *testing.T) {
 	if _, facts := factsAfterStart(t, image, false); !facts.RestoredFrom.IsZero() || facts.TailSafe || !facts.Checkpoint.Stale || facts.Checkpoint.Ceiling != 10_000_100 {
 		t.Errorf("after raising the floor: %+v", facts)
 	}
+}
+
+func TestCompleteReplicaIsVerified(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := factsAfterStart(t, t.TempDir(), false)
+		must.NoError(t, d.Settle(ordersLog, 100))
+		must.NoError(t, d.Marker.change(func(r *record) { r.Unverified[ordersLog.Stream()] = time.Now() }))
+		must.NoError(t, d.SettleReplica(t.Context(), ordersLog))
+		if d.MayBeOutdated(ordersLog.Stream()) {
+			t.Error("a copy that has caught up with its source may be outdated")
+		}
+	})
 }
 
 func TestRestoredClusterDoesNotTrustItsLogs(t *testing.T) {

@@ -1,7 +1,12 @@
 package checkpoint
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"geomq/internal/testkit/must"
 )
@@ -88,6 +93,39 @@ func TestLogIsUnverifiedAfterANewMountUntilItIsSettled(t *testing.T) {
 	if since := restart("3").Unverified(orders); !since.IsZero() {
 		t.Errorf("the log was opened, but is unverified since %s", since)
 	}
+}
+
+func TestEveryLogOfACopyIsUnverified(t *testing.T) {
+	dir := t.TempDir()
+	open := func() *Marker {
+		return must.Get(openOn(dir, func(string) host { return host{"monday", "1", "a"} }))(t)
+	}
+	const opening = "BILLS@us-east"
+	m := open()
+	must.NoError(t, m.Settle(orders))
+	must.NoError(t, m.MarkUnclean(opening, HandedOver.Reason()))
+	must.NoError(t, os.Remove(filepath.Join(dir, "identity")))
+	m = open()
+	for _, stream := range []string{orders, opening} {
+		wantSafe(t, m, stream, false, "copy")
+		if m.Unverified(stream).IsZero() {
+			t.Errorf("%s is verified", stream)
+		}
+	}
+}
+
+func TestUptimeDoesNotCountAsUnknownTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		m := start(t, dir, "monday")
+		must.NoError(t, m.Settle(orders))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*refreshInterval)
+		defer cancel()
+		m.Refresh(ctx)
+		if unknown := time.Since(start(t, dir, "tuesday").Unverified(orders)); unknown > refreshInterval {
+			t.Errorf("after a power failure, the last %s are unknown", unknown)
+		}
+	})
 }
 
 func TestDirectoryMayLackLogsUntilItHasCaughtUp(t *testing.T) {

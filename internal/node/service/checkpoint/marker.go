@@ -2,11 +2,13 @@ package checkpoint
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,6 +131,12 @@ func (r record) clone() record {
 	return r
 }
 
+// streams returns the logs that r mentions.
+func (r record) streams() []string {
+	settled := slices.Collect(maps.Keys(r.Settled))
+	return slices.AppendSeq(settled, maps.Keys(r.UncleanLogs))
+}
+
 // compare describes the run that wrote r, given the directory's current host and identity.
 func (r record) compare(now host, id identity) Previous {
 	p := Previous{Clean: r.Clean, SyncFailed: r.SyncFailed}
@@ -192,15 +200,15 @@ func (m *Marker) open() error {
 	}
 	if m.previous.Restored || !m.previous.SameMount {
 		m.now.Remounted = cmp.Or(prev.Remounted, m.previousAt)
-	}
-	if !m.previous.SameMount {
-		for stream := range prev.Settled {
+		for _, stream := range prev.streams() {
 			m.now.Unverified[stream] = cmp.Or(prev.Unverified[stream], m.previousAt)
 		}
 	}
 	if uncleanReason := m.previous.uncleanReason(); uncleanReason != "" {
 		m.now.NeedsRejoin = true
 		m.now.UncleanReason, m.now.Settled = uncleanReason, map[string]bool{}
+		// A handover implies that the disk has lost nothing, which no longer holds.
+		maps.DeleteFunc(m.now.UncleanLogs, func(_, reason string) bool { return CauseOf(reason) == HandedOver })
 	}
 	return nil
 }
@@ -280,6 +288,17 @@ func (m *Marker) MarkedUnclean(stream string) bool {
 // MarkRunning records that a node runs in the directory. It is called before the broker opens anything. If it fails,
 // the node must not start, because a crash would look like a clean shutdown.
 func (m *Marker) MarkRunning() error { return m.change(func(r *record) { r.Clean = false }) }
+
+// refreshInterval is the age at which Refresh writes the marker again.
+const refreshInterval = 30 * time.Second
+
+// Refresh keeps the marker's time current until ctx is cancelled, so that the gap after a power failure depends on the downtime and
+// not on the uptime. Only a node whose logs cannot lag behind another node's may call it. It must return before MarkClean.
+func (m *Marker) Refresh(ctx context.Context) {
+	for sys.Sleep(ctx, refreshInterval) {
+		_ = m.MarkRunning() // an older time only widens the gap
+	}
+}
 
 // MarkClean records a clean shutdown: the broker is closed and all its files are on disk (see FsyncTree). If it fails,
 // the next start assumes a crash.

@@ -15,6 +15,7 @@ const overrideOffsetsPerSecond = 10
 func (m *Machine) floor() geo.Offset {
 	floor := m.highestRecorded()
 	if m.mayHaveGrownUnseen() {
+		floor = max(floor, min(m.facts.Checkpoint.Seen, maxOffset))
 		floor += geo.GrowthBound(m.unseenTime())
 	}
 	if m.uncleanReason == overridden {
@@ -56,16 +57,17 @@ func (h *holder) highestRecorded() (highest geo.Offset) {
 // mayHaveGrownUnseen reports whether the checkpoint fails to bound the end of an unclean log.
 func (m *Machine) mayHaveGrownUnseen() bool {
 	note := m.facts.Checkpoint
+	handedOver := checkpoint.CauseOf(m.uncleanReason) == checkpoint.HandedOver
 	switch {
 	case m.uncleanReason == "" || m.made:
 		return false
 	case !note.Known:
 		// The voters always know a new master's bound. They report none if no earlier master has reserved an offset.
-		return checkpoint.CauseOf(m.uncleanReason) != checkpoint.HandedOver
-	case !m.facts.Unverified.IsZero():
+		return !handedOver
+	case !m.facts.Unverified.IsZero() && !handedOver:
 		return true // a snapshot of a running node looks like a power failure
 	}
-	return note.Stale || m.isReverted()
+	return note.Stale || m.isReverted() || m.awaitsVerification()
 }
 
 // isReverted reports whether another region has shown that the checkpoint is older than the log's last run.

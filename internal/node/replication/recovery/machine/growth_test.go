@@ -67,6 +67,7 @@ func TestLostDiskReusesNoOffset(t *testing.T) {
 		"wiped":                  {alter: func(f *checkpoint.Facts) { *f = wiped(*f) }},
 		"reverted while stopped": {alter: func(*checkpoint.Facts) {}, disguised: true},
 		"reverted while running": {alter: func(f *checkpoint.Facts) { f.TailSafe = false }},
+		"reverted with a slave":  {alter: func(f *checkpoint.Facts) { *f = newMaster(*f) }, disguised: true},
 		"restored":               {alter: func(f *checkpoint.Facts) { *f = restored(*f) }},
 	} {
 		for _, first := range records {
@@ -106,6 +107,25 @@ func restored(f checkpoint.Facts) checkpoint.Facts {
 	return f
 }
 
+// newMaster returns the facts of a node that was elected by the votes on its own volume and its slave's.
+func newMaster(f checkpoint.Facts) checkpoint.Facts {
+	f.TailSafe = false
+	f.UncleanReason = checkpoint.HandedOver.Reason()
+	f.RecoveryTimeout = f.QueryTimeout
+	return f
+}
+
+// The marker and the checkpoint are synced, so a snapshot may have current ones together with a much older end of the log.
+func TestGrowthCountsFromTheCheckpoint(t *testing.T) {
+	facts := snapshotFacts()
+	facts.TailSafe = false
+	facts.Checkpoint.Seen = 100_000_000
+	facts.Checkpoint.Ceiling = 103_000_000
+	if next, used := recoverWith(t, facts, nil).Last+1, facts.Checkpoint.Ceiling+endAfter(growthTime); next <= used {
+		t.Errorf("continues at %d, but had reached %d", next, used)
+	}
+}
+
 func TestOriginalVolumeSkipsOnlyWhatItMayHaveUsed(t *testing.T) {
 	equal := record{last: snapshotEnd}
 	both := []Response{equal.response("eu-west"), equal.response("ap-south")}
@@ -121,6 +141,7 @@ func TestOriginalVolumeSkipsOnlyWhatItMayHaveUsed(t *testing.T) {
 		"a single region":                 {snapshotFacts(), nil, snapshotEnd},
 		"all regions respond":             {snapshotFacts("eu-west", "ap-south"), both, snapshotEnd},
 		"the volume stayed mounted":       {stayedMounted, nil, snapshotEnd},
+		"all respond to a new master":     {newMaster(snapshotFacts("eu-west", "ap-south")), both, 50_100 + MinMargin},
 		"all respond after a power cut":   {powerFailed, both, snapshotEnd + 71_000_000 + MinMargin},
 		"one is unreachable after a boot": {snapshotFacts("eu-west", "ap-south"), both[:1], snapshotEnd + 71_000_000 + MinMargin},
 	} {

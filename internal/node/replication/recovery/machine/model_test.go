@@ -2,6 +2,7 @@ package machine
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"testing"
 
@@ -421,7 +422,7 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 		}
 	}
 	if d.Epoch.First <= w.newest() && !w.reused {
-		if !w.unsure || w.newest() <= w.highestReported(m)+geo.GrowthBound(0) {
+		if !w.unsure || w.newest() <= w.highestReported(m)+w.growthBound() {
 			t.Fatalf("epoch at %d, %d was acknowledged: %s", d.Epoch.First, w.newest(), w)
 		}
 		w.reused = true
@@ -431,6 +432,14 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 	w.amnesia = w.amnesia || w.unsure && (silent || d.Epoch.First <= w.newest())
 	// A log that was deleted for a rebuild has lost its epoch table too.
 	w.brittle = w.brittle || w.bare && silent
+}
+
+// growthBound returns how far the log may have grown unseen. Only a marker gives a time, and no time passes after it.
+func (w *world) growthBound() geo.Offset {
+	if w.remounted {
+		return geo.GrowthBound(0)
+	}
+	return geo.GrowthBound(math.MaxInt64)
 }
 
 // highestReported returns the highest end among the origin's copy and those of the regions that have responded.
