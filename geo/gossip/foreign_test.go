@@ -33,6 +33,7 @@ func newRawMember(t *testing.T, name string, meta []byte, change func(*memberlis
 	conf.Name, conf.Label = name, label
 	conf.BindAddr, conf.BindPort = "127.0.0.1", 0
 	conf.Delegate, conf.Merge = s, s
+	conf.TCPTimeout = testTimeout
 	conf.Logger = log.New(&bytes.Buffer{}, "", 0)
 	if change != nil {
 		change(conf)
@@ -68,10 +69,21 @@ func (r *rawMember) NotifyMerge(peers []*memberlist.Node) error {
 	return errors.New("only looking")
 }
 
+// onlyMember ignores gossip about all other members. A spy that learned of one would relay it across a partition.
+type onlyMember string
+
+func (name onlyMember) NotifyAlive(peer *memberlist.Node) error {
+	if peer.Name != string(name) {
+		return errors.New("only looking")
+	}
+	return nil
+}
+
 // spyOn returns a rawMember that reads a node's member list.
 func spyOn(t *testing.T, m *Members) *rawMember {
 	t.Helper()
-	s := newRawMember(t, "spy on "+m.cfg.Self.Name, nil, nil)
+	name := "spy on " + m.cfg.Self.Name
+	s := newRawMember(t, name, nil, func(c *memberlist.Config) { c.Alive = onlyMember(name) })
 	s.to = m.Addr()
 	return s
 }

@@ -3,6 +3,8 @@ package gossip
 import (
 	"testing"
 	"time"
+
+	"geomq/internal/testkit/must"
 )
 
 // detectTimeout bounds how long duplicate nodes may both accept messages after a partition heals, on a busy machine.
@@ -59,7 +61,7 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 // awaitDuplicate waits until a node has detected its duplicate.
 func awaitDuplicate(t *testing.T, m *Members) {
 	t.Helper()
-	late := time.After(detectTimeout)
+	late := time.After(must.Bound(detectTimeout))
 	for {
 		duplicates, _, changed := m.Duplicates()
 		if len(duplicates) == 1 {

@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/internal/sys"
+	"geomq/internal/testkit/must"
 )
 
 // testTimeout bounds every wait in the tests.
@@ -97,7 +98,7 @@ func seeded(region string, join ...string) Config {
 // await waits until a node's view is as wanted.
 func await(t *testing.T, m *Members, what string, wanted func([]Node) bool) {
 	t.Helper()
-	deadline := time.After(testTimeout)
+	deadline := time.After(must.Bound(testTimeout))
 	for {
 		changed := m.Changed()
 		nodes := m.Nodes()

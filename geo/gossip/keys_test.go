@@ -21,7 +21,7 @@ func TestKeyRotation(t *testing.T) {
 			}
 			joiner := start(t, keyed(seeded("ap-south", a.Addr()), a.keys.GetPrimaryKey()))
 			awaitIncarnations(t, []*Members{a, b, joiner}, a, b, joiner)
-			if err := joiner.Leave(joiner.cfg.Timing.Stream); err != nil {
+			if err := joiner.Leave(testTimeout); err != nil {
 				t.Fatal(err)
 			}
 			joiner.Close()
