@@ -217,6 +217,9 @@ func (l *Link) ended(e endSample) {
 	l.ends = l.ends.add(e, l.status.Applied)
 }
 
+// RestoreEnd sets LinkStatus.End and EndAt to values that an earlier Link has found, unless this one knows higher ones.
+func (l *Link) RestoreEnd(last geo.Offset, at time.Time) { l.raiseHighestEnd(endSample{at, last}) }
+
 // raiseHighestEnd keeps the sample with the highest offset. An origin that has lost its disk reports a lower one, which
 // must not hide the backlog that it had.
 func (l *Link) raiseHighestEnd(e endSample) {

@@ -85,7 +85,7 @@ const (
 	CopyWindow       Kind = "copies.window"    // the time within which a region takes equal messages of a log for copies
 	SequenceSegment  Kind = "sequence.segment" // a range of a region's sequence numbers for a log
 	OffsetsCommitted Kind = "rocketmq.offsets" // the offsets of a RocketMQ pull consumer, or the retry counts of a node
-	ReplicaEnds      Kind = "replica.ends"     // the last offsets of a log's replicas, for max_unreplicated
+	ReplicaEnds      Kind = "replica.ends"     // the last offsets of a log's replicas, or of its unreachable origin
 	GroupSurvey      Kind = "groups.survey"    // starts the expiry of deleted groups; Payload is a group.Survey
 	GroupReport      Kind = "groups.report"    // a region's answer; Payload is a group.Report
 	GroupHorizon     Kind = "groups.horizon"   // the result; Payload is a group.Horizon

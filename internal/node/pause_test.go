@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
@@ -195,4 +197,31 @@ func TestPlanOfAPauseSummarisesGroups(t *testing.T) {
 	if len(notes) != 1 || !strings.Contains(notes[0], "and 3 more in eu-west") {
 		t.Errorf("the effects on groups are %q", notes)
 	}
+}
+
+func TestBacklogOfALostRegionSurvivesARestart(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	js := w.client("us-east")
+	w.holds("eu-west", orders.Stream(), w.publish(js, 10))
+	pause := api.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), pause, ignoreSteps))
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.Cause == api.LinkPaused })
+	w.publish(js, 90)
+	hasBacklog := func(l api.Link) bool { return l.Applied == 10 && l.OriginHeard != nil && l.OriginHeard.Last == 100 }
+	w.awaitLink("eu-west", hasBacklog)
+
+	w.stop("us-east")
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		entries, err := w.nodes["eu-west"].Held(ctx, geo.ControlLog("eu-west"))
+		for _, e := range entries {
+			if string(e.Subject) == "geomq.control.replica.ends" {
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New("the backlog is not stored"))
+	})
+	w.stop("eu-west")
+	w.start("eu-west")
+	w.awaitLink("eu-west", hasBacklog)
 }

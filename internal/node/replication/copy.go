@@ -25,7 +25,8 @@ const (
 type Copy struct {
 	*logs.Log
 	manager      *Manager
-	lastReported reportedState // the link state that was last recorded
+	lastReported reportedState  // the link state that was last recorded
+	backlog      *backlogRecord // nil unless this node leads the replica; owned by ReportEvents
 	blocks       blockRepair
 
 	mu           sync.Mutex // guards the fields below

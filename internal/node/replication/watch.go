@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/wan"
 	"geomq/internal/sys"
 	"geomq/mirror"
@@ -30,18 +31,22 @@ const (
 	maxExtentAge = 200 * time.Millisecond
 )
 
-// ReportEvents records when links halt or switch holders, until ctx is cancelled.
+// ReportEvents records when links halt or switch holders, and the backlogs of unreachable origins, until ctx is cancelled.
 func (mgr *Manager) ReportEvents(ctx context.Context) {
 	for sys.Tick(ctx, reportInterval) {
+		catchUp := sync.OnceValue(func() <-chan struct{} { return mgr.ControlLog.PutReliable(control.Record{}, nil) })
 		for _, c := range mgr.Workers.Copies() {
 			if c.IsOrigin() {
 				continue
 			}
 			if !c.Leads.Load() {
 				c.lastReported.healthy = false // the leader reports meanwhile
+				c.backlog = nil
 				continue
 			}
-			c.lastReported = c.report(c.lastReported, c.Link.Status())
+			status := c.Link.Status()
+			c.lastReported = c.report(c.lastReported, status)
+			c.recordBacklog(&status, catchUp)
 		}
 	}
 }
