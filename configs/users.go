@@ -47,7 +47,7 @@ func userFields(u *users.User) section {
 		{"certificate", textOf(&u.Certificate), "none", "The whole subject of a certificate, such as CN=billing."},
 		{"team", textOf(&u.Team), "none", "The user's team, which sets the user's rights at brokers."},
 		{"rights", enumOf(&u.Rights), string(users.RightsAll), "Rights at brokers of a user without a team. all: unrestricted; read: may only read logs; none: may not connect."},
-		{"admin", enumOf(&u.Admin), "none", "view: may read everything in the admin API; operate: may also run non-destructive operations; admin: may run all operations."},
+		{"admin", enumOf(&u.Admin), "none", "view: may read everything in the admin API, but no messages if rights is none; operate: may also run non-destructive operations; admin: may run all operations."},
 		{"forwards_logins", optionalFlagOf(&u.ForwardsLogins), "false", "Whether gateways with this user's certificate may log their clients in by certificate. They can then connect to brokers as any user who has one."},
 	}
 }

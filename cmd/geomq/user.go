@@ -152,7 +152,8 @@ or the dashboard.
 
 Without --team, --rights sets the user's rights at brokers: all (can publish to
 and read every log, and delete consumers), read (can only read logs) or none
-(cannot connect). The default is read with --admin view, and all otherwise.`,
+(cannot connect, and with --admin view cannot read messages in the dashboard
+either). The default is read with --admin view, and all otherwise.`,
 		Example: `  geomq user add alice --admin operate --file users.yaml
   geomq user add billing --team shop --certificate CN=billing --file users.yaml
   geomq user add ci --admin view --password-stdin --file users.yaml < password.txt`,

@@ -36,7 +36,8 @@ const (
 	RightsAll Rights = "all"
 	// RightsRead permits reading every log and nothing else.
 	RightsRead Rights = "read"
-	// RightsNone forbids connecting to brokers. The user's Role still applies to the admin API.
+	// RightsNone forbids connecting to brokers. The user's Role still applies to the admin API, where View then excludes
+	// the headers and bodies of messages.
 	RightsNone Rights = "none"
 )
 

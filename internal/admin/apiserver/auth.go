@@ -22,6 +22,8 @@ type caller struct {
 	name string
 	role users.Role
 	team *users.Team // nil for a caller without one
+	// monitor is set for a user with the role view and no rights at brokers, such as Prometheus.
+	monitor bool
 	// known is set for listed users and for nodes of the deployment.
 	known bool
 	// node is set if another node makes the request on its own behalf.
@@ -31,6 +33,7 @@ type caller struct {
 // listedCaller returns the caller for a user in the users file.
 func listedCaller(listed *users.Directory, u users.User) caller {
 	a := caller{name: u.Name, role: u.Admin, known: true}
+	a.monitor = u.Admin == users.View && u.Rights == users.RightsNone
 	if team, ok := listed.Team(u.Team); ok && u.Team != "" {
 		a.team = &team
 	}

@@ -347,3 +347,47 @@ func TestBrowserLoginWhileUnlistedAreAllowed(t *testing.T) {
 		}
 	}
 }
+
+func TestViewerWithoutRightsCannotReadMessages(t *testing.T) {
+	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed, err := users.New([]users.User{
+		{Name: "prometheus", Password: string(hash), Admin: users.View, Rights: users.RightsNone},
+		{Name: "reader", Password: string(hash), Admin: users.View, Rights: users.RightsRead},
+		{Name: "operator", Password: string(hash), Admin: users.Operate, Rights: users.RightsNone},
+	}, nil, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := &testUsers{}
+	file.Store(listed)
+	s := serve(t, &operator{node: orders("us-east", 5)}, file.configure)
+	for path, hasBodies := range map[string]bool{
+		api.Prefix + "messages?stream=ORDERS@us-east":                true,
+		api.Prefix + "messages?stream=ORDERS@us-east&region=eu-west": true,
+		api.Prefix + "entries/ORDERS@us-east/1":                      true,
+		api.Prefix + "ledger/entry?id=ORDERS@us-east/1/1":            true,
+		api.Prefix + "regions":                                       false,
+		"/readyz?logs=true":                                          false,
+		"/metrics":                                                   false,
+	} {
+		for _, u := range listed.Users() {
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL()+path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.SetBasicAuth(u.Name, "secret")
+			answer, err := http.DefaultTransport.RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer.Body.Close()
+			want := hasBodies && u.Name == "prometheus"
+			if refused := answer.StatusCode == http.StatusForbidden; refused != want {
+				t.Errorf("%s answers %s with %d", path, u.Name, answer.StatusCode)
+			}
+		}
+	}
+}

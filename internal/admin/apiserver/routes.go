@@ -29,6 +29,18 @@ func query[F any](s *Server, serve func(http.ResponseWriter, *http.Request, F) e
 	}
 }
 
+// withBodies marks a route that returns the headers and bodies of messages, and refuses it to a monitor. It does so
+// before serve can forward the request, because the next node trusts a forwarded read.
+func withBodies(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if a := callerOf(r.Context()); a.monitor {
+			fail(w, fmt.Errorf("%w: %s has the role view with rights: none, and may not read messages; give the user rights: read in the users file", api.ErrForbidden, a.name))
+			return
+		}
+		serve(w, r)
+	}
+}
+
 // respond writes the result of a query, unless err is not nil. It returns err.
 func respond(w http.ResponseWriter, result any, err error) error {
 	if err == nil {
@@ -56,7 +68,7 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "digests":         {serve: query(s, s.serveDigests)},
 		api.Prefix + "digests/copy":    {serve: query(s, s.serveCopyDigests)},
 		api.Prefix + "ledger":          {serve: query(s, s.serveLedger)},
-		api.Prefix + "ledger/entry":    {serve: query(s, s.serveLedgerEntry)},
+		api.Prefix + "ledger/entry":    {serve: withBodies(query(s, s.serveLedgerEntry))},
 		api.Prefix + "events":          {serve: query(s, serveEvents)},
 		api.Prefix + "durables/{name}": {serve: query(s, s.serveDurables)},
 		api.Prefix + "later/backlog":   {serve: query(s, s.serveDelayedBacklog)},
@@ -76,8 +88,8 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "logs":                       {teams: true, serve: s.serve(logsOf)},
 		api.Prefix + "catalog":                    {teams: true, serve: s.serveCatalog},
 		api.Prefix + "clients":                    {teams: true, serve: query(s, s.serveClients)},
-		api.Prefix + "messages":                   {teams: true, serve: query(s, s.serveMessages)},
-		api.Prefix + "entries/{stream}/{offset}":  {teams: true, serve: query(s, s.serveEntry)},
+		api.Prefix + "messages":                   {teams: true, serve: withBodies(query(s, s.serveMessages))},
+		api.Prefix + "entries/{stream}/{offset}":  {teams: true, serve: withBodies(query(s, s.serveEntry))},
 		api.Prefix + "trace":                      {teams: true, serve: query(s, s.serveTrace)},
 		api.Prefix + "later":                      {teams: true, serve: query(s, s.serveDelayed)},
 		api.Prefix + "groups":                     {teams: true, serve: query(s, s.serveGroups)},
