@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,6 +58,15 @@ func (f *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
 		as, err := a.credentials()
 		return brokers{url: f.nats, credentials: as}, err
 	}
+	found, err := f.lookUp(ctx, a)
+	if errors.Is(err, api.ErrForbidden) {
+		return brokers{}, fmt.Errorf("%w\n  %s", err, hintNATS)
+	}
+	return found, err
+}
+
+// lookUp asks the admin API for the brokers of f.
+func (f *brokerFlags) lookUp(ctx context.Context, a *app) (brokers, error) {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return brokers{}, err

@@ -195,6 +195,7 @@ func TestCommandsLogIn(t *testing.T) {
 		{as("root", "guessed"), "region ls", exitRefused, `no user "root" with this password`},
 		{as("root", ""), "region ls", exitUsage, passwordEnv},
 		{nil, "region ls", exitRefused, "GEOMQ_USER and GEOMQ_PASSWORD"},
+		{nil, "pub orders.created hello", exitRefused, "--nats URL"},
 	} {
 		r := newCLI(one.env).run(t.Context(), append(strings.Fields(one.command), "--admin", url)...)
 		if r.code != one.code {

@@ -57,6 +57,7 @@ const (
 	hintTrust     = "set GEOMQ_CERT and GEOMQ_KEY to a certificate signed by the nodes' CA, and GEOMQ_CA to that CA; see geomq cert --help"
 	hintPlaintext = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that use TLS; unset them for this one"
 	hintLogin     = "log in as a user of the nodes' users file, with GEOMQ_USER and GEOMQ_PASSWORD, or in the URL: nats://USER:PASSWORD@HOST:PORT"
+	hintNATS      = "an application needs no admin role: specify a broker or a gateway with --nats URL"
 	hintDisk      = "the disk is full; free some space and try again"
 )
 
