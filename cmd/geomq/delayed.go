@@ -41,7 +41,8 @@ func newDelayedList(a *app) *cobra.Command {
 		Long: `ls lists the pending messages of all regions. LOG is their destination (ORDERS),
 or the log that holds them (ORDERS-LATER@us-east). It covers only logs that the
 contacted region has; for other logs, use --admin with a node that has them.
-If a log has no leader, ls names it and exits with 1.`,
+ls exits with 1 if there are more messages than --limit, or if some may be
+missing because a log has no leader or a region is unreachable.`,
 		Example: `  geomq delayed ls
   geomq delayed ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
 		Args: arguments("[LOG]"),
@@ -56,15 +57,7 @@ If a log has no leader, ls names it and exits with 1.`,
 			if err != nil {
 				return err
 			}
-			if f.json {
-				err = a.printJSON(list)
-			} else {
-				err = a.printLines(delayedListLines(a.out, list))
-			}
-			if err == nil && len(list.Missing) > 0 {
-				return &quietExit{exitFailed}
-			}
-			return err
+			return a.showDelayedList(cmd.Context(), d, list, f.json)
 		},
 	}
 	f.flags(cmd)
@@ -72,21 +65,46 @@ If a log has no leader, ls names it and exits with 1.`,
 	return cmd
 }
 
-func delayedListLines(out term.Output, list api.DelayedList) (lines []string) {
+// showDelayedList prints list, and fails if more messages may be pending.
+func (a *app) showDelayedList(ctx context.Context, d *deployment, list api.DelayedList, asJSON bool) error {
+	problems, err := unreplicatedProblems(ctx, d, "pending messages", func(log geo.LogName) bool {
+		_, is := log.CutDelayed()
+		return is
+	})
+	if err != nil {
+		return err
+	}
+	if len(list.Missing) > 0 {
+		problems = append(problems, fmt.Sprintf("the pending messages of %s are not shown, because no leader is ready to list them: try again, or see geomq status", joined(list.Missing)))
+	}
+	if list.Waiting > len(list.Messages) {
+		problems = append(problems, fmt.Sprintf("%s messages are pending, and those beyond --limit are not shown", term.Count(uint64(list.Waiting))))
+	}
+	if asJSON {
+		err = a.printJSON(struct {
+			api.DelayedList
+			Problems []string `json:"problems,omitempty"`
+		}{list, problems})
+	} else {
+		err = a.printLines(delayedListLines(a.out, list.Messages, problems))
+	}
+	if err != nil {
+		return err
+	}
+	return failIfIncomplete(problems)
+}
+
+func delayedListLines(out term.Output, messages []api.DelayedMessage, problems []string) []string {
+	var lines []string
 	switch {
-	case len(list.Messages) > 0:
-		lines = delayedTable(list.Messages).Lines(out)
-		if more := list.Waiting - len(list.Messages); more > 0 {
-			lines = append(lines, fmt.Sprintf("and %s more", term.Count(uint64(more))))
-		}
+	case len(messages) > 0:
+		lines = delayedTable(messages).Lines(out)
+	case len(problems) > 0:
+		lines = []string{"no pending messages were found"}
 	default:
 		lines = []string{"there are no pending messages"}
 	}
-	if len(list.Missing) > 0 {
-		text := fmt.Sprintf("! the pending messages of %s are not shown, because no leader is ready to list them: try again, or see geomq status", joined(list.Missing))
-		lines = append(lines, out.Paint(term.Warn, term.Clean(text)))
-	}
-	return lines
+	return append(lines, problemLines(out, &api.Status{Problems: problems})...)
 }
 
 func delayedTable(messages []api.DelayedMessage) *term.Table {

@@ -6,8 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/internal/admin/api"
 	"geomq/internal/tool/dev"
 )
+
+func (r *fakeRegion) Delayed(_ context.Context, _ string, limit int) (api.DelayedList, error) {
+	all := []api.DelayedMessage{
+		{Log: "ORDERS-LATER@us-east", Offset: 1, Subject: "orders.unpaid.1", Due: noon},
+		{Log: "ORDERS-LATER@us-east", Offset: 2, Subject: "orders.unpaid.2", Due: noon},
+	}
+	return api.DelayedList{Waiting: len(all), Messages: all[:min(limit, len(all))]}, nil
+}
 
 // startDelayedRegion runs a region with delayed messages enabled, and returns a function that runs commands against it.
 func startDelayedRegion(t *testing.T) func(line ...string) result {

@@ -175,6 +175,7 @@ func (r *fakeRegion) handlers() *api.Handlers {
 	api.Handle[api.ListEvents](h, r.Events)
 	api.Handle[api.ListGroups](h, r.Groups)
 	api.Handle[api.ListDeadLetters](h, r.DeadLetters)
+	api.Handle[api.ListDelayed](h, r.Delayed)
 	api.Handle[api.ListDurables](h, r.Durables)
 	return h
 }

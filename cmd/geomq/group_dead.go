@@ -39,7 +39,8 @@ func newDeadList(a *app) *cobra.Command {
 		Use:   "ls NAME",
 		Short: "List a group's newest dead letters",
 		Long: fmt.Sprintf(`ls lists up to %d of the newest dead letters of the group NAME, with the
-position of each, its source, and the region in which it failed.`, deadPage),
+position of each, its source, and the region in which it failed. It exits with 1
+if there may be more, for example in a region that is unreachable.`, deadPage),
 		Example: `  geomq group dead-letters ls BILLING
   geomq group dead-letters ls BILLING --json | jq '.dead_letters[].from'`,
 		Args: arguments("NAME"),
@@ -49,20 +50,54 @@ position of each, its source, and the region in which it failed.`, deadPage),
 				return err
 			}
 			letters, err := deadLetters(cmd.Context(), d, args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case f.json:
-				return a.printJSON(map[string]any{"dead_letters": orEmpty(letters)})
-			case len(letters) == 0:
-				return a.printLines([]string{"the group has no dead letters"})
 			}
-			return a.printLines(deadTable(letters).Lines(a.out))
+			return a.showDeadLetters(cmd.Context(), d, letters, f.json)
 		},
 	}
 	f.flags(cmd)
 	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
+}
+
+// showDeadLetters prints letters, and fails if the group may have more.
+func (a *app) showDeadLetters(ctx context.Context, d *deployment, letters []api.DeadLetter, asJSON bool) error {
+	problems, err := unreplicatedProblems(ctx, d, "dead letters", func(log geo.LogName) bool {
+		_, is := log.CutDeadLetter()
+		return is
+	})
+	if err != nil {
+		return err
+	}
+	if len(letters) == deadPage {
+		problems = append(problems, fmt.Sprintf("any dead letters before the newest %s are not shown", term.Count(uint64(deadPage))))
+	}
+	if asJSON {
+		err = a.printJSON(struct {
+			Letters  []api.DeadLetter `json:"dead_letters"`
+			Problems []string         `json:"problems,omitempty"`
+		}{orEmpty(letters), problems})
+	} else {
+		err = a.printLines(deadListLines(a.out, letters, problems))
+	}
+	if err != nil {
+		return err
+	}
+	return failIfIncomplete(problems)
+}
+
+func deadListLines(out term.Output, letters []api.DeadLetter, problems []string) []string {
+	var lines []string
+	switch {
+	case len(letters) > 0:
+		lines = deadTable(letters).Lines(out)
+	case len(problems) > 0:
+		lines = []string{"no dead letters of the group were found"}
+	default:
+		lines = []string{"the group has no dead letters"}
+	}
+	return append(lines, problemLines(out, &api.Status{Problems: problems})...)
 }
 
 func deadTable(letters []api.DeadLetter) *term.Table {
@@ -157,7 +192,7 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 			ops = append(ops, op(args[0], log.Origin))
 		}
 		if len(ops) == 0 {
-			return a.printLines([]string{"the group has no dead letters"})
+			return a.showDeadLetters(cmd.Context(), d, nil, false)
 		}
 		if len(letters) == deadPage {
 			a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)

@@ -28,8 +28,11 @@ func (r *fakeRegion) LastBackup() time.Time { return noon }
 
 func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]api.DeadLetter, error) {
 	letter := api.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
-	if name == "FLOODED" {
+	switch name {
+	case "FLOODED":
 		return slices.Repeat([]api.DeadLetter{letter}, limit), nil
+	case "HEALTHY":
+		return nil, nil
 	}
 	return []api.DeadLetter{letter}, nil
 }

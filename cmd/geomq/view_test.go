@@ -174,7 +174,10 @@ func TestIncompleteListingsFail(t *testing.T) {
 	d.regions["us-east"].change = func(st *api.Status) { st.Buckets = []api.Bucket{{Name: "conf"}} }
 	check := func(want int) {
 		t.Helper()
-		for _, line := range []string{"log ls", "log show ORDERS", "link ls", "link show ORDERS", "ledger ls", "broker ls", "bucket ls", "bucket show conf"} {
+		for _, line := range []string{
+			"log ls", "log show ORDERS", "link ls", "link show ORDERS", "ledger ls", "broker ls", "bucket ls", "bucket show conf",
+			"group dead-letters ls BILLING", "group dead-letters ls HEALTHY", "delayed ls",
+		} {
 			text := runAgainst(t, d, strings.Fields(line)...)
 			if text.code != want || strings.Contains(text.out, "not shown") != (want == exitFailed) {
 				t.Errorf("%s: exit code %d, want %d\n%s%s", line, text.code, want, text.out, text.err)
@@ -188,6 +191,34 @@ func TestIncompleteListingsFail(t *testing.T) {
 	check(exitOK)
 	d.regions["ap-south"].stop()
 	check(exitFailed)
+}
+
+func TestTruncatedListingsFail(t *testing.T) {
+	d := newDeployment(t, 5)
+	for line, want := range map[string]string{"group dead-letters ls FLOODED": "before the newest 1,000", "delayed ls --limit 1": "2 messages are pending"} {
+		r := runAgainst(t, d, strings.Fields(line)...)
+		if r.code != exitFailed || !strings.Contains(r.out, want) {
+			t.Errorf("%s: exit code %d, and the output must contain %q\n%s", line, r.code, want, r.err)
+		}
+	}
+}
+
+func TestDeadLettersOfAHaltedReplicaAreIncomplete(t *testing.T) {
+	d := newDeployment(t, 5)
+	for state, want := range map[api.LinkState]int{api.LinkStreaming: exitOK, api.LinkHalted: exitFailed} {
+		d.regions["us-east"].change = func(st *api.Status) {
+			st.Links = append(st.Links, api.Link{
+				Log: "ORDERS-DLQ", Stream: "ORDERS-DLQ@eu-west", Origin: "eu-west", From: "eu-west", To: "us-east",
+				State: state, Applied: 4, Head: 6, LagEntries: ptr(uint64(2)),
+			})
+		}
+		for _, line := range []string{"group dead-letters ls BILLING", "group dead-letters retry HEALTHY --yes"} {
+			r := runAgainst(t, d, strings.Fields(line)...)
+			if r.code != want || strings.Contains(r.out, "ORDERS-DLQ@eu-west in us-east lags") != (want == exitFailed) {
+				t.Errorf("%s with a %s link: exit code %d\n%s%s", line, state, r.code, r.out, r.err)
+			}
+		}
+	}
 }
 
 func TestStatusPrintsEachCauseOnce(t *testing.T) {
