@@ -33,16 +33,24 @@ await geomq pub orders.created first --nats tls://$clients:4222 # a Service gets
 start_traffic tls://$clients:4222 10s
 
 step "upgrade"
-# The old gateways have the nodes' certificate. They keep serving, because the new ones are unready until they are listed.
+# These are the changelog's steps. The old gateways, which have the nodes' certificate, serve until the new ones are listed.
+# --wait would time out: Helm skips only a Deployment that is paused in the chart's own manifest.
+for region in us-east eu-west ap-south; do kubectl rollout pause deployment $region-gateway; done
 geomq user add nodes --certificate CN=tls --admin view --rights all --file users.yaml
 helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway --set-file users.file=users.yaml --timeout 15m
 for region in us-east eu-west ap-south; do kubectl rollout status statefulset $region --timeout 5m; done
 list_gateways
-helm upgrade geomq "$CHART" --reuse-values --set-file users.file=users.yaml --wait --timeout 15m
+helm upgrade geomq "$CHART" --reuse-values --set-file users.file=users.yaml --timeout 15m
+admits_gateways() { GEOMQ_CERT=$PWD/certs/gateway.crt GEOMQ_KEY=$PWD/certs/gateway.key geomq region ls --admin "https://$1.lb.test:8300"; }
+for node in us-east-{1,2,3} eu-west-1 ap-south-1; do await admits_gateways "$node"; done
+for region in us-east eu-west ap-south; do
+  kubectl rollout resume deployment $region-gateway # fails if the upgrade has ended the pause
+  kubectl rollout status deployment $region-gateway --timeout 5m
+done
 await regions_up 3
 await publishes_in us-east
 check_traffic
-only_rejections() { run_notes >status.log && ! grep '^!' status.log | grep -v 'recently rejected'; } # of the new gateways
+only_rejections() { run_notes >status.log && ! grep '^!' status.log | grep -v 'recently rejected'; } # of admits_gateways
 await only_rejections
 # Each broker must have been ready again before the next one stopped.
 awk '$2 !~ /^(us-east|eu-west|ap-south)-[0-9]$/ { next }
