@@ -141,17 +141,17 @@ regions: [us-east]
 run: {us-east: {brokers: 1}}
 certificate: {crt: a, key: a, ca: a}
 gossip: {key: a}
-users: {file: a}
+users: {file: 'users: [{name: a, forwards_logins: true}]'}
 gateways: {certificateSecret: a}
 rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
 		maps.Copy(values, parsed(t, change))
 		return manifests(t, values)["StatefulSet us-east"]
 	}
 	restarts := map[string]bool{
-		"users: {file: b}":                                       false,
-		"gossip: {key: b}":                                       false,
-		"certificate: {crt: b, key: b, ca: a}":                   false,
-		"logs: [{name: A, topics: [a]}, {name: B, topics: [b]}]": false,
+		"users: {file: 'users: [{name: b, forwards_logins: true}]'}": false,
+		"gossip: {key: b}":                                                          false,
+		"certificate: {crt: b, key: b, ca: a}":                                      false,
+		"logs: [{name: A, topics: [a]}, {name: B, topics: [b]}]":                    false,
 		"rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}, {key: b}]}": false,
 		"config: {scrub: {rate: 1MiB}}":                                             false,
 		"config: {scrub: {rate: 0}}":                                                true,

@@ -33,12 +33,15 @@ func (o object) String() string { return fmt.Sprint(o["kind"], " ", o.metadata()
 func (o object) metadata() map[string]any { return o["metadata"].(map[string]any) }
 
 // rendered returns the output of `helm template`.
-func rendered(values map[string]any) (all []object, err error) {
+func rendered(values map[string]any) ([]object, error) { return renderedAs(values, true) }
+
+// renderedAs renders the chart for an installation, or else for an upgrade.
+func renderedAs(values map[string]any, install bool) (all []object, err error) {
 	c, err := loader.LoadDir(chart)
 	if err != nil {
 		return nil, err
 	}
-	release := common.ReleaseOptions{Name: "2026", Namespace: "geomq", Revision: 1, IsInstall: true}
+	release := common.ReleaseOptions{Name: "2026", Namespace: "geomq", Revision: 1, IsInstall: install, IsUpgrade: !install}
 	cluster := *common.DefaultCapabilities
 	cluster.KubeVersion = common.KubeVersion{Version: "v1.30.0", Major: "1", Minor: "30"} // that of the schemas
 	with, err := util.ToRenderValues(c, values, release, &cluster)
@@ -107,7 +110,7 @@ rocketmq: {enabled: true, secret: keys, accessKeys: [{key: orders-app}], network
 	"users, pod settings, network restrictions and backups to S3": `
 regions: [us-east]
 run: {us-east: {brokers: 1, addresses: [198.51.100.7]}}
-users: {file: "unlisted: allow"}
+users: {file: "{unlisted: allow, users: [{name: gateway, certificate: CN=gateway, admin: view, forwards_logins: true}]}"}
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]
 priorityClassName: high
@@ -334,6 +337,32 @@ func TestSlowChartRejectsInvalidValues(t *testing.T) {
 		values := parsed(t, "{"+text+"}")
 		if _, err := rendered(values); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestSlowChartRequiresAUserForNewGateways(t *testing.T) {
+	const people = "users: [{name: ann, certificate: CN=ann, admin: admin}"
+	for _, c := range []struct {
+		change           string
+		install, refused bool
+	}{
+		{"{}", true, true},
+		{"users: {file: 'unlisted: allow'}", true, true},
+		{"{}", false, false},
+		{"users: {file: '" + people + ", {name: edge, certificate: CN=edge, admin: view, forwards_logins: true}]'}", true, false},
+		{"users: {secret: people}", true, false},
+		{"gateways: {replicas: 0}", true, false},
+		{"config: {insecure: true, tls: {optional: true}}", true, false},
+		{"{certificate: {secret: ''}, config: {insecure: true}}", true, false},
+	} {
+		values := parsed(t, releases["a region"])
+		values["users"] = map[string]any{"file": people + "]"}
+		maps.Copy(values, parsed(t, c.change))
+		_, err := renderedAs(values, c.install)
+		refused := err != nil && strings.Contains(err.Error(), "geomq user add gateway")
+		if refused != c.refused || (err != nil && !refused) {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

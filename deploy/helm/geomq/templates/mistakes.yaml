@@ -92,3 +92,17 @@
 {{- fail "gateways.certificateSecret is empty: name a Secret with a certificate for CN=gateway. See docs/kubernetes.md#certificates-and-users" }}
 {{- end }}
 {{- end }}
+{{- /* An upgrade from 0.5.0 lists the gateways last, because its nodes cannot read forwards_logins. */}}
+{{- $inlineUsers := and (.Values.users).file (not .Values.users.secret) }}
+{{- $gatewaysLogIn := and $tls (not (.Values.config.tls).optional) }}
+{{- if and .Release.IsInstall $inlineUsers $gatewaysLogIn }}
+{{- $listed := false }}
+{{- range (fromYaml .Values.users.file).users }}
+{{- $listed = or $listed .forwards_logins }}
+{{- end }}
+{{- range $region, $_ := .Values.run }}
+{{- if and (not $listed) (include "geomq.gateways" (dict "root" $ "region" $region)) }}
+{{- fail "users.file has no user with forwards_logins for the gateways. Run: geomq user add gateway --certificate CN=gateway --admin view --rights none --forwards-logins --file users.yaml" }}
+{{- end }}
+{{- end }}
+{{- end }}
