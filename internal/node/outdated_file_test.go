@@ -136,3 +136,19 @@ func TestShorterRetentionTakesEffectWithTheLastReload(t *testing.T) {
 	w.reload(shorter, brokers[2])
 	w.awaitStream(brokers[0], "ORDERS@us-east", func(info *jetstream.StreamInfo) bool { return info.State.Msgs == 5 })
 }
+
+func TestBrokerWhoseFileOmitsALogStillAcceptsItsPublishes(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t, func(c *configs.Config) { c.Logs = append(c.Logs, payments) })
+	forgotten := brokers[2]
+	publishEventually(t, w.client(forgotten), "payments.made")
+
+	w.restart(withoutPayments, forgotten)
+	w.awaitConfigProblem(forgotten, "does not give us-east the log PAYMENTS")
+	publishEventually(t, w.client(forgotten), "payments.made")
+	w.holds("eu-west", "PAYMENTS@us-east", 2)
+}
+
+func withoutPayments(c *configs.Config) {
+	c.Logs = slices.DeleteFunc(slices.Clone(c.Logs), func(l configs.Log) bool { return l.Name == payments.Name })
+}

@@ -93,10 +93,12 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 				continue
 			}
 			next = checkInterval
-			open = open || len(held[i].Topics) > 0
 			log := r.Node.Retired(held[i].ID)
-			r.pauseOnce(ctx, log)
-			err := errors.Join(r.reconcile(ctx, log, &held[i]), r.applyPurges(ctx, log, &held[i]))
+			inUse, err := r.pauseOnce(ctx, log)
+			if len(held[i].Topics) > 0 && !inUse {
+				open = true
+			}
+			err = errors.Join(err, r.reconcile(ctx, log, &held[i]), r.applyPurges(ctx, log, &held[i]))
 			if err != nil {
 				failed = fmt.Errorf("%s: %w", log.ID, err)
 			}
@@ -116,24 +118,28 @@ func (r *RetiredLogs) Run(ctx context.Context) {
 // Wake makes Run look for retired logs at once, after the configuration has changed.
 func (r *RetiredLogs) Wake() { r.wake.Notify() }
 
-// admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
-// slave blocks producers anyway.
+// admit unblocks the topics once their streams are closed or belong to the cluster's other brokers. Those of a closed stream
+// would block other logs with overlapping topics. A slave blocks producers anyway.
 func (r *RetiredLogs) admit() {
 	if len(r.Blocked) > 0 && r.Broker.Gate().Admit(r.Blocked) == nil {
 		r.Blocked = nil
 	}
 }
 
-// pauseOnce pauses the log's consumers once.
-func (r *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
+// pauseOnce pauses the log's consumers once, unless another broker of the cluster still uses the log.
+func (r *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) (inUse bool, err error) {
 	if r.paused[log.ID] {
-		return
+		return false, nil
+	}
+	if inUse, err = r.configuredOnPeers(ctx, log.ID); err != nil || inUse {
+		return inUse, err
 	}
 	if _, err := log.Lookup(ctx); err != nil {
-		return
+		return false, nil // the next pass retries
 	}
 	r.paused[log.ID] = true
 	r.Node.PauseGroups(ctx, log)
+	return false, nil
 }
 
 // reconcile closes an own log to producers, and applies the origin's deletions to a replica.
@@ -195,8 +201,11 @@ func (r *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (
 	return r.namedAt(ctx, peers, id)
 }
 
-// namedAt reports whether any of these nodes, except this one, has the log configured.
+// namedAt reports whether any of these nodes, except this one, has the log configured. A view counts with any part of its log.
 func (r *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.CommitLog) (bool, error) {
+	matches := func(l api.Log) bool {
+		return l.Log == id.Log && (l.Origin == id.Origin || id.Origin == logs.ViewRegion)
+	}
 	for _, peer := range peers {
 		if peer.Name == r.Config.Node {
 			continue
@@ -210,7 +219,7 @@ func (r *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.C
 		if err != nil {
 			return false, fmt.Errorf("ask node %s whether it has the log in its configuration: %w", peer.Name, err)
 		}
-		if slices.ContainsFunc(status.Logs, func(l api.Log) bool { return l.Log == id.Log && l.Origin == id.Origin }) {
+		if slices.ContainsFunc(status.Logs, matches) {
 			return true, nil
 		}
 	}
