@@ -152,3 +152,29 @@ func TestBrokerWhoseFileOmitsALogStillAcceptsItsPublishes(t *testing.T) {
 func withoutPayments(c *configs.Config) {
 	c.Logs = slices.DeleteFunc(slices.Clone(c.Logs), func(l configs.Log) bool { return l.Name == payments.Name })
 }
+
+func TestBrokerWhoseFileOmitsALogKeepsItsView(t *testing.T) {
+	t.Parallel()
+	viewed := payments
+	viewed.View = true
+	w, brokers := newCluster(t, func(c *configs.Config) { c.Logs = append(c.Logs, viewed) })
+	forgotten := brokers[2]
+	publishEventually(t, w.client(brokers[0]), "payments.made")
+	var created time.Time
+	w.awaitStream(brokers[0], "PAYMENTS@all", func(info *jetstream.StreamInfo) bool {
+		created = info.Created
+		return info.State.Msgs > 0
+	})
+
+	w.restart(withoutPayments, forgotten)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes[forgotten].Backend().Purge(ctx, api.PurgeRequest{Log: "PAYMENTS@us-east", Before: 2}, ignoreSteps)
+		return err
+	})
+	w.awaitStream(brokers[0], "PAYMENTS@all", func(info *jetstream.StreamInfo) bool {
+		if !info.Created.Equal(created) {
+			t.Fatal("the view was deleted and created again")
+		}
+		return true
+	})
+}

@@ -258,9 +258,25 @@ func (r *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
 	return err
 }
 
-// DropView deletes the merged view of a retired log that has lost entries, because the view is no longer maintained.
+// DropView deletes the merged view of a retired log that has lost entries, because the view is no longer maintained. If
+// another broker of the cluster has the log configured, that broker maintains the view.
 func (r *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
-	if view := (geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}); r.Retired(view) && r.Retired(id) {
+	view := geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}
+	if !r.Retired(view) || !r.Retired(id) {
+		return
+	}
+	asking, cancel := context.WithTimeout(ctx, 2*startTimeout)
+	defer cancel()
+	var inUse bool
+	var err error
+	sys.Poll(asking, checkInterval, func() bool {
+		inUse, err = r.configuredOnPeers(asking, view)
+		return err == nil
+	})
+	switch {
+	case err != nil:
+		r.Log.Warn("keeping the merged view of a retired log, which may contain deleted entries", "log", view.Stream(), "error", err)
+	case !inUse:
 		r.Node.DropView(ctx, id.Log)
 	}
 }
