@@ -25,7 +25,7 @@ type hold struct{ field, node string }
 // keptLogs returns the settings with which a file keeps the data of its region's logs.
 func keptLogs(cfg *configs.Config) api.KeptLogs {
 	kept := api.KeptLogs{}
-	for _, log := range cfg.Logs {
+	for _, log := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) {
 		if !slices.Contains(log.Regions, cfg.Region) {
 			continue
 		}

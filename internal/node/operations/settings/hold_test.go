@@ -60,3 +60,13 @@ func TestLogsOfOnlyOtherFilesAreFound(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestOmittedLaterIsAnOmittedLog(t *testing.T) {
+	file := func(later time.Duration) *configs.Config {
+		return &configs.Config{Region: "us-east", Logs: []configs.Log{{Name: "A", Regions: []geo.Region{"us-east"}, Later: later}}}
+	}
+	got := peerFiles{"us-east-2": keptLogs(file(time.Hour))}.omissions(file(0))
+	if want := map[geo.LogName]string{"A-LATER": "us-east-2"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
