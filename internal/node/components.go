@@ -161,7 +161,7 @@ func (n *Node) newMaster() (*master.Member, error) {
 		return nil, nil
 	}
 	return master.New(master.Deps{
-		Shared: &n.shared, Workers: n.workers, Balancer: n.components.balancer,
+		Shared: &n.shared, Workers: n.workers, Balancer: n.components.balancer, Files: n.settings,
 		ServeLinks: func(ctx context.Context) error { return n.responder.listener().Run(ctx) },
 	})
 }

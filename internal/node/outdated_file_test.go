@@ -178,3 +178,18 @@ func TestBrokerWhoseFileOmitsALogKeepsItsView(t *testing.T) {
 		return true
 	})
 }
+
+func TestMasterWhoseFileOmitsALogHandsOver(t *testing.T) {
+	t.Parallel()
+	w := newPairDeployment(t, func(c *configs.Config) { c.Logs = append(c.Logs, payments) })
+	current, forgotten := w.master()
+	publishEventually(t, w.client(current), "payments.made")
+	w.restart(withoutPayments, forgotten)
+	w.inSync(current, forgotten)
+
+	w.stop(current)
+	publishEventually(t, w.client(forgotten), "orders.created") // without the other node, it is master
+	w.start(current)
+	w.await(current)
+	publishEventually(t, w.client(current), "payments.made")
+}

@@ -31,8 +31,9 @@ type claim struct {
 	own  *ownLogs
 	term *term
 
-	started time.Time // when Run began; this field and the next are owned by Run
-	since   time.Time // when the region was first seen without a master; zero if it has one
+	started time.Time   // when Run began; this field and the next two are owned by Run
+	since   time.Time   // when the region was first seen without a master; zero if it has one
+	better  vote.PeerID // a node whose file has more logs, or ""; see deferToMoreLogs
 
 	mu       sync.Mutex     // guards the fields below
 	claims   bool           // this node is a candidate
@@ -80,6 +81,9 @@ func (c *claim) delay() (wait time.Duration) {
 	}
 	if c.Disk.Refusal() != "" || !c.own.haveAll() {
 		wait += lateClaimDelay
+	}
+	if slices.Contains(heard, c.better) {
+		wait += 2 * lateClaimDelay // the other node's copies may be incomplete
 	}
 	return wait
 }

@@ -15,6 +15,7 @@ type Deps struct {
 	Queues    Queues
 	Workers   Workers
 	Balancer  Balancer
+	Files     Files
 	Readiness logs.Readiness
 	// ServeLinks serves the links of other regions, which connect to the master.
 	ServeLinks func(context.Context) error
@@ -23,6 +24,12 @@ type Deps struct {
 // Balancer reports whether another node of the region has disk space for producers.
 type Balancer interface {
 	SpaceElsewhere(context.Context) bool
+}
+
+// Files compares the node's configuration file with those of the region's other nodes.
+type Files interface {
+	// NodesWithMoreLogs returns the nodes whose last known files have all logs of this one, and others.
+	NodesWithMoreLogs() []string
 }
 
 // Workers runs the region's own logs on a node.

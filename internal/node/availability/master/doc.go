@@ -26,6 +26,7 @@
 //   - Each term writes its own epochs, and a majority of the voters reserves offsets ahead of it (term, minReserve).
 //     The next master starts after them, so no offset is used twice.
 //   - A master whose disk is stalled resigns, and discards the publishes that it has not begun to store.
+//   - A node whose file omits a log leaves the role to a running node that has that log and all of its own (deferToMoreLogs).
 //   - A slave rejects entries from masters that it has promised not to follow (replicas).
 //   - A change of a log's queues takes effect once a majority of the voters has stored it (notes).
 //

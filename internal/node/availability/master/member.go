@@ -40,7 +40,8 @@ type Member struct {
 	actions chan vote.Action
 	vacancy vacancy
 
-	yielded time.Time // last attempt to step down; owned by Run
+	yielded  time.Time // last attempt to step down; owned by Run
+	omission omission  // owned by Run
 }
 
 var _ logs.Role = (*Member)(nil)
@@ -186,6 +187,7 @@ func (m *Member) Run(ctx context.Context) {
 		case now := <-seconds.C:
 			m.sampleThroughput(now)
 			m.yield(roles, now)
+			m.deferToMoreLogs(roles, now)
 			m.supersedeNote()
 		}
 	}

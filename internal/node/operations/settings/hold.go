@@ -115,3 +115,18 @@ func (p peerFiles) omissions(cfg *configs.Config) map[geo.LogName]string {
 	}
 	return omitted
 }
+
+// withMoreLogs returns the nodes whose files give the region all logs of cfg, and others. Two nodes never return each other.
+func (p peerFiles) withMoreLogs(cfg *configs.Config) (nodes []string) {
+	own := slices.Collect(maps.Keys(keptLogs(cfg)))
+	for node, file := range p {
+		lacks := func(name geo.LogName) bool {
+			_, listed := file[name]
+			return !listed
+		}
+		if len(file) > len(own) && !slices.ContainsFunc(own, lacks) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}

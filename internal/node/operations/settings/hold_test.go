@@ -70,3 +70,12 @@ func TestOmittedLaterIsAnOmittedLog(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// If a node counted that lacks one of the own logs, two nodes could hand the master's role back and forth.
+func TestOnlyASupersetCountsAsMoreLogs(t *testing.T) {
+	own := &configs.Config{Region: "us-east", Logs: []configs.Log{{Name: "A", Regions: []geo.Region{"us-east"}}}}
+	files := peerFiles{"equal": {"A": {}}, "other": {"B": {}, "C": {}}, "more": {"A": {}, "B": {}}}
+	if got := files.withMoreLogs(own); !reflect.DeepEqual(got, []string{"more"}) {
+		t.Errorf("got %v", got)
+	}
+}

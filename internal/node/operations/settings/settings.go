@@ -190,6 +190,13 @@ func (f *File) differences() ([]hold, map[geo.LogName]string) {
 	return f.holds, f.peers.omissions(f.now)
 }
 
+// NodesWithMoreLogs returns the region's nodes whose last known files have all logs of this one, and others.
+func (f *File) NodesWithMoreLogs() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.peers.withMoreLogs(f.now)
+}
+
 func (f *File) reloadCount() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
