@@ -23,8 +23,9 @@ type serveFunc func(ctx context.Context, version string, cfg *configs.Config, re
 
 // reloadResult is the result of rereading a node's configuration file.
 type reloadResult struct {
-	cfg *configs.Config
-	err error
+	cfg       *configs.Config
+	err       error
+	automatic bool // caused by polling, not by SIGHUP
 }
 
 // logFlags configure logging.
@@ -116,14 +117,14 @@ const watchInterval = time.Second
 func watchReloads(read func() (*configs.Config, error), poll bool) (reloads <-chan reloadResult, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	results := make(chan reloadResult)
-	reload := func() {
+	reload := func(automatic bool) {
 		cfg, err := read()
 		select {
-		case results <- reloadResult{cfg, err}:
+		case results <- reloadResult{cfg, err, automatic}:
 		case <-ctx.Done():
 		}
 	}
-	release := onHangup(reload)
+	release := onHangup(func() { reload(false) })
 	var poller sync.WaitGroup
 	if poll {
 		// Comparing parsed configurations also detects changes to the files that hold their secrets.
@@ -137,7 +138,7 @@ func watchReloads(read func() (*configs.Config, error), poll bool) (reloads <-ch
 				}
 				if cfg, err := read(); !reflect.DeepEqual(cfg, last) || fmt.Sprint(err) != fmt.Sprint(lastErr) {
 					last, lastErr = cfg, err
-					reload()
+					reload(true)
 				}
 			}
 		})

@@ -20,7 +20,11 @@ func serveNode(ctx context.Context, version string, cfg *configs.Config, reloads
 				up = nil
 				ready(n.NATS(), n.Admin())
 			case r := <-reloads:
-				n.Reload(r.cfg, r.err)
+				if r.automatic {
+					n.Refresh(r.cfg, r.err)
+				} else {
+					n.Reload(r.cfg, r.err)
+				}
 			case <-ctx.Done():
 				return
 			}

@@ -213,6 +213,9 @@ func (n *Node) RocketMQ() string {
 // reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
+// Refresh is like Reload, for a change to the file or its secrets that no operator has asked to apply.
+func (n *Node) Refresh(cfg *configs.Config, err error) { n.settings.Refresh(cfg, err) }
+
 // Ask implements mirror.Querier. Requests for the local region are handled in process.
 func (n *Node) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	return n.responder.Ask(ctx, to, request)

@@ -42,7 +42,7 @@ type File struct {
 	now      *configs.Config // file with membership changes, and the settings of peers that keep more data
 	peers    peerFiles       // set by an Agreement
 	holds    []hold          // the settings that now takes from peers
-	reloads  uint64          // the number of successful reloads
+	reloads  uint64          // the number of reloads that have confirmed the file
 	since    time.Time       // time of the last change of the file or the membership
 	changed  sys.Notifier    // notified when now changes
 	refused  string          // why the last reload was rejected
@@ -93,8 +93,14 @@ func (f *File) Current() *configs.Config {
 }
 
 // Reload applies cfg, or reports err and changes nothing. Fields that need a restart are named in the log, an event and
-// the status.
-func (f *File) Reload(cfg *configs.Config, err error) {
+// the status. The reload also confirms the file, so that the settings of stopped nodes no longer count.
+func (f *File) Reload(cfg *configs.Config, err error) { f.reload(cfg, err, true) }
+
+// Refresh is like Reload, for a change that the node has noticed by itself. That may be a renewed certificate, so it confirms
+// the file only if a setting that can delete data has changed.
+func (f *File) Refresh(cfg *configs.Config, err error) { f.reload(cfg, err, false) }
+
+func (f *File) reload(cfg *configs.Config, err error, requested bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil {
@@ -109,8 +115,10 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 		f.ScrubLimiter.Limit(int64(next.Scrub.Rate))
 	}
 	changes := strings.Join(f.file.Changes(next), ", ")
+	if requested || !reflect.DeepEqual(keptLogs(f.file), keptLogs(next)) {
+		f.reloads++
+	}
 	f.file = next
-	f.reloads++
 	f.refused = ""
 	f.pending = next.Changes(cfg)
 	f.next = cfg

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/node/service/diskspace"
 	"geomq/internal/node/service/scrub"
@@ -58,6 +60,34 @@ func TestReload(t *testing.T) {
 			t.Errorf("%q isn't in\n%s", text, &log)
 		}
 	}
+}
+
+// A confirmation ends the protection by the settings of stopped nodes.
+func TestRenewedSecretDoesNotConfirmTheFile(t *testing.T) {
+	file := configs.Defaults()
+	file.Region = "us-east"
+	file.Gossip.Key = "first"
+	file.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east"}}}
+	file.FillDefaults()
+	quiet := slog.New(slog.DiscardHandler)
+	f := New(Deps{Disk: diskspace.New(diskspace.Config{Log: quiet}), Log: quiet, Membership: fixedMembership{}, Events: &eventTexts{}}, &file)
+	want := func(after string, confirmations uint64) {
+		t.Helper()
+		if got := f.reloadCount(); got != confirmations {
+			t.Errorf("%d confirmations after %s, want %d", got, after, confirmations)
+		}
+	}
+
+	next := file
+	next.Gossip.Key = "second"
+	f.Refresh(&next, nil)
+	want("a new secret", 0)
+	f.Reload(&next, nil)
+	want("an operator's reload", 1)
+	next.Logs = slices.Clone(file.Logs)
+	next.Logs[0].Retention.MaxEntries = 5
+	f.Refresh(&next, nil)
+	want("a new retention", 2)
 }
 
 type fixedMembership struct{}
