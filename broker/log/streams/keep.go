@@ -27,7 +27,8 @@ func (c LogConfig) Keeping(have *server.StreamConfig) LogConfig {
 	c.MaxAge = geo.HigherLimit(c.MaxAge, limits.MaxAge)
 	c.MaxBytes = geo.HigherLimit(c.MaxBytes, limits.MaxBytes)
 	c.MaxEntries = geo.HigherLimit(c.MaxEntries, limits.MaxMsgs)
-	c.Topics = geo.Topics(c.Topics).With(TopicsOf(have), c.Keep.Taken)
+	kept := geo.Topics(nil).With(TopicsOf(have), c.Keep.Taken)
+	c.Topics = kept.With(c.Topics, nil) // of two topics that overlap partly, the stream's stays
 	c.Replicas = max(c.Replicas, min(have.Replicas, c.Keep.Copies))
 	return c
 }

@@ -55,9 +55,9 @@ type Agreement struct {
 
 // comparison says that a configuration included the settings of all running nodes at some time.
 type comparison struct {
-	now     *configs.Config
-	omitted map[geo.LogName]string // see peerFiles.omissions
-	at      time.Time
+	now      *configs.Config
+	disputed map[geo.LogName]bool // see peerFiles.disputed
+	at       time.Time
 }
 
 type failure struct {
@@ -91,7 +91,7 @@ func (a *Agreement) MayDelete(log geo.LogName) bool {
 	if last == nil || last.now != a.file.Current() || time.Since(last.at) > comparisonLifetime {
 		return false
 	}
-	return last.omitted[log] == "" // otherwise it may be a dead-letter log, whose limits this node derives from its source
+	return !last.disputed[log]
 }
 
 // Run compares the files until ctx is cancelled.
@@ -143,7 +143,7 @@ func (a *Agreement) compare(ctx context.Context) {
 	applying, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	if sys.Poll(applying, 10*time.Millisecond, a.file.InEffect) {
-		a.last.Store(&comparison{now: now, omitted: files.omissions(now), at: began})
+		a.last.Store(&comparison{now: now, disputed: files.disputed(now), at: began})
 	}
 }
 

@@ -87,7 +87,7 @@ func keepMore(cfg *configs.Config, log *configs.Log, other api.KeptLog) (fields 
 	if !slices.Equal(log.Topics, other.Topics) {
 		log.Topics = geo.Topics(log.Topics).With(other.Topics, cfg.TopicsExcept(log.Name))
 	}
-	if !slices.Equal(log.Topics, before.Topics) {
+	if !slices.Equal(log.Topics, before.Topics) || lacksTopic(cfg, log, other) {
 		fields = append(fields, "topics")
 	}
 	if other.View && !log.View {
@@ -100,6 +100,30 @@ func keepMore(cfg *configs.Config, log *configs.Log, other api.KeptLog) (fields 
 		fields = append(fields, "copies")
 	}
 	return fields
+}
+
+// lacksTopic reports whether neither log nor another log of cfg covers a topic of other. After keepMore, that leaves the topics
+// that overlap partly, such as a.*.c and a.b.*, because no stream can have both.
+func lacksTopic(cfg *configs.Config, log *configs.Log, other api.KeptLog) bool {
+	return slices.ContainsFunc(other.Topics, func(t geo.Topic) bool {
+		return !geo.Topics(log.Topics).Covers(t) && !cfg.TopicsExcept(log.Name).Covers(t)
+	})
+}
+
+// disputed returns the logs for which cfg, a result of apply, still keeps less than another node's file.
+func (p peerFiles) disputed(cfg *configs.Config) map[geo.LogName]bool {
+	names := map[geo.LogName]bool{}
+	for name := range p.omissions(cfg) {
+		names[name] = true // it may be a dead-letter log, whose limits this node derives from its source
+	}
+	for _, file := range p {
+		for i := range cfg.Logs {
+			if log := &cfg.Logs[i]; lacksTopic(cfg, log, file[log.Name]) {
+				names[log.Name] = true
+			}
+		}
+	}
+	return names
 }
 
 // omissions returns the logs that another node's file gives the region, and cfg does not, each with the first such node.

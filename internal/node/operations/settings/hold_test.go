@@ -79,3 +79,18 @@ func TestOnlyASupersetCountsAsMoreLogs(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestTopicThatOverlapsPartlyIsReportedAndBlocksDeletions(t *testing.T) {
+	own := &configs.Config{Region: "us-east", Logs: []configs.Log{
+		{Name: "A", Topics: []geo.Topic{"a.*.eu"}, Regions: []geo.Region{"us-east"}},
+		{Name: "B", Topics: []geo.Topic{"b"}, Regions: []geo.Region{"us-east"}},
+	}}
+	files := peerFiles{"us-east-2": {"A": {Topics: []geo.Topic{"a.created.*"}}, "B": {Topics: []geo.Topic{"b"}}}}
+	now, holds := files.apply(own)
+	if want := []hold{{field: "logs[A].topics", node: "us-east-2"}}; !reflect.DeepEqual(holds, want) {
+		t.Errorf("the reported settings are %v, want %v", holds, want)
+	}
+	if got := files.disputed(now); !got["A"] || got["B"] {
+		t.Errorf("the disputed logs are %v", got)
+	}
+}
