@@ -47,6 +47,8 @@ func (svc *Service) Delete(ctx context.Context, op api.DeleteRequest, report api
 	if err := svc.CheckMember(); err != nil {
 		return api.Outcome{}, err
 	}
+	svc.purging.RLock()
+	defer svc.purging.RUnlock()
 	out, err := svc.delete(ctx, id, op, lifecycle.NewSteps(report, op.DryRun))
 	if err != nil {
 		return out, err

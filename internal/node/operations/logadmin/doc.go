@@ -68,5 +68,6 @@
 //
 // # Concurrency
 //
-// A Service is safe for concurrent use. Deletions from one log are serialised.
+// A Service is safe for concurrent use. Deletions from one log are serialised. A node never purges and republishes at the same
+// time, and reads the purges again for each batch of orphans.
 package logadmin

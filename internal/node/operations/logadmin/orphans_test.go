@@ -1,7 +1,10 @@
 package logadmin
 
 import (
+	"context"
 	"maps"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -96,6 +99,37 @@ func TestPurgesCoverOrphansThatPrecedeThem(t *testing.T) {
 		"trimmed": api.OrphanPurged, "erased": api.OrphanPurged, deleted.Key(): api.OrphanPurged,
 		"only planned": "ORDERS@us-east/1/7", "later": "ORDERS@us-east/1/8",
 	})
+}
+
+// showHook calls onShow before a record is read for republishing.
+type showHook struct {
+	ledgerStore
+	onShow func()
+}
+
+func (h showHook) Show(ctx context.Context, id string) (ledger.Record, error) {
+	h.onShow()
+	return h.ledgerStore.Show(ctx, id)
+}
+
+func TestPurgeDuringRepublishingIsNotUndone(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	n := newTestNode(t)
+	for i := range markBatch + 1 {
+		n.orphan(orphanAt(geo.Offset(50+i), "orders.4711", strconv.Itoa(i)))
+	}
+	// The purge begins in the first batch, after that batch has read the purges.
+	purged := make(chan error, 1)
+	purge := sync.OnceFunc(func() {
+		go func() {
+			_, err := n.svc.Purge(ctx, api.PurgeRequest{Log: orders.Stream(), Subject: "orders.4711"}, ignoreSteps)
+			purged <- err
+		}()
+	})
+	must.Get(n.svc.republishFrom(ctx, showHook{n.svc.Store.Records.Ledger, purge}))(t)
+	must.NoError(t, <-purged)
+	n.wantOffsets(1, 2, 3, 4, 5, 6)
 }
 
 // The broker answers that an ID is a duplicate even if it no longer has the entry, or if the ID was used for another message.

@@ -23,6 +23,8 @@ func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.R
 	if err := svc.CheckMember(); err != nil {
 		return api.Outcome{}, err
 	}
+	svc.purging.RLock()
+	defer svc.purging.RUnlock()
 	out, err := svc.purgeQueues(ctx, id, op, report)
 	if err != nil {
 		return out, err

@@ -15,10 +15,14 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/logs"
+	"geomq/internal/sys"
 )
 
 // markBatch is how many records are closed at once. After a crash, that many may be published again.
 const markBatch = 1000
+
+// purgePollInterval is how often a batch checks whether the running purges have ended.
+const purgePollInterval = 50 * time.Millisecond
 
 // errStays indicates that an entry cannot be published now, but that those after it can.
 var errStays = errors.New("it stays in the ledger")
@@ -77,9 +81,6 @@ func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orpha
 		return fmt.Errorf("%w: %s is not open yet%s", api.ErrRefused, id, p.svc.unopened(own))
 	}
 	run := &logRun{republisher: p}
-	if run.erased, err = p.svc.erasuresOf(ctx, id); err != nil {
-		return err
-	}
 	if run.copies, err = p.svc.findCopies(ctx, id, orphans); err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orpha
 	}
 	defer run.conn.Close()
 	for batch := range slices.Chunk(orphans, markBatch) {
-		if err := run.batch(ctx, batch); err != nil {
+		if err := run.batch(ctx, id, batch); err != nil {
 			return err
 		}
 	}
@@ -103,7 +104,15 @@ func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orpha
 }
 
 // batch also closes the records that precede a failure.
-func (run *logRun) batch(ctx context.Context, orphans []orphan) error {
+func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orphan) (err error) {
+	// A waiting Lock would block new purges, including one that a running purge on another broker has forwarded and waits for.
+	if !sys.Poll(ctx, purgePollInterval, run.svc.purging.TryLock) {
+		return context.Cause(ctx)
+	}
+	defer run.svc.purging.Unlock()
+	if run.erased, err = run.svc.erasuresOf(ctx, log); err != nil {
+		return err
+	}
 	run.receivers = map[geo.CommitLog]geo.Epochs{}
 	var closed []api.Republished
 	var failed error

@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"context"
+	"sync"
 
 	"geomq/geo"
 	"geomq/geo/control"
@@ -70,7 +71,12 @@ type Queues interface {
 }
 
 // Service executes operations on log entries, and on the ledger, which stores acknowledged entries that are no longer in any log.
-type Service struct{ Deps }
+type Service struct {
+	Deps
+	// purging is shared by purges and deletions, and held exclusively by a batch of republished entries. Otherwise the batch
+	// could check for purges before one is recorded, and publish after that purge has searched the log.
+	purging sync.RWMutex
+}
 
 // New returns a Service.
-func New(deps Deps) *Service { return &Service{deps} }
+func New(deps Deps) *Service { return &Service{Deps: deps} }

@@ -118,7 +118,7 @@ func ignoreSteps(api.Step) {}
 
 func (n *testNode) wantOffsets(want ...geo.Offset) {
 	n.t.Helper()
-	present := must.Get(n.log.Stored().Present(n.t.Context(), geo.Range{First: 1, Last: 100}))(n.t)
+	present := must.Get(n.log.Stored().Present(n.t.Context(), geo.Range{First: 1, Last: 10_000}))(n.t)
 	if !slices.Equal(geo.OffsetsOf(present), want) {
 		n.t.Errorf("the log has the offsets %v, want %v", present, want)
 	}
