@@ -134,7 +134,7 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 	}
 	planned, unknown, err := svc.prepare(ctx, s, log, d)
 	if err == nil && d.scope != nil {
-		err = d.scope.record(ctx, s, log)
+		err = d.scope.record(ctx, s, svc)
 	}
 	if err != nil {
 		return api.Outcome{}, err

@@ -3,6 +3,7 @@ package logadmin
 import (
 	"context"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
@@ -99,6 +101,21 @@ func TestPurgesCoverOrphansThatPrecedeThem(t *testing.T) {
 		"trimmed": api.OrphanPurged, "erased": api.OrphanPurged, deleted.Key(): api.OrphanPurged,
 		"only planned": "ORDERS@us-east/1/7", "later": "ORDERS@us-east/1/8",
 	})
+}
+
+func TestPurgesOfTheOldestEntriesShareOneRecord(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t)
+	records := []ledger.Record{orphanAt(3, "orders.new", "trimmed"), orphanAt(4, "orders.new", "lost")}
+	for _, before := range []geo.Offset{2, 4, 3} {
+		must.Get(n.svc.Purge(t.Context(), api.PurgeRequest{Log: orders.Stream(), Before: before}, ignoreSteps))(t)
+	}
+	scopes := slices.DeleteFunc(slices.Clone(n.events), func(r control.Record) bool { return r.Kind != control.PurgeRecorded })
+	if len(scopes) != 1 {
+		t.Errorf("the control log has %d records of purges, want 1", len(scopes))
+	}
+	n.orphan(records...)
+	n.wantAfterPass(map[string]string{"trimmed": api.OrphanPurged, "lost": "ORDERS@us-east/1/7"})
 }
 
 // showHook calls onShow before a record is read for republishing.

@@ -153,7 +153,7 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (api.Outcome, e
 	if len(r.purge.Reason) > maxPendingText || len(r.purge.Subject) > maxPendingText {
 		return api.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", api.ErrBadRequest, maxPendingText)
 	}
-	if err := r.purge.scope().record(ctx, r.steps, r.log); err != nil {
+	if err := r.purge.scope().record(ctx, r.steps, r.svc); err != nil {
 		return api.Outcome{}, err
 	}
 	err := r.steps.Do(ctx, "record the purge", count, "in place of the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {

@@ -195,7 +195,7 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 		return api.Outcome{}, err
 	}
 	scope.Before = first
-	if err := scope.record(ctx, s, log); err != nil {
+	if err := scope.record(ctx, s, svc); err != nil {
 		return api.Outcome{}, err
 	}
 	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)

@@ -15,7 +15,6 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/lifecycle"
-	"geomq/internal/node/service/logs"
 )
 
 const (
@@ -40,17 +39,25 @@ func (p *pendingPurge) scope() purgeScope {
 	return purgeScope{Stream: p.Stream, Subject: p.Subject, Offsets: p.Offsets, Before: p.Before, At: p.At}
 }
 
-// record writes the scope to the control log, except in a dry run. It replaces an earlier one with the same selection.
-func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, log *logs.Log) error {
+// record writes the scope to the control log, except in a dry run. It replaces an earlier one with the same selection. Purges
+// of the oldest entries may run on a schedule, so a stream has one record for all of them, with the highest offset.
+func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, svc *Service) error {
 	if len(p.Subject) > maxScopeSubject {
 		return fmt.Errorf("%w: the subject may have at most %d bytes", api.ErrBadRequest, maxScopeSubject)
 	}
 	if s.Dry {
 		return nil
 	}
-	selection := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", p.Subject, p.Offsets.List(), p.Before))
+	selection := sha256.Sum256(fmt.Appendf(nil, "%s %s", p.Subject, p.Offsets.List()))
 	id := fmt.Sprintf("%s/%x", p.Stream, selection[:12])
-	written := log.Events.Record(purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", p))
+	r := purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", p)
+	r.Region = svc.Config.Region
+	r.Node = svc.Config.Node
+	r.At = time.Now().UTC()
+	written := svc.ControlLog.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
+		var earlier purgeScope
+		return json.Unmarshal([]byte(last.Payload), &earlier) != nil || earlier.Before <= p.Before
+	})
 	if p.Before > 0 { // this may be what frees a full disk, so it cannot wait for a write
 		return nil
 	}
@@ -60,7 +67,7 @@ func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, log *logs.Log
 	case <-written:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the purge of %s could not be recorded in the control log of %s, so nothing was deleted: see geomq status, and repeat the command", api.ErrNotReady, p.Stream, log.Region)
+		return fmt.Errorf("%w: the purge of %s could not be recorded in the control log of %s, so nothing was deleted: see geomq status, and repeat the command", api.ErrNotReady, p.Stream, r.Region)
 	}
 }
 

@@ -66,10 +66,21 @@ func (n *testNode) Read(_ context.Context, each func(control.Record)) error {
 	return nil
 }
 
-// openControlLog is a control log that has been recovered.
-type openControlLog struct{ service.ControlLog }
+// openControlLog is a control log that has been recovered. It keeps the last record of each key in the node's events.
+type openControlLog struct {
+	service.ControlLog
+	node *testNode
+}
 
-func (openControlLog) PutReliable(control.Record, func(control.Record, geo.Offset) bool) <-chan struct{} {
+func (c openControlLog) PutReliable(r control.Record, permit func(control.Record, geo.Offset) bool) <-chan struct{} {
+	at := slices.IndexFunc(c.node.events, func(e control.Record) bool { return e.Key == r.Key })
+	switch {
+	case r.Key == "":
+	case at < 0 && permit(control.Record{}, 0):
+		c.node.events = append(c.node.events, r)
+	case at >= 0 && permit(c.node.events[at], 0):
+		c.node.events[at] = r
+	}
 	written := make(chan struct{})
 	close(written)
 	return written
@@ -103,7 +114,7 @@ func newTestNode(t *testing.T) *testNode {
 	n.log.Leads.Store(true)
 	n.log.Update(func(s *logs.State) { s.Open = true })
 	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, ControlLogs: n, Shared: &service.Shared{
-		Config: cfg, Broker: b, Store: store, Role: logs.StandaloneRole{}, ControlLog: openControlLog{}, Log: slog.New(slog.DiscardHandler),
+		Config: cfg, Broker: b, Store: store, Role: logs.StandaloneRole{}, ControlLog: openControlLog{node: n}, Log: slog.New(slog.DiscardHandler),
 		Membership: testkit.FixedMembership{}, Features: &lifecycle.Registry{Events: n},
 		Configured: logs.Configured{Logs: func() []configs.Log { return cfg.Logs }, Implicit: func() []configs.Log { return nil }},
 	}})
