@@ -24,7 +24,7 @@ var logMetrics = []metric[api.Log]{
 	optional("geomq_later_unconfirmed_drops", "Drops answered with 504 because a region did not confirm, since this node became the log's leader.", ofWaiting(func(w *api.Waiting) float64 { return float64(w.UnconfirmedDrops) })),
 	optional("geomq_later_late_seconds", "How long the first pending message is overdue.", ofWaiting(func(w *api.Waiting) float64 { return w.LateSeconds })),
 	optional("geomq_ledger_entries", "Entries of the log in the region's ledger.", ofLedger(func(c *api.LedgerCount) uint64 { return c.Entries })),
-	optional("geomq_ledger_open_entries", "Ledger entries that have not been republished.", ofLedger(func(c *api.LedgerCount) uint64 { return c.Open })),
+	optional("geomq_ledger_open_entries", "Ledger entries that are still open: neither republished, purged nor discarded.", ofLedger(func(c *api.LedgerCount) uint64 { return c.Open })),
 	scrubbed("geomq_scrub_blocks_total", "Sealed blocks verified by the scrubber.", func(s *api.Scrub) uint64 { return s.Blocks }),
 	scrubbed("geomq_scrub_failures_total", "Blocks that did not match their seal.", func(s *api.Scrub) uint64 { return s.Failures }),
 	scrubbed("geomq_scrub_repaired_total", "Corrupt blocks that were fetched again.", func(s *api.Scrub) uint64 { return s.Repaired }),
