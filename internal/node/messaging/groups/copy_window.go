@@ -13,7 +13,6 @@ import (
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/node/service/logs"
 	"geomq/internal/sys"
 )
 
@@ -94,16 +93,20 @@ func (w *CopyWindows) outdated(cfg *configs.Config) (records []control.Record, c
 	return records, changed
 }
 
-// record keeps the region's records current until ctx is cancelled. Only one node of a region may run it, because nodes with
-// different files would keep replacing each other's records.
-func (w *CopyWindows) record(ctx context.Context, settings logs.Settings, events logs.Recorder) {
+// RecordCopyWindows tells the other regions of this region's CopyWindows until ctx is cancelled. Only the writer of the region's
+// control log does so, because nodes with different files would keep replacing each other's records.
+func (c *Coordinator) RecordCopyWindows(ctx context.Context) {
 	for ctx.Err() == nil {
-		cfg, reloaded := settings.Now()
-		records, read := w.outdated(cfg)
+		cfg, reloaded := c.Settings.Now()
+		records, read := c.CopyWindows.outdated(cfg)
+		if len(records) > 0 && !c.writesControlLog(ctx) {
+			sys.Tick(ctx, time.Second)
+			continue
+		}
 		for _, r := range records {
 			select {
-			case <-events.Record(r):
-				_ = w.Read(cfg.Region, r) // outdated has encoded it
+			case <-c.Events.Record(r):
+				_ = c.CopyWindows.Read(cfg.Region, r) // outdated has encoded it
 			case <-ctx.Done():
 				return
 			}
@@ -116,7 +119,7 @@ func (w *CopyWindows) record(ctx context.Context, settings logs.Settings, events
 	}
 }
 
-// RecordCopyWindows tells the other regions of this region's CopyWindows until ctx is cancelled.
-func (c *Coordinator) RecordCopyWindows(ctx context.Context) {
-	c.Role.WhileLeader(ctx, func(ctx context.Context) { c.CopyWindows.record(ctx, c.Settings, c.Events) })
+func (c *Coordinator) writesControlLog(ctx context.Context) bool {
+	log := c.Workers.Find(geo.ControlLog(c.Config.Region))
+	return log != nil && log.IsOrigin() && c.Role.Writes(ctx, log)
 }

@@ -1,12 +1,19 @@
 package groups
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/configs"
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/node/service"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
@@ -36,4 +43,40 @@ func TestCopyWindowIsTheShortestThatARegionHasSet(t *testing.T) {
 			t.Errorf("%+v: the window is %s after %d records", step, got, len(records))
 		}
 	}
+}
+
+// clusterBroker is a broker of a cluster, which writes the region's control log while leads is set.
+type clusterBroker struct {
+	logs.ClusterRole
+	Workers
+	leads   atomic.Bool
+	records atomic.Int64
+}
+
+func (b *clusterBroker) Writes(context.Context, *logs.Log) bool { return b.leads.Load() }
+func (b *clusterBroker) Find(id geo.CommitLog) *logs.Log        { return &logs.Log{ID: id} }
+
+func (b *clusterBroker) Record(control.Record) <-chan struct{} {
+	b.records.Add(1)
+	written := make(chan struct{})
+	close(written)
+	return written
+}
+
+func TestOnlyTheWriterOfTheControlLogRecordsCopyWindows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}, Logs: []configs.Log{{Name: "ORDERS", DedupeWindow: time.Second}}}
+		cfg.FillDefaults()
+		b := &clusterBroker{}
+		shared := &service.Shared{Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: b, Events: b}
+		c := &Coordinator{Deps: Deps{Shared: shared, Workers: b}}
+		go c.RecordCopyWindows(t.Context())
+		for want, leads := range []bool{false, true} {
+			b.leads.Store(leads)
+			time.Sleep(time.Minute)
+			if got := b.records.Load(); got != int64(want) {
+				t.Errorf("leads is %v: %d records, want %d", leads, got, want)
+			}
+		}
+	})
 }
