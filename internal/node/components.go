@@ -181,6 +181,7 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 	c := n.components
 	return delayed.New(delayed.Deps{
 		Shared: &n.shared, Regions: c.failover, DeadLetters: c.groups.Dead, Confirmations: c.confirmations, Queues: n.workers,
+		CopyWindows: &c.groups.CopyWindows,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -23,6 +24,13 @@ type Deps struct {
 	DeadLetters   DeadLetters
 	Confirmations Confirmations
 	Queues        Queues
+	CopyWindows   CopyWindows
+}
+
+// CopyWindows provides the time within which equal messages are copies.
+type CopyWindows interface {
+	// Shortest returns the shortest window among a log's regions.
+	Shortest(*configs.Log) time.Duration
 }
 
 // Queues provides the queues of the logs into which messages are delivered.
@@ -66,12 +74,19 @@ func (s *Scheduler) Work(ctx context.Context, log *logs.Log) {
 	name, is := log.Config.Awaited()
 	for is && ctx.Err() == nil {
 		w := &logWorker{Log: log, scheduler: s, name: name, loaded: make(chan struct{})}
+		w.machine.CopyWindow = func() time.Duration { return s.copyWindow(name) }
 		s.change(func(workers []*logWorker) []*logWorker { return append(workers, w) })
 		w.run(ctx)
 		s.change(func(workers []*logWorker) []*logWorker {
 			return slices.DeleteFunc(slices.Clone(workers), func(o *logWorker) bool { return o == w })
 		})
 	}
+}
+
+// copyWindow returns the window of a target log. That of its log of pending messages would be too short by default.
+func (s *Scheduler) copyWindow(target geo.LogName) time.Duration {
+	log, _ := s.Configured.Named(target)
+	return s.CopyWindows.Shortest(&log)
 }
 
 // manualFailover reports whether no region takes over without an operator.

@@ -33,7 +33,7 @@ func (c *Coordinator) SkipCopy(ctx context.Context, name string, life uint64, me
 		return false
 	}
 	configured, _ := c.Configured.Named(message.Part.Log)
-	window := c.CopyWindows.shortest(&configured)
+	window := c.CopyWindows.Shortest(&configured)
 	for _, candidate := range candidates {
 		share := c.Positions.shareOf(g, candidate.Part)
 		// A reset of this part alone asks for its messages again, whatever the group has done with their copies.

@@ -64,8 +64,8 @@ func (w *CopyWindows) recordedBy(region geo.Region, log geo.LogName) time.Durati
 	return cmp.Or(w.recorded[regionLog{region, log}], dedupe.CopyWindow)
 }
 
-// shortest returns the shortest window among this node and the log's regions.
-func (w *CopyWindows) shortest(log *configs.Log) time.Duration {
+// Shortest returns the shortest window among this node and the log's regions.
+func (w *CopyWindows) Shortest(log *configs.Log) time.Duration {
 	window := configuredWindow(log)
 	for _, region := range log.Regions {
 		window = min(window, w.recordedBy(region, log.Name))

@@ -39,7 +39,7 @@ func TestCopyWindowIsTheShortestThatARegionHasSet(t *testing.T) {
 		for _, r := range records {
 			must.NoError(t, windows.Read("eu-west", r))
 		}
-		if got := windows.shortest(&configure("us-east", step.local).Logs[0]); got != step.want || len(records) != step.records {
+		if got := windows.Shortest(&configure("us-east", step.local).Logs[0]); got != step.want || len(records) != step.records {
 			t.Errorf("%+v: the window is %s after %d records", step, got, len(records))
 		}
 	}

@@ -8,13 +8,12 @@ import (
 	"slices"
 	"time"
 
+	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/schedule"
 )
 
 const (
-	// copyWindow is the maximum time between a message and its retry in another region.
-	copyWindow = 10 * time.Minute
 	// keptFingerprints is the minimum number of newer messages for which a finished message stays in the index.
 	keptFingerprints = 100_000
 	// yieldTimeout is how long a due message waits for a copy's intent, and then again for the published copy.
@@ -45,10 +44,19 @@ type indexed struct {
 
 func (c indexed) unixMilli() int64 { return int64(c.stored)*1000 + int64(c.millis) }
 
+// withinWindow reports whether messages that were stored at these times, in Unix milliseconds, may be copies.
+func (m *Machine) withinWindow(a, b int64) bool {
+	window := dedupe.CopyWindow
+	if m.CopyWindow != nil {
+		window = m.CopyWindow()
+	}
+	return time.UnixMilli(a).Sub(time.UnixMilli(b)).Abs() <= window
+}
+
 // Matches returns the copies of a message in the logs of other regions than its origin.
 func (m *Machine) Matches(origin geo.Region, f Fingerprint, stored time.Time) (copies []Position) {
 	for region, o := range m.origins {
-		if c, ok := o.index[f]; ok && region != origin && stored.Sub(time.Unix(int64(c.stored), 0)).Abs() <= copyWindow {
+		if c, ok := o.index[f]; ok && region != origin && m.withinWindow(stored.UnixMilli(), c.unixMilli()) {
 			copies = append(copies, Position{region, c.offset})
 		}
 	}
@@ -83,7 +91,8 @@ func (m *Machine) Identify(p Position, f Fingerprint, stored time.Time) {
 // the message as Sent without publishing it.
 func (m *Machine) Receipts(p Position) (receipts []Receipt) {
 	for _, c := range m.copies[p] {
-		if receipt, ok := m.origin(c.Origin).receipts.get(c.Offset); ok {
+		// A starting node may link two messages before it has read another region's shorter window.
+		if receipt, ok := m.origin(c.Origin).receipts.get(c.Offset); ok && m.withinWindow(m.stored[p], m.stored[c]) {
 			receipts = append(receipts, receipt)
 		}
 	}

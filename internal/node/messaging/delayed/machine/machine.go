@@ -17,6 +17,9 @@ var FirstCheckDelay, CheckInterval = 6 * time.Second, 30 * time.Second
 
 // Machine tracks pending messages. The zero value is ready to use.
 type Machine struct {
+	// CopyWindow returns the maximum time between a message and its retry in another region. Nil means dedupe.CopyWindow.
+	CopyWindow func() time.Duration
+
 	origins map[geo.Region]*origin
 	// early holds decisions about messages that have not been read yet. swept is its size after the last sweep.
 	early map[Position]schedule.Kind
