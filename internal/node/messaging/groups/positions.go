@@ -89,8 +89,8 @@ type Positions struct {
 	dirty       sys.Signal                     // signals changes to send
 	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
 
-	incomplete map[PositionKey]bool // the parts whose whole position has yet to be requested
-	lacking    sys.Signal           // signals additions to incomplete
+	incomplete map[PositionKey]bool // the parts whose whole position may have yet to arrive
+	lacking    sys.Signal           // signals that they must be requested
 
 	records          map[string]records // keyed by group
 	horizon          group.Horizon

@@ -159,11 +159,15 @@ func (s *versionedShare) isIncomplete() bool {
 	return s != nil && s.largest.Life == s.Life && s.largest.Offsets > s.tally().Offsets
 }
 
-// isIncomplete reports whether another node has more offsets in a part's position.
-func (pos *Positions) isIncomplete(k PositionKey) bool {
+// requestIfIncomplete reports whether another node has more offsets in a part's position, and if so has them requested.
+func (pos *Positions) requestIfIncomplete(k PositionKey) bool {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	return pos.shares[k.Group][k.Part].isIncomplete()
+	incomplete := pos.shares[k.Group][k.Part].isIncomplete()
+	if incomplete {
+		pos.lacking.Notify()
+	}
+	return incomplete
 }
 
 // resendRequests returns the updates that request the positions which have been found incomplete, and still are.
@@ -174,9 +178,10 @@ func (pos *Positions) resendRequests() (requests [][]byte) {
 	for k := range pos.incomplete {
 		if known := pos.shares[k.Group][k.Part]; known.isIncomplete() {
 			lacks = append(lacks, known.tally())
+		} else {
+			delete(pos.incomplete, k)
 		}
 	}
-	clear(pos.incomplete)
 	for some := range slices.Chunk(lacks, maxTallies) {
 		requests = append(requests, encode(Update{From: pos.self, Lacks: some}))
 	}

@@ -1,11 +1,14 @@
 package groups
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,7 +96,7 @@ func TestMissedChangeIsRequested(t *testing.T) {
 	_, cursor = us.Update(cursor, false)
 	us.AddProgress(billing, acking(6000, 10))
 	syncTo(t, us, eu, &cursor, false)
-	if !eu.isIncomplete(billing) || !billingIn(us).Done.Covers(billingIn(eu).Done) {
+	if !eu.requestIfIncomplete(billing) || !billingIn(us).Done.Covers(billingIn(eu).Done) {
 		t.Fatal("the position in eu-west is not a known lower bound")
 	}
 	for _, request := range eu.resendRequests() {
@@ -101,6 +104,48 @@ func TestMissedChangeIsRequested(t *testing.T) {
 	}
 	syncTo(t, us, eu, &cursor, false)
 	wantSamePosition(t, eu, us)
+}
+
+// lossyNode counts the requests for whole positions, and delivers none.
+type lossyNode struct {
+	Node
+	requests atomic.Int64
+}
+
+func (n *lossyNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
+	if bytes.Contains(update, []byte(`"lacks"`)) {
+		n.requests.Add(1)
+		return nil, context.DeadlineExceeded
+	}
+	return encode(Update{From: to}), nil
+}
+
+func TestRequestIsRepeatedUntilThePositionIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		us, eu := NewPositions("us-east"), NewPositions("eu-west")
+		us.AddProgress(billing, withHoles(10_000))
+		updates, cursor := us.Update(Cursor{}, false)
+		us.AddProgress(billing, acking(6000, 10))
+		syncTo(t, us, eu, &cursor, false)
+
+		node := &lossyNode{}
+		cfg := &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west"}}
+		shared := &service.Shared{Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{}}
+		go newPositionSync(shared, eu, node).requestMissing(t.Context())
+		expect := func(after time.Duration, want int64, situation string) {
+			time.Sleep(after)
+			if got := node.requests.Swap(0); got != want {
+				t.Errorf("%s: %d requests, want %d", situation, got, want)
+			}
+		}
+		expect(relayInterval+resendInterval, 2, "on a quiet part")
+		eu.requestIfIncomplete(billing)
+		expect(time.Second, 1, "before the region takes over")
+		for _, update := range updates {
+			eu.Handle(update)
+		}
+		expect(time.Hour, 0, "with the whole position")
+	})
 }
 
 // The sender has delivered the position to an earlier process of the receiver.

@@ -113,8 +113,8 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if !state.informed || !w.hasArrived() {
 			return p, nil
 		}
-		if time.Since(state.since) < finishTimeout && w.coord.Positions.isIncomplete(w.share(g).PositionKey) {
-			return p, nil // the rest has been requested
+		if time.Since(state.since) < finishTimeout && w.coord.Positions.requestIfIncomplete(w.share(g).PositionKey) {
+			return p, nil
 		}
 		if p.Owes(v.Self) {
 			return w.compare(g, p, v.Own()), nil // saved before the consumer's state is reset

@@ -195,22 +195,28 @@ func (s *positionSync) fetchPositions(ctx context.Context, region geo.Region) {
 	}
 }
 
-// requestMissing asks all targets for the positions of which this node has missed changes, until ctx is cancelled. If a request
-// is lost, the next update of the part causes another.
+// requestMissing asks all targets for the positions of which this node has missed changes, until ctx is cancelled. It repeats
+// the requests until the positions are complete, because one may be lost, and a quiet part has no update that would cause another.
 func (s *positionSync) requestMissing(ctx context.Context) {
+	var retry <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.positions.lacking:
+		case <-retry:
 		}
 		requests := s.positions.resendRequests()
+		if len(requests) == 0 {
+			continue
+		}
 		targets, _ := s.targets()
 		var asking sync.WaitGroup
 		for _, target := range targets {
 			asking.Go(func() { _ = s.sendAll(ctx, target, requests) }) // sendUpdates reports an unreachable target
 		}
 		asking.Wait()
+		retry = time.After(relayInterval) // each request causes a whole position, which may still be in flight
 		sys.Sleep(ctx, resendInterval)
 	}
 }
