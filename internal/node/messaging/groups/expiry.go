@@ -27,6 +27,8 @@ const (
 	overdueAfter = time.Second
 	// purgeGrace is how long a loss stays unreported, so that the record of a purge or a deletion can arrive.
 	purgeGrace = 3 * time.Second
+	// maxPurgeGrace replaces it while a replica may lack some of its origin's deletions.
+	maxPurgeGrace = 5 * time.Minute
 	// lossEventInterval limits the events about a continuing loss.
 	lossEventInterval = time.Minute
 )
@@ -92,11 +94,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 	}
 	lostPending := e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed
 	// This precedes reading the deletions, so that a loss is confirmed only against all of them.
-	due := !m.suspectedAt.IsZero() && time.Since(m.suspectedAt) > purgeGrace
-	if due && !slices.Contains(w.coord.Regions.Silent(), w.ID.Origin) && mayLackDeletions(ctx, w.Log, w.held) {
-		due = false
-		m.suspectedAt = time.Now()
-	}
+	due := m.isDue(ctx, w)
 	var explained geo.Ranges
 	if lostPending || e.Suspected > 0 {
 		if explained, err = explainedOffsets(ctx, w); err != nil {
@@ -114,6 +112,34 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		e.Version++
 	}
 	return e, nil
+}
+
+// isDue reports whether the suspected messages have waited long enough for the record of a purge or a deletion.
+func (m *expiryMonitor) isDue(ctx context.Context, w *logWorker) bool {
+	switch waited := time.Since(m.suspectedAt); {
+	case m.suspectedAt.IsZero() || waited <= purgeGrace:
+		return false
+	case waited > maxPurgeGrace || slices.Contains(w.coord.Regions.Silent(), w.ID.Origin):
+		return true
+	}
+	return w.deletions.areComplete(ctx, w.Log, w.held)
+}
+
+// deletionCheck shares the result of mayLackDeletions among the groups of a log, because its query blocks their worker.
+type deletionCheck struct {
+	complete bool // valid for one round
+	retryAt  time.Time
+}
+
+func (c *deletionCheck) areComplete(ctx context.Context, log *logs.Log, held logs.Stored) bool {
+	if c.complete || time.Now().Before(c.retryAt) {
+		return c.complete
+	}
+	c.complete = !mayLackDeletions(ctx, log, held)
+	if !c.complete {
+		c.retryAt = time.Now().Add(purgeGrace)
+	}
+	return c.complete
 }
 
 // offsetsSince returns the log's offsets as of a time that is not before acked. Without a consumer, acked is empty, and the

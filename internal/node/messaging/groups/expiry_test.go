@@ -37,6 +37,48 @@ func TestReplicaConfirmsNoLossBeforeItHasAllDeletions(t *testing.T) {
 	}
 }
 
+type countedQuerier struct {
+	mirror.Querier
+	queries int
+}
+
+func (q *countedQuerier) Ask(ctx context.Context, to geo.Region, query []byte) ([]byte, error) {
+	q.queries++
+	return q.Querier.Ask(ctx, to, query)
+}
+
+func TestGroupsShareOneQueryAndWaitForDeletionsForABoundedTime(t *testing.T) {
+	t.Parallel()
+	running := startWorker(t)
+	for _, c := range []struct {
+		origin  mirror.Querier
+		waited  time.Duration
+		queries int
+		lost    uint64
+	}{
+		{origin: originWith(0), waited: 2 * purgeGrace, queries: 1, lost: 5},
+		{origin: unreachable{}, waited: 2 * purgeGrace, queries: 1},
+		{origin: unreachable{}, waited: time.Hour, lost: 5},
+	} {
+		origin := &countedQuerier{Querier: c.origin}
+		replica := &logs.Log{ID: running.held.ID(), Region: "eu-west", Querier: origin, Logger: running.Log, Events: noEvents{}}
+		replica.Reconfigure(configs.Log{Regions: []geo.Region{"us-east", "eu-west"}})
+		w := &logWorker{groupLog: &groupLog{Log: replica, coord: running.Coordinator}, held: running.held}
+		var before Share
+		before.Expiry = group.Expiry{Version: 1, Checked: 5, Suspected: 5, SuspectedThrough: 5}
+		for _, name := range []string{"audit", "billing", "shipping"} {
+			m := expiryMonitor{suspects: before.Expiry.Suspects(), suspectedAt: time.Now().Add(-c.waited)}
+			e := must.Get(m.check(t.Context(), w, &group.Definition{Name: name}, &consumer{informed: true}, before, group.Here{}))(t)
+			if e.Lost != c.lost {
+				t.Errorf("%T after %s: %s has lost %d messages, want %d", c.origin, c.waited, name, e.Lost, c.lost)
+			}
+		}
+		if origin.queries != c.queries {
+			t.Errorf("%T after %s: %d queries, want %d", c.origin, c.waited, origin.queries, c.queries)
+		}
+	}
+}
+
 // A replica removes deleted entries before it records why.
 func TestDeletionThatIsRecordedLateIsNoLoss(t *testing.T) {
 	t.Parallel()

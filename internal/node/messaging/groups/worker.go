@@ -59,6 +59,7 @@ type logWorker struct {
 	watchdog      *ackWatchdog
 	ends          partEnds // of the other origins' parts
 	aroundStart   startAnchors
+	deletions     deletionCheck
 	acks          *ackRouter
 	consumers     map[string]consumers.Consumer
 	known         map[string]*consumer
@@ -206,6 +207,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 		w.setDefinitions(definitions)
 	}
 	clear(w.ends)
+	w.deletions.complete = false
 	w.skips.report(w.Log)
 	before := w.log
 	if all && len(w.on) > 0 {
