@@ -338,8 +338,12 @@ func (c *consumer) dropRemoved() {
 	deletions := c.deleted != s.deleted
 	c.removals = s.removals
 	c.deleted = s.deleted
+	var stored geo.Ranges
+	if deletions && len(c.cursor.Leases()) > positionBudget {
+		stored = s.stored()
+	}
 	for offset, lease := range c.cursor.Leases() {
-		if offset >= s.first && !deletions {
+		if (offset >= s.first && !deletions) || stored.Contains(offset) {
 			continue
 		}
 		if _, removedThrough := s.load(offset); removedThrough > 0 {

@@ -2,6 +2,7 @@ package cursors
 
 import (
 	"slices"
+	"sync"
 
 	"geomq/geo"
 	"geomq/geo/group"
@@ -10,8 +11,8 @@ import (
 // maxMatches limits the ranges of matching offsets that a reader remembers.
 const maxMatches = 64
 
-// positionBudget limits the entries that are examined to position a cursor, during which the part serves no members.
-const positionBudget = 500_000
+// positionBudget limits the messages that are loaded to examine a cursor's holes, during which the part serves no members.
+const positionBudget = 10_000
 
 // reader finds the messages of one cursor. Its methods take the last offset that the cursor has passed, which must not
 // decrease without a call of reset.
@@ -137,16 +138,22 @@ func (r *reader) pending(last geo.Offset) uint64 {
 	return r.backlog
 }
 
-// undelivered returns the first offsets in gaps that may have a message for the cursor, at most limit.
+// undelivered returns the first offsets in gaps that may have a message for the cursor, at most limit. After positionBudget it
+// rules out only removed entries. The cursor drops the holes of other subjects when they are due.
 func (r *reader) undelivered(gaps group.Position, limit int) (offsets []geo.Offset, _ error) {
 	budget := positionBudget
+	stored := sync.OnceValue(r.source.stored)
 	for _, gap := range gaps {
 		for offset := gap.First; offset <= gap.Last && len(offsets) < limit; offset++ {
 			budget--
+			if budget < 0 && stored().Contains(offset) {
+				offsets = append(offsets, offset)
+				continue
+			}
 			m, removedThrough := r.source.load(offset)
 			if removedThrough > 0 {
 				offset = removedThrough
-			} else if m == nil || budget < 0 || r.selects(m.Subject) {
+			} else if m == nil || r.selects(m.Subject) {
 				offsets = append(offsets, offset)
 			}
 		}

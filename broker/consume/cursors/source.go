@@ -177,6 +177,15 @@ func (s *source) load(offset geo.Offset) (m *private.Message, removedThrough geo
 	return nil, through
 }
 
+// stored returns the offsets that have an entry according to the store's index, or none if that cannot be read.
+func (s *source) stored() geo.Ranges {
+	extent, gaps, err := jsapi.StoredOffsets(s.store)
+	if err != nil {
+		return nil
+	}
+	return gaps.Without(extent)
+}
+
 // floor returns the lowest offset that retention has not removed.
 func (s *source) floor() geo.Offset {
 	var state server.StreamState
