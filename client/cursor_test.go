@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -120,5 +121,32 @@ func TestCursorDetectsAnotherHistoryInTheSameEpoch(t *testing.T) {
 	}
 	if _, err := read(Cursor{east.Stream(): {Offset: 2, History: "2:"}}, 1); !errors.Is(err, ErrCursor) {
 		t.Errorf("an invalid history: %v", err)
+	}
+}
+
+// The log has returned to a history that ends before the cursor, and grows only after the client has connected.
+func TestCursorBeyondTheEndDetectsLaterEntriesOfAnotherHistory(t *testing.T) {
+	b := newBroker(t)
+	r := b.region()
+	r.recreate("1:0:1", 1)
+	cursor := Cursor{east.Stream(): {Epoch: 1, Offset: 5, Exact: true, History: fmt.Sprintf("5:%d", time.Now().UnixNano())}}
+	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() {
+		cfg := FollowConfig{URL: b.url(), Log: "ORDERS", Cursor: cursor, Rediscover: 10 * time.Millisecond}
+		result <- Follow(ctx, cfg, func(Received) error { return nil })
+	}()
+	stream := must.Get(r.js.Stream(ctx, east.Stream()))(t)
+	must.WaitFor(t, deadline, "a consumer that waits after the cursor", func() (waits bool) {
+		for c := range stream.ListConsumers(ctx).Info() {
+			waits = waits || c.Config.OptStartSeq == 6
+		}
+		return waits
+	})
+	r.publish("orders.new", "fourth")
+	r.publish("orders.new", "fifth")
+	if err := <-result; !errors.Is(err, ErrCursor) {
+		t.Errorf("got %v, want ErrCursor", err)
 	}
 }

@@ -28,6 +28,10 @@ type streamReader struct {
 	at  readPosition  // the start position
 	// position is the last offset that was delivered or skipped.
 	position atomic.Uint64
+	// saved is the history at the start position, and compared the end of the stream when it was last compared with that.
+	// These fields are owned by rediscover.
+	saved    history
+	compared geo.Offset
 
 	// table is the epoch table as of offset known. generation is the newest generation that may be delivered, and
 	// lastDelivered the last offset delivered since the reader started or resumed. These fields are owned by the
@@ -39,7 +43,7 @@ type streamReader struct {
 }
 
 func newStreamReader(one source, at readPosition) *streamReader {
-	r := &streamReader{source: one, at: at}
+	r := &streamReader{source: one, at: at, saved: at.history, compared: one.last}
 	if c, err := geo.ParseCommitLog(one.stream); err == nil {
 		r.log = c
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -82,24 +83,42 @@ func parseHistory(text string, through geo.Offset) (h history, err error) {
 	return h, nil
 }
 
-// checkHistory returns an error that wraps ErrCursor if a stream has other entries than those that r has read. end is an offset
+// checkHistory returns an error that wraps ErrCursor if a stream has other entries than those in h. end is an offset
 // that the stream has reached. It waits for an unavailable broker until ctx ends.
-func (s *session) checkHistory(ctx context.Context, r *streamReader, end geo.Offset) error {
-	for _, anchor := range slices.Backward(r.at.history.anchors()) {
-		through := r.epochs.LastUsed(min(anchor.Offset, end))
-		found, err := s.lastEntry(ctx, r.source, through, 1)
+func (s *session) checkHistory(ctx context.Context, from source, h history, end geo.Offset) error {
+	for _, anchor := range slices.Backward(h.anchors()) {
+		through := from.epochs.LastUsed(min(anchor.Offset, end))
+		found, err := s.lastEntry(ctx, from, through, 1)
 		if err == nil && found.Offset == 0 {
-			found, err = s.lastEntry(ctx, r.source, through, searchedOffsets)
+			found, err = s.lastEntry(ctx, from, through, searchedOffsets)
 		}
 		switch {
 		case err != nil || found == anchor:
 			return err
 		case anchor.ConflictsWith(found):
 			return fmt.Errorf("%w: %s has reused offset %d for another entry than the cursor has read; read it again from the beginning",
-				ErrCursor, r.stream, found.Offset)
+				ErrCursor, from.stream, found.Offset)
 		}
 	}
 	return nil
+}
+
+// recheckHistory repeats checkHistory when a stream that ended before r's start has grown. r receives none of those entries, so it
+// would not notice that they belong to another history. now is the stream's current state.
+func (s *session) recheckHistory(ctx context.Context, r *streamReader, now source) {
+	if r.compared >= r.at.read || r.compared == now.last {
+		return
+	}
+	attempt, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	switch err := s.checkHistory(attempt, now, r.saved, now.last); {
+	case err == nil:
+		r.compared = now.last
+	case errors.Is(err, ErrCursor):
+		s.readerStopped(ctx, now, err)
+	default:
+		s.cfg.Logger.Debug("could not compare the cursor with its log", "log", now.stream, "error", err)
+	}
 }
 
 // lastEntry returns the last entry among count offsets that end at through, or the zero Anchor.

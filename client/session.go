@@ -157,7 +157,7 @@ func (s *session) take(ctx context.Context, r Received) (wanted bool, err error)
 	return wanted || s.horizon == nil, nil
 }
 
-// rediscover polls for new CommitLogs until ctx is cancelled.
+// rediscover polls for new CommitLogs, and for new entries before a cursor, until ctx is cancelled.
 func (s *session) rediscover(ctx context.Context) {
 	ticker := time.NewTicker(s.cfg.Rediscover)
 	defer ticker.Stop()
@@ -173,7 +173,8 @@ func (s *session) rediscover(ctx context.Context) {
 			continue
 		}
 		for _, one := range sources {
-			if s.hasReader(one.stream) {
+			if r := s.readerOf(one.stream); r != nil {
+				s.recheckHistory(ctx, r, one)
 				continue
 			}
 			select {
@@ -185,10 +186,13 @@ func (s *session) rediscover(ctx context.Context) {
 	}
 }
 
-func (s *session) hasReader(stream string) bool {
+func (s *session) hasReader(stream string) bool { return s.readerOf(stream) != nil }
+
+// readerOf returns the active reader of a stream, or nil.
+func (s *session) readerOf(stream string) *streamReader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.followed[stream] != nil
+	return s.followed[stream]
 }
 
 // isGone reports whether a stream was deleted, so that no reader needs to wait for it.
@@ -251,14 +255,14 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 		r.position.Store(uint64(behind))
 	}
 	if r.at.read > r.last { // no entry may arrive for a long time
-		if err := s.checkHistory(ctx, r, r.last); err != nil {
+		if err := s.checkHistory(ctx, r.source, r.at.history, r.last); err != nil {
 			s.readerStopped(ctx, r.source, err)
 			return
 		}
 	}
 	err := logstream.Read(ctx, s.js, cfg, func(m logstream.Message) error {
 		if m.Resumes { // the stream may have been replaced since the previous entry
-			if err := s.checkHistory(ctx, r, m.Offset); err != nil {
+			if err := s.checkHistory(ctx, r.source, r.at.history, m.Offset); err != nil {
 				return err
 			}
 		}
