@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,8 +14,10 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -213,4 +216,28 @@ func TestSeveralQueuesInOneView(t *testing.T) {
 	if len(seen) != 60 {
 		t.Errorf("the view has %d of 60 keys", len(seen))
 	}
+}
+
+// The view has merged a later and longer history than the one with which its replica is rebuilt.
+func TestViewReportsAnotherHistoryAfterARepair(t *testing.T) {
+	parallel.Long(t)
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].View = true }, "us-east", "eu-west")
+	w.publishOrders("us-east", 10)
+	w.readView("eu-west", 10)
+	must.NoError(t, w.nodes["eu-west"].WithLinkPaused(t.Context(), orders, func() error {
+		w.publishOrders("us-east", 10)
+		held := w.held("eu-west")
+		for offset := geo.Offset(11); offset <= 30; offset++ {
+			held = append(held, entry.Entry{Offset: offset, Time: time.Now().UnixNano(), Subject: []byte("orders.other")})
+		}
+		w.replace("eu-west", orders, held)
+		return nil
+	}))
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.State == api.LinkHalted })
+	w.readView("eu-west", 30)
+
+	w.mustExecute("eu-west", api.RepairRequest{Log: orders.Stream(), Region: "eu-west"})
+	must.WaitFor(t, time.Minute, "the report of the view", func() bool {
+		return slices.ContainsFunc(w.nodes["eu-west"].Backend().Local().Logs, func(l api.Log) bool { return strings.Contains(l.Problem, "rebuild the view") })
+	})
 }

@@ -128,9 +128,10 @@ func (b *Builder) merge(ctx context.Context) error {
 	defer readers.Wait()
 	defer cancel()
 	batches := make(chan batch)
+	in := inputs{Builder: b, conflicts: &conflicts{report: b.Report, of: map[geo.CommitLog]string{}}}
 	for _, log := range b.Logs {
 		from := m.vector[log].Offset + 1
-		readers.Go(func() { b.read(ctx, log, from, batches) })
+		readers.Go(func() { in.read(ctx, log, from, batches) })
 	}
 	notes := time.NewTicker(checkpointInterval)
 	defer notes.Stop()

@@ -22,6 +22,9 @@
 // offset that a reader has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too
 // new, the builder rereads the logs' keys.
 //
+// Before a log is read, it is compared with the last entry that was merged from it. If it has another history, it is not
+// merged and that is reported, until an operator rebuilds the view. The other logs continue.
+//
 // # Costs and alternatives
 //
 // The vector takes 25 to 30 bytes per CommitLog in each entry, and lets a binary search find an entry that was deleted

@@ -49,7 +49,7 @@ func (m *memory) add(e entry.Entry) {
 func (m *memory) from(o geo.Offset) ([]entry.Entry, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.entries[o-1:], m.more
+	return m.entries[min(int(o)-1, len(m.entries)):], m.more
 }
 
 func (m *memory) Extent(context.Context) (geo.Extent, error) {
@@ -127,19 +127,24 @@ func (m memories) read(_ context.Context, log geo.CommitLog, r geo.Range) iter.S
 	}
 }
 
-// build merges the logs of two regions until stop is called.
-func (m memories) build(t *testing.T, notes string) (stop func()) {
-	b := &Builder{Config{
+// builder returns a Builder for the logs of two regions.
+func (m memories) builder(notes string, report func(problem string)) *Builder {
+	return &Builder{Config{
 		View: all, Logs: []geo.CommitLog{east, west}, Holder: m, Entries: m.read, CheckpointFile: notes, Logger: slog.New(slog.DiscardHandler),
 		Open:     func(context.Context) (mirror.Replica, error) { return m[all], nil },
 		TailSafe: func() bool { return true },
 		Position: func(context.Context) (string, error) { return "", nil },
-		Report: func(problem string) {
-			if problem != "" {
-				t.Error(problem)
-			}
-		},
+		Report:   report,
 	}}
+}
+
+// build merges until stop is called.
+func (m memories) build(t *testing.T, notes string) (stop func()) {
+	b := m.builder(notes, func(problem string) {
+		if problem != "" {
+			t.Error(problem)
+		}
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { b.Run(ctx) })

@@ -10,10 +10,16 @@ import (
 	"geomq/mirror"
 )
 
+// inputs reads the CommitLogs for one run of a Builder.
+type inputs struct {
+	*Builder
+	conflicts *conflicts
+}
+
 // read sends a CommitLog's entries to the merger, starting at from. It waits for a log that is missing or shorter.
-func (b *Builder) read(ctx context.Context, log geo.CommitLog, from geo.Offset, to chan<- batch) {
+func (in inputs) read(ctx context.Context, log geo.CommitLog, from geo.Offset, to chan<- batch) {
 	for ctx.Err() == nil {
-		err := b.readOn(ctx, log, &from, to)
+		err := in.readOn(ctx, log, &from, to)
 		if errors.Is(err, mirror.ErrNoLog) {
 			err = nil // its link has yet to create the replica
 		}
@@ -26,12 +32,13 @@ func readTask(log geo.CommitLog) sys.Task {
 	return sys.Task{Name: "read a log for its merged view", Log: log.Stream()}
 }
 
-func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offset, to chan<- batch) error {
-	held, err := b.Holder.Held(ctx, log)
+func (in inputs) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offset, to chan<- batch) error {
+	held, err := in.Holder.Held(ctx, log)
 	if err != nil {
 		return err
 	}
-	extent, err := held.Extent(ctx)
+	defer readTask(log).Connected(ctx)()
+	extent, err := in.awaitHistory(ctx, log, held, *from-1)
 	if err != nil {
 		return err
 	}
@@ -40,7 +47,6 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 		return err
 	}
 	defer reader.Close()
-	defer readTask(log).Connected(ctx)()
 	for {
 		some, err := reader.Next(ctx)
 		if err != nil {
