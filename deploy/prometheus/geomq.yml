@@ -262,6 +262,7 @@ groups:
         annotations:
           summary: "{{ $labels.region }} has run for more than a day and has never had a backup"
           runbook: docs/on-call.md#a-backup-is-overdue
+          runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#a-backup-is-overdue{{ end }}"
       - alert: GeomqCertificateExpires
         expr: >
           label_replace(label_replace(geomq_certificate_expiration_timestamp_seconds, "region", "$1", "exported_region", "(.+)"),

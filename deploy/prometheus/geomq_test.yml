@@ -286,6 +286,7 @@ tests:
             exp_annotations: {summary: "The disk of eu-west-1 in eu-west is nearly full or failing", runbook: "docs/on-call.md#a-disk-is-full"}
   - name: us-east never had a backup, eu-west had one, ap-south is new, tokyo is down, and office is a witness
     interval: 1m
+    external_labels: {docs_url: "https://example.com/docs"}
     input_series:
       - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="target",exported_region="us-east"}', values: 1x1700}
       - {series: 'geomq_log_open{log="ORDERS",origin="us-east",region="eu-west"}', values: 1x1700}
@@ -299,7 +300,7 @@ tests:
         alertname: GeomqBackupMissing
         exp_alerts:
           - exp_labels: {severity: ticket, region: us-east}
-            exp_annotations: {summary: us-east has run for more than a day and has never had a backup, runbook: "docs/on-call.md#a-backup-is-overdue"}
+            exp_annotations: {summary: us-east has run for more than a day and has never had a backup, runbook: "docs/on-call.md#a-backup-is-overdue", runbook_url: "https://example.com/docs/on-call.md#a-backup-is-overdue"}
   - name: a standalone gateway dies, another has no broker, and a node with a gateway dies
     interval: 30s
     input_series:
