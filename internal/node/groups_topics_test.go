@@ -3,6 +3,7 @@ package node_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -43,6 +44,30 @@ func TestConsumerReceivesATopicThatIsAddedToItsLog(t *testing.T) {
 	for name, c := range consumers {
 		if got := w.nodes["us-east"].Definition(name).Filter(); !slices.Equal(got, c.topics) {
 			t.Errorf("the group %s consumes %s, want %s", name, got, c.topics)
+		}
+	}
+}
+
+func TestConsumerReceivesATopicThatIsAddedToItsAlias(t *testing.T) {
+	t.Parallel()
+	withAlias := func(topics ...geo.Topic) func(*configs.Config) {
+		return func(c *configs.Config) { c.Logs[0].Aliases = []configs.Alias{{Name: "sales", Topics: topics}} }
+	}
+	w := newDeployment(t, withAlias("orders.made"), "us-east")
+	js := w.client("us-east")
+	must.Get(js.CreateConsumer(t.Context(), "sales", jetstream.ConsumerConfig{Durable: "all"}))(t)
+	must.Get(js.CreateConsumer(t.Context(), "sales", jetstream.ConsumerConfig{Durable: "made", FilterSubject: "orders.made"}))(t)
+	w.reload(withAlias("orders.made", "orders.paid"), "us-east")
+	for _, subject := range []string{"orders.other", "orders.paid", "orders.made"} {
+		w.publishRange("us-east", subject, 1, 1)
+	}
+	must.WaitFor(t, time.Minute, "both topics of the alias", func() bool {
+		c, err := js.Consumer(t.Context(), "sales", "all")
+		return err == nil && c.CachedInfo().NumPending == 2
+	})
+	for name, want := range map[string]string{"all": "orders.paid", "made": "orders.made"} {
+		if m := w.nextMessage(js, "sales", name); m.Subject() != want {
+			t.Errorf("%s receives %s, want %s", name, m.Subject(), want)
 		}
 	}
 }

@@ -84,8 +84,13 @@ func New(deps Deps) *Coordinator {
 	return c
 }
 
-// Run exchanges group positions with other nodes, and saves them, until ctx is cancelled.
-func (c *Coordinator) Run(ctx context.Context) { c.sync.run(ctx) }
+// Run exchanges group positions with other nodes, and saves them, and applies reloads to the definitions, until ctx is cancelled.
+func (c *Coordinator) Run(ctx context.Context) {
+	var following sync.WaitGroup
+	defer following.Wait()
+	following.Go(func() { c.followTopics(ctx) })
+	c.sync.run(ctx)
+}
 
 // groupLog is a log and the local status of its groups.
 type groupLog struct {

@@ -97,6 +97,9 @@ type Positions struct {
 	changesAtHorizon uint64 // changes when the horizon was applied
 	deletions        int    // tombstone records read since the last survey
 
+	// reloaded is the last argument of IncludeTopics. It may be newer than the logs that a concurrent Define has read.
+	reloaded []configs.Log
+
 	unsaved map[string]bool // groups whose definition has changed since the last save
 	rewrite bool            // the next save must replace the snapshot, because the journal cannot express a removal
 }
@@ -110,7 +113,7 @@ func NewPositions(self geo.Region) *Positions {
 	}
 }
 
-// Define stores a definition if it is newer than the known one. It first extends d to the topics that its log has gained.
+// Define stores a definition if it is newer than the known one. It first extends d to the topics that its log or alias has gained.
 func (pos *Positions) Define(d *group.Definition) {
 	var configured []configs.Log
 	if pos.Logs != nil && !d.Deleted {
@@ -118,9 +121,8 @@ func (pos *Positions) Define(d *group.Definition) {
 	}
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	for i := range configured {
-		d.IncludeTopics(configured[i].Name, configured[i].Topics)
-	}
+	includeTopics(d, configured)
+	includeTopics(d, pos.reloaded)
 	if known := pos.definitions[d.Name]; known != nil && !d.Newer(known) {
 		return
 	}

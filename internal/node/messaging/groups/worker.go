@@ -270,6 +270,9 @@ func (w *logWorker) setDefinitions(definitions []*group.Definition) {
 			at++
 		} else if g = w.coord.consumes(w.Log, g); g != nil {
 			state = cmp.Or(w.known[g.Name], &consumer{moved: true})
+			if state.group != nil && !slices.Equal(state.group.Filter(), g.Filter()) {
+				state.revision = 0 // a reload extends a filter without a new revision
+			}
 			state.group = g
 			w.noteChange(state)
 			w.known[g.Name] = state
