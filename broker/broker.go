@@ -95,7 +95,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.joined.Store(datadir.HasStreams(cfg.Data))
 	b.blocks = blocks.New(blocks.Config{
 		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed,
-		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, Log: cfg.Log, Server: b.server,
+		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
 	})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()

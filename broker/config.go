@@ -76,6 +76,8 @@ type Config struct {
 	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. Consumers then wait for that, and a start
 	// removes the corrupt entries of the newest file even if the server would not truncate it.
 	RepairsInPlace bool
+	// HasStandbys indicates that the region elects a master, so that other standalone brokers have copies of its logs.
+	HasStandbys bool
 	// Shut lists the topics that are blocked from the start until gate.Gate.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// HeldReads lists the streams that clients cannot read until gate.Gate.ReleaseReads.

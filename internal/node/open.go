@@ -117,6 +117,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
+	cfg.HasStandbys = n.cfg.Broker.Elects()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = c.confirmer
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {

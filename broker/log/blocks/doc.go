@@ -25,7 +25,8 @@
 //
 // If the file is unreadable, the server's index is used, provided that it is current. Offsets that are missing from the
 // floor on are noted in the file "lost-front". They count as part of the log until they are restored, retention removes
-// a later entry, or all other holders have trimmed them.
+// a later entry, or all other holders have trimmed them. So do the entries that outdated limits remove at the start of a node that
+// has missed a longer retention.
 //
 // The bounds have two limits. If retention accelerates more than fivefold just before a power cut, files that it has
 // removed may be reported as lost. If an origin with flush async is killed, and its newest file is then cut at the end of a

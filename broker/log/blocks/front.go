@@ -23,7 +23,8 @@ var noFront = geo.Range{First: 1}
 // front is a log's lost front in memory.
 type front struct {
 	geo.Range
-	saved bool // the file has the same range
+	saved   bool // the file has the same range
+	expired bool // see Copy.FrontExpired
 }
 
 // readFront returns the noted front. If the note is unreadable, any offset before the first entry may be lost.
@@ -143,7 +144,8 @@ func (m *Manager) trimFront(id geo.CommitLog, first geo.Offset) {
 // setFront replaces a log's lost front. After an error it is kept in memory, and saveFront must be called again.
 func (m *Manager) setFront(id geo.CommitLog, r geo.Range) error {
 	m.mu.Lock()
-	m.fronts[id.Stream()] = front{Range: r}
+	before := m.fronts[id.Stream()]
+	m.fronts[id.Stream()] = front{Range: r, expired: before.expired && r.Len() > 0 && r.Last <= before.Last}
 	m.mu.Unlock()
 	return m.saveFront(id)
 }

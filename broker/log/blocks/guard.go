@@ -297,6 +297,7 @@ func (m *Manager) recordBounds(ctx context.Context) {
 		}
 		var failed error
 		for _, g := range m.liveGuards() {
+			m.noteMissedLimits(g.id)
 			if err := g.tick(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				failed = fmt.Errorf("%s: %w", g.id, err)
 			}

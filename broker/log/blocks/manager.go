@@ -34,6 +34,7 @@ type Config struct {
 	Compressed       func(geo.CommitLog) bool
 	TailLost         func(geo.CommitLog) error
 	RepairsInPlace   bool
+	HasStandbys      bool
 	Log              *slog.Logger
 	// Server returns the current server.
 	Server func() *server.Server
@@ -53,6 +54,7 @@ type Manager struct {
 	guards      map[string]*guard
 	suspects    map[string]geo.Ranges
 	checkpoints map[string]checkpoint
+	atStart     map[string]*startState // the copies that may still have missed a change of their limits
 }
 
 // checkpoint describes a stream's last checkpoint, or the last failed attempt.
@@ -141,6 +143,7 @@ func (m *Manager) compressed(id geo.CommitLog) bool {
 
 // Adopt guards this broker's copy of a log, if it has one, and turns compression on if the log is configured so. It is idempotent.
 func (m *Manager) Adopt(id geo.CommitLog) {
+	m.noteMissedLimits(id)
 	if g := m.guardOf(id); g != nil && m.compressed(id) {
 		g.tracker.Compress()
 	}
@@ -221,6 +224,7 @@ func (m *Manager) Forget(stream string) {
 	delete(m.guards, stream)
 	delete(m.suspects, stream)
 	delete(m.checkpoints, stream)
+	delete(m.atStart, stream)
 }
 
 // maxSuspects limits the ranges of a log that wait for a check. Further ones are reported again when they are read.

@@ -88,7 +88,11 @@ func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error)
 // check all files, because the previous server failed on a compressed one. It fails if a loss could not be recorded.
 func (m *Manager) Prepare(thorough bool) error {
 	fronts := map[string]front{}
+	atStart := map[string]*startState{}
 	for _, l := range storedLogs(m.cfg.Data) {
+		if state, ok := m.startStateOf(l); ok {
+			atStart[l.id.Stream()] = state
+		}
 		if err := m.prepare(l, thorough); err != nil {
 			return fmt.Errorf("record the damage to %s: %w", l.id, err)
 		}
@@ -99,6 +103,7 @@ func (m *Manager) Prepare(thorough bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fronts = fronts
+	m.atStart = atStart
 	clear(m.guards)
 	clear(m.checkpoints)
 	return nil

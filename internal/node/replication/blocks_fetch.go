@@ -64,7 +64,7 @@ func (f *blockFetch) run(ctx context.Context, holders []geo.Region) {
 func (f *blockFetch) facts(missing geo.Ranges) damageFacts {
 	c := f.copy
 	return damageFacts{
-		missing: missing, front: f.files.Front(), holders: f.states, corrupt: f.files.Salvaged(),
+		missing: missing, front: f.files.Front(), expired: f.files.FrontExpired(), holders: f.states, corrupt: f.files.Salvaged(),
 		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), blocks.ErrNotInPlace),
 		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Role.HasStandbys(),
 	}

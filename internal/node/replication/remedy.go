@@ -33,6 +33,8 @@ type damageFacts struct {
 	// missing are the offsets that are still missing, and front those among them that precede the first stored entry.
 	missing geo.Ranges
 	front   geo.Range
+	// expired indicates that outdated limits have removed the front, and not damage.
+	expired bool
 	// notInPlace indicates that the entries cannot be put into the existing files.
 	notInPlace bool
 	// failed indicates that a holder did not respond, was not usable, or could not send what it has. Otherwise holders has the reply
@@ -52,7 +54,7 @@ func chooseRemedy(f damageFacts) remedy {
 		return remedyRebuild
 	case f.failed:
 		return remedyRetry
-	case len(f.holders) == 0:
+	case len(f.holders) == 0 && !f.expired:
 		return remedyOperator
 	}
 	anyHolder := func(matches func(geo.Extent, geo.Ranges) bool) bool {
@@ -68,6 +70,8 @@ func chooseRemedy(f damageFacts) remedy {
 		return remedyTrim
 	case anyHolder(hasSome): // it has deleted them, and the record is on its way
 		return remedyRetry
+	case f.expired && f.front.Len() > 0:
+		return remedyTrim
 	case f.corrupt && f.soleWriter && !anyHolder(reachedLast):
 		return remedyWriteOff
 	}

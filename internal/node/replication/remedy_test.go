@@ -23,6 +23,8 @@ func TestChooseRemedy(t *testing.T) {
 		"a holder has some":              {damageFacts{missing: hole, holders: holder(1, 12, nil), corrupt: true, soleWriter: true}, remedyRetry},
 		"there is no other holder":       {damageFacts{missing: hole, front: hole[0], corrupt: true, soleWriter: true}, remedyOperator},
 		"all have trimmed the front":     {damageFacts{missing: hole, front: hole[0], holders: holder(20, 50, nil)}, remedyTrim},
+		"a single region has expired it": {damageFacts{missing: hole, front: hole[0], expired: true}, remedyTrim},
+		"a holder has an expired front":  {damageFacts{missing: hole, front: hole[0], expired: true, holders: holder(1, 50, nil)}, remedyRetry},
 		"all have lost the front":        {damageFacts{missing: hole, front: hole[0], holders: holder(1, 50, hole)}, remedyOperator},
 		"all have the same hole":         {damageFacts{missing: hole, holders: holder(1, 50, hole), corrupt: true, soleWriter: true}, remedyOperator},
 		"corrupt before replication":     {damageFacts{missing: hole, holders: holder(1, 9, nil), corrupt: true, soleWriter: true}, remedyWriteOff},
