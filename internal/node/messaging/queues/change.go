@@ -170,5 +170,12 @@ func (m *Manager) arrived(ctx context.Context, id geo.CommitLog, now logs.Genera
 		return true
 	}
 	fenced, err := held.Fenced(ctx)
-	return err == nil && (!fenced || !slices.Contains(open, id) || m.Gate.Why() != "")
+	if err != nil {
+		return false
+	}
+	if !slices.Contains(open, id) || m.Gate.Why() != "" {
+		return true
+	}
+	queue := m.Node.QueueOf(id)
+	return !fenced && queue != nil && queue.Opened() // a new queue is not fenced while it is being recovered
 }
