@@ -116,7 +116,11 @@ func (t *term) FillFacts(f *checkpoint.Facts) {
 func (t *term) fillFromPlan(f *checkpoint.Facts) {
 	t.mu.Lock()
 	plan, planned := t.plans[f.Log.Stream()]
+	_, reserved := t.wanted[f.Log.Stream()]
 	t.mu.Unlock()
+	if planned && reserved && f.TailSafe && !f.Fresh { // this term has opened the log before a reload closed it
+		return
+	}
 	if !planned { // the log is new, or was closed before the region elected masters
 		if g, _ := t.Queues.Known(f.Log.Log, f.Log.Origin); g.Number == 0 { // otherwise the queue gets an epoch with its generation
 			f.MinEpoch, f.Hint = t.Epoch(), t.Epoch()
