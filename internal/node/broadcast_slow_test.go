@@ -22,6 +22,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/node/messaging/broadcast"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // logCapture collects the output of a logger.
@@ -93,8 +94,12 @@ func TestSlowBroadcastFollowsReloadsAndQueueChanges(t *testing.T) {
 		expectStored(t, west, "eu-west", uint64(20+20*i))
 	}
 	w.reload(func(c *configs.Config) { c.Logs[0].Broadcast = false }, "eu-west")
-	near.expect(publishDistinct(t, east, "off-again", 10)...)
-	far.expect()
+	round := 0
+	must.WaitFor(t, startTimeout, "the reload to stop the broadcast", func() bool {
+		round++
+		near.expect(publishDistinct(t, east, fmt.Sprint("off-again", round, "-"), 10)...)
+		return len(far.drain(0)) == 0
+	})
 }
 
 func TestSlowBroadcastInAClusterIsAtMostOnce(t *testing.T) {

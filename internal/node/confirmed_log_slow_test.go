@@ -175,7 +175,7 @@ func TestSlowWipedOriginWaitsForTheRegionThatHasConfirmed(t *testing.T) {
 	adminClient := must.Get(apiclient.NewClient("http://" + w.cfgs["us-east"].Listen.Admin))(t)
 	defer adminClient.Close()
 	must.Get(adminClient.Do(t.Context(), api.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps))(t)
-	w.await("us-east")
+	w.openRegion("us-east") // ap-south has no record of the log
 }
 
 func TestSlowAdmitCoversAllQueues(t *testing.T) {

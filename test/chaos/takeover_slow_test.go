@@ -128,15 +128,16 @@ func TestSlowTwoSitesTakeOverFromEachOther(t *testing.T) {
 // partition between them. When one fails, the other and the witness form a majority.
 func TestSlowWitnessBreaksTie(t *testing.T) {
 	t.Parallel()
-	seed := ""
-	r, load, work := twoSites(t, func(c *configs.Config) {
-		c.Witnesses, c.Failover.HomeAfter, seed = []geo.Region{"office"}, time.Second, c.Listen.Gossip
-	})
 	office := nodeConfigs(t, lab.Topology{Regions: []geo.Region{"office"}})[0]
 	office.Regions = []geo.Region{"us-east", "eu-west"}
-	office.Role, office.Witnesses, office.Logs, office.Gossip.Join = configs.RoleWitness, []geo.Region{"office"}, nil, []string{seed}
+	office.Role, office.Witnesses, office.Logs = configs.RoleWitness, []geo.Region{"office"}, nil
 	office.FillDefaults()
-	writeConfig(t, office, "office").launch(t)
+	writeConfig(t, office, "office").launch(t) // a new region waits for it too
+	r, load, work := twoSites(t, func(c *configs.Config) {
+		c.Witnesses = office.Witnesses
+		c.Failover.HomeAfter = time.Second
+		c.Gossip.Join = append(c.Gossip.Join, office.Listen.Gossip)
+	})
 	awaitJoined(t, r, "us-east", "eu-west")
 
 	away := outageNow()
