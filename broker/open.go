@@ -198,9 +198,6 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	}
 	b.relax(id)
 	b.blocks.Adopt(id)
-	if err := b.engine.SyncDirectories(id.Stream()); err != nil {
-		return nil, fmt.Errorf("look up %s: %w", id, err)
-	}
 	if role == streams.Origin {
 		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
 			return nil, err

@@ -97,10 +97,6 @@ func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
 }
 
 func (b *Broker) removeStream(ctx context.Context, stream string) error {
-	// nats-server 2.15.3 leaves the files in place while an earlier removal is running.
-	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)...); err != nil {
-		return err
-	}
 	err := jsapi.Retry(ctx, func() error { return b.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) })
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		err = nil

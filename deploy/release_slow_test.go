@@ -69,7 +69,7 @@ func TestSlowReleaseArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	required, err := os.ReadFile("../release.mod")
+	required, err := os.ReadFile("../go.mod")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestSlowReleaseArchives(t *testing.T) {
 		}
 		for _, module := range info.Deps {
 			if !strings.Contains(string(required), module.Path+" "+module.Version) {
-				t.Errorf("%s has %s %s, which is not the version in release.mod", archive, module.Path, module.Version)
+				t.Errorf("%s has %s %s, which is not the version in go.mod", archive, module.Path, module.Version)
 			}
 			if !strings.Contains(string(sbom), module.Path+"@"+module.Version) {
 				t.Errorf("the list does not contain %s %s of %s", module.Path, module.Version, platform)

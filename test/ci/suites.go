@@ -179,9 +179,6 @@ func fullSuites(all testSet) []*suite {
 				return t.in("internal", "broker/access", "broker/cluster", "broker/consume", "broker/log", "broker/server") && t.tags == "" && !t.isBenchmark()
 			})),
 		all.module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}, build: []string{"-tags=deployment"}}),
-		// .ci/full runs this suite through deploy/with-release-server, so that the programs that tests build have that server too.
-		all.module(suite{name: "release-server", dir: ".", build: []string{"-modfile=release.mod", "-tags=deployment"}}),
-		isolated(suite{name: "release-upgrade", workers: 1, build: []string{"-tags=slow,release"}}, all.tagged("release,slow")),
 		all.module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
 		// Watermill's conformance suite skips the tests that do not apply to a package's features.
 		all.module(suite{name: "frameworks", dir: "test/frameworks", timeout: 30 * time.Minute,

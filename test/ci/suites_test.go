@@ -61,7 +61,6 @@ func TestSuitesSelectByTagAndModule(t *testing.T) {
 	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade
 		slow-1:TestAnyName race:TestPlain race:FuzzDecode race:ExampleRun
 		portable:TestPlain portable:FuzzDecode portable:ExampleRun
-		release-server:TestPlain release-server:FuzzDecode release-server:ExampleRun
 		fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)

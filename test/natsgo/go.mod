@@ -1,8 +1,8 @@
 module geomq/test/natsgo
 
-go 1.26.0
+go 1.27.0
 
-require github.com/synadia-io/orbit.go/ntf v0.0.4
+require github.com/synadia-io/orbit.go/ntf v0.0.6
 
 require (
 	github.com/antithesishq/antithesis-sdk-go v0.9.0 // indirect

@@ -3,7 +3,7 @@
 //
 //	go run -C test/peers . -input "$PWD/events.json.gz"
 //
-// It needs Linux, and a JDK 17 and Maven for the comparisons with RocketMQ and Kafka. It must run in its own directory,
+// It needs Linux, and a JDK 25 and Maven for the comparisons with RocketMQ and Kafka. It must run in its own directory,
 // where it finds its Java programs.
 //
 // A comparison starts its systems as child processes on loopback, and gives each one a turn in every round. A turn consists
@@ -12,7 +12,7 @@
 //
 // # Comparisons
 //
-// A full run downloads RocketMQ 5.5.1 and Kafka 4.3.2, and needs about 10 GB of disk space. The flag -compare selects
+// A full run downloads RocketMQ 5.5.1 and Kafka 4.4.0, and needs about 10 GB of disk space. The flag -compare selects
 // from these comparisons, whose numbers of messages scale with -events:
 //
 //   - rocketmq-async and rocketmq-sync run RocketMQ's Java client against geomq and against RocketMQ's broker, in that

@@ -14,7 +14,7 @@
 //   - It may return an observation. If the servers differ, differences.txt must list both observations, and quote the
 //     reason from docs/rocketmq.md.
 //
-// The install script needs a JDK 17 and Maven, and treats every warning of javac as an error. Run it again after a
+// The install script needs a JDK 25 and Maven, and treats every warning of javac as an error. Run it again after a
 // change. The flag -scenarios selects scenarios by a regular expression.
 //
 //	java/install

@@ -70,8 +70,8 @@ func CompleteRemovals(data string) error {
 	return err
 }
 
-// Removed returns the directories in which the server is still removing files of a deleted stream. nats-server 2.15.3 calls such
-// a directory .STREAM, and 2.15.4 calls it .STREAM.RANDOM. The name of a stream has no dot.
+// Removed returns the directories in which the server is still removing files of a deleted stream. Such a directory is called
+// .STREAM.RANDOM, or .STREAM if an earlier release has left it. The name of a stream has no dot.
 func Removed(data, stream string) []string {
 	var dirs []string
 	all, _ := os.ReadDir(Streams(data)) // Check reports an unreadable directory

@@ -20,7 +20,7 @@ import (
 // The server writes a stream's configuration and its checksum to two files, without fsync. A power failure or kill can
 // leave them mismatched. JetStream then skips the stream at startup, although its messages are still on disk.
 //
-// nats-server 2.15.4 first writes the next configuration to meta.inf.new, and adopts that file at its start only if it matches the
+// The server first writes the next configuration to meta.inf.new, and adopts that file at its start only if it matches the
 // checksum. Repair returns to the previous configuration instead, because the update was not acknowledged. It uses the same name for
 // its own temporary file, which is safe because no server is running.
 

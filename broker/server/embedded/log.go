@@ -51,9 +51,6 @@ func isHandshakeError(format string, args []any) bool {
 // recoveredNotice is logged by Start after the streams are recovered and before any port is opened.
 const recoveredNotice = "Took %s to start JetStream"
 
-// clusterNotice is logged by Start after the streams are loaded and before any Raft group runs.
-const clusterNotice = "Starting JetStream cluster"
-
 // leaderNotice is logged by a stream's new leader before it subscribes to the stream's subjects. No lock of the stream is
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
@@ -78,8 +75,6 @@ type serverLog struct {
 	identity *certs.Identity
 	// recovered is called at recoveredNotice, and delays the server's start until it returns.
 	recovered func()
-	// clustering is called at clusterNotice, likewise.
-	clustering func()
 	// leading is called at leaderNotice.
 	leading func(account, stream string)
 	// unloadable is Config.Unloadable.
@@ -100,9 +95,6 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	l.log.Debug(fmt.Sprintf(format, args...))
 	if format == recoveredNotice && l.recovered != nil {
 		l.recovered()
-	}
-	if format == clusterNotice && l.clustering != nil {
-		l.clustering()
 	}
 	if format == leaderNotice && l.leading != nil {
 		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))
@@ -141,7 +133,7 @@ func (l *serverLog) Errorf(format string, args ...any) {
 	id, mismatch := sequenceMismatch(format, args)
 	switch {
 	case mismatch && id.account == datadir.AppAccount && strings.HasPrefix(id.name, "KV_"):
-		// When the leader of an empty mirror skips to its source's first offset, nats-server 2.15.3 does not inform
+		// When the leader of an empty mirror skips to its source's first offset, the server does not inform
 		// the followers. A bucket is rebuilt from its log instead, without a restart.
 		l.diverged.Store(id.name, true)
 	case mismatch:

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/server/private"
 	"geomq/internal/testkit/must"
 )
@@ -30,9 +28,6 @@ func serverSource(t *testing.T) string {
 			t.Fatal(err)
 		}
 		source.Write(text)
-	}
-	if !strings.Contains(source.String(), strconv.Quote(server.VERSION)) {
-		t.Fatalf("the go command finds another nats-server than %s; run the test through deploy/with-release-server", server.VERSION)
 	}
 	return source.String()
 }

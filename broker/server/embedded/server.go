@@ -31,9 +31,8 @@ type Server struct {
 	// discarded are the directories of the Raft groups that the next Restart removes.
 	discarded datadir.StaleDirs
 
-	restarting sync.Mutex     // held while the server is replaced or closed
-	reported   bool           // Restart has returned the syncer's failure; guarded by restarting
-	scanning   sync.WaitGroup // the goroutine of startSynced, which ends with the server
+	restarting sync.Mutex // held while the server is replaced or closed
+	reported   bool       // Restart has returned the syncer's failure; guarded by restarting
 
 	mu      sync.RWMutex // guards the fields below
 	current *server.Server
@@ -279,7 +278,6 @@ func (e *Server) stop() {
 		abortCatchUps(s)
 		s.Shutdown()
 		s.WaitForShutdown()
-		e.scanning.Wait()
 	}
 }
 
@@ -383,11 +381,7 @@ func (e *Server) launch(ctx context.Context) error {
 	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	if !e.cfg.SyncAlways {
-		s.Start() // blocks until all streams are recovered
-	} else if err := e.startSynced(s, log); err != nil {
-		return fmt.Errorf("%w: %w", ErrStart, err)
-	}
+	s.Start() // blocks until all streams are recovered
 	deadline := time.Now().Add(jsapi.StartTimeout)
 	for ready := false; !ready; ready = s.ReadyForConnections(100 * time.Millisecond) {
 		if ctx.Err() != nil || time.Now().After(deadline) || log.isFatal() || !s.Running() {

@@ -1,7 +1,6 @@
 package private
 
 import (
-	"fmt"
 	"os"
 	"reflect"
 	"testing"
@@ -47,21 +46,13 @@ func (s *fileServer) checkAppends(t *testing.T) {
 
 func TestTruncationKeepsCompressedMessages(t *testing.T) {
 	for name, last := range map[string]uint64{"in a full block": 35, "in the newest block": 99} {
-		for _, early := range []bool{false, true} { // a client's stream has compression in its settings
-			t.Run(fmt.Sprint(name, ", compression on from the start ", early), func(t *testing.T) {
-				s := startFileServer(t, stoppedWithCompressedBlocks(t).dir, -1)
-				defer natstest.Stop(s.server)
-				if early {
-					s.Compress()
-				}
-				must.NoError(t, PrepareReplay(s.server))
-				if !early {
-					s.Compress()
-				}
-				must.NoError(t, s.Truncate(last))
-				s.checkAppends(t)
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			s := startFileServer(t, stoppedWithCompressedBlocks(t).dir, -1)
+			defer natstest.Stop(s.server)
+			s.Compress()
+			must.NoError(t, s.Truncate(last))
+			s.checkAppends(t)
+		})
 	}
 }
 

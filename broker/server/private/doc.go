@@ -28,7 +28,6 @@
 //	holding acknowledgements back       confirm.go      TestTapHoldsAcknowledgements
 //	validating a consumer's settings    consumer.go     TestServerFunctionSignatures
 //	notifications of a store's writes   hook.go         TestCopyNotifiesOfWritesAndShutdown
-//	syncing a new block's directory     dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
 //	message IDs for deduplication       ids.go          TestServerFunctionSignatures, TestServerMessageIDLayout
 //	the subscribers of a subject        listeners.go    TestServerSublistLayout
 //	subscriptions of connections        subscribers.go  TestSubscribersExcludeStreams
@@ -97,13 +96,6 @@
 //
 // If one log has flush sync, the server syncs all. A standalone broker turns that off for the other logs (policy.go).
 // In a cluster, all logs wait, because their Raft logs follow the server's setting.
-//
-// # Syncing directories
-//
-// nats-server 2.15.3 does not sync the directory of a new block file. With flush sync, geomq therefore syncs it before
-// the acknowledgement, and stops the process if that fails (dirsync.go). A log's only copy has this from its first
-// message. The copies in a cluster, and clients' own streams, have it from about 50 ms after the broker creates or
-// loads them. What they stored before is synced then.
 //
 // # Why not the files alone
 //

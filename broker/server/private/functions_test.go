@@ -1,7 +1,6 @@
 package private
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -131,11 +130,7 @@ var serverSource = sync.OnceValues(func() (map[string]declaration, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the server's source: %w", err)
 	}
-	source, err := parseDeclarations(strings.TrimSpace(string(dir)))
-	if err == nil && !bytes.Contains(source["VERSION"].text, []byte(server.VERSION)) {
-		err = fmt.Errorf("the go command finds another nats-server than %s; run the test through deploy/with-release-server", server.VERSION)
-	}
-	return source, err
+	return parseDeclarations(strings.TrimSpace(string(dir)))
 })
 
 // linkedFunctions returns this package's declarations of the server's functions, by the server's names.
@@ -197,70 +192,26 @@ func dependents(t *testing.T) map[string][]string {
 	return files
 }
 
-func reviewedPath(version string) string { return "testdata/reviewed-" + version + ".txt" }
+const reviewedPath = "testdata/reviewed.txt"
 
 // TestServerSourceIsReviewed lists the declarations that geomq links or imitates, and that differ from those of the last review.
-// A version that is not in knownServers is compared with the newest one that is.
 func TestServerSourceIsReviewed(t *testing.T) {
-	const absent = "absent"
 	source, err := serverSource()
 	must.NoError(t, err)
 	files := dependents(t)
-	names := slices.Sorted(maps.Keys(files))
-	hashes := map[string]string{}
+	reviewed := readTable(t, reviewedPath)
 	var record []byte
-	for _, name := range names {
-		hashes[name] = absent
-		if d, ok := source[name]; ok {
-			hashes[name] = d.hash()
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		d, exists := source[name]
+		switch {
+		case !exists:
+			t.Errorf("the server does not declare %s, on which %s depend", name, files[name])
+		case !*update && d.hash() != strings.Join(reviewed[name], ""):
+			t.Errorf("%s (%s) is new or has changed; compare it with %s, and run this test with -update", name, d.position, files[name])
 		}
-		record = fmt.Appendln(record, name, hashes[name])
+		record = fmt.Appendln(record, name, d.hash())
 	}
 	if *update {
-		must.NoError(t, os.WriteFile(reviewedPath(server.VERSION), record, 0o644))
-		return
-	}
-
-	baseline := server.VERSION
-	if CheckVersion(baseline) != nil {
-		baseline = knownServers[len(knownServers)-1]
-	}
-	exists := map[string]bool{}
-	for _, version := range knownServers {
-		reviewed := readTable(t, reviewedPath(version))
-		for _, name := range names {
-			hash := strings.Join(reviewed[name], "")
-			exists[name] = exists[name] || hash != absent
-			switch {
-			case hash == "":
-				t.Errorf("%s has no hash for %s; review it, and run this test with -update on that version", name, version)
-			case version == baseline && hash != hashes[name]:
-				t.Errorf("%s (%s) differs from %s; compare it with %s", name, source[name].position, version, files[name])
-			}
-		}
-	}
-	for _, name := range names {
-		if !exists[name] {
-			t.Errorf("no supported server declares %s, which testdata/imitated.txt lists for %s", name, files[name])
-		}
-	}
-}
-
-// The two builds must differ only in the server, and in what that requires.
-func TestModuleFilesAreInStep(t *testing.T) {
-	const serverModule = "github.com/nats-io/nats-server/v2"
-	mayDiffer := []string{"go", "toolchain", serverModule, "github.com/nats-io/jwt/v2", "github.com/nats-io/nkeys"}
-	source := readTable(t, "../../../go.mod")
-	release := readTable(t, "../../../release.mod")
-	both := maps.Clone(source)
-	maps.Copy(both, release)
-	for name := range both {
-		if !slices.Equal(source[name], release[name]) && !slices.Contains(mayDiffer, name) {
-			t.Errorf("%s is %s in go.mod, but %s in release.mod; see CONTRIBUTING.md", name, source[name], release[name])
-		}
-	}
-	built := []string{strings.TrimPrefix(source[serverModule][0], "v"), strings.TrimPrefix(release[serverModule][0], "v")}
-	if !slices.Equal(slices.Compact(built), knownServers) {
-		t.Errorf("the module files have nats-server %s, but version.go supports %s", built, knownServers)
+		must.NoError(t, os.WriteFile(reviewedPath, record, 0o644))
 	}
 }

@@ -16,12 +16,10 @@ import (
 
 // storeHook wraps the update handler of a store, which is called after each write and before its acknowledgement.
 type storeHook struct {
-	next      server.StorageUpdateHandler          // nil for a Raft log
-	dirs      atomic.Pointer[dirHook]              // nil unless directories are synced
-	tracker   atomic.Pointer[Tracker]              // nil unless the store is a log's
-	written   atomic.Pointer[chan struct{}]        // closed by the next write; nil without waiters
-	last      atomic.Uint64                        // the sequence of the newest message
-	suspended atomic.Pointer[suspendedCompression] // resumed by the next write
+	next    server.StorageUpdateHandler   // nil for a Raft log
+	tracker atomic.Pointer[Tracker]       // nil unless the store is a log's
+	written atomic.Pointer[chan struct{}] // closed by the next write; nil without waiters
+	last    atomic.Uint64                 // the sequence of the newest message
 }
 
 // hooks maps stores to their storeHook. Keys and values are weak, so that a closed store can be collected.
@@ -66,10 +64,6 @@ func (h *storeHook) updated(msgs, bytes int64, seq uint64, subject string) {
 	}
 	if msgs > 0 { // a write
 		h.last.Store(seq)
-		h.resumeCompression()
-		if dirs := h.dirs.Load(); dirs != nil {
-			dirs.syncNewBlock()
-		}
 		if written := h.written.Load(); written != nil && h.written.CompareAndSwap(written, nil) {
 			close(*written)
 		}

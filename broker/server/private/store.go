@@ -99,7 +99,6 @@ type block struct {
 	deleted     *avl.SequenceSet
 	closed      *bool
 	unsynced    *bool
-	compression *server.StoreCompression                // of the file
 	file        **os.File                               // nil unless the block was written recently
 	subjects    **stree.SubjectTree[server.SimpleState] // nil unless they are in memory
 }
@@ -114,7 +113,7 @@ func blockOf(v reflect.Value) (*block, error) {
 	err := errors.Join(fieldPtr(parts, "index", &b.index), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
 		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed),
 		fieldPtr(parts, "fss", &b.subjects), fieldPtr(parts, "mfd", &b.file),
-		fieldPtr(parts, "needSync", &b.unsynced), fieldPtr(parts, "cmp", &b.compression))
+		fieldPtr(parts, "needSync", &b.unsynced))
 	for name, id := range map[string]**messageID{"first": &b.first, "last": &b.last} {
 		f := field(parts, name)
 		if err != nil || !f.IsValid() || !sameLayout(f.Type(), reflect.TypeFor[messageID]()) {
@@ -140,7 +139,7 @@ func (s *Store) blockAt(at unsafe.Pointer) *block {
 	return &block{
 		at: at, number: *sameField(t.index, at), mu: sameField(t.mu, at), first: sameField(t.first, at), last: sameField(t.last, at),
 		messages: sameField(t.messages, at), bytes: sameField(t.bytes, at), deleted: sameField(t.deleted, at),
-		closed: sameField(t.closed, at), unsynced: sameField(t.unsynced, at), compression: sameField(t.compression, at),
+		closed: sameField(t.closed, at), unsynced: sameField(t.unsynced, at),
 		file: sameField(t.file, at), subjects: sameField(t.subjects, at),
 	}
 }

@@ -1,7 +1,7 @@
 // Pins the nats CLI for test/chaos/compat_slow_test.go. It has its own file so that it keeps the dependencies of its release.
 module geomq
 
-go 1.26.4
+go 1.27.0
 
 tool github.com/nats-io/natscli/nats
 

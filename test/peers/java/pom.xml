@@ -6,8 +6,8 @@
   <artifactId>peers</artifactId>
   <version>0</version>
   <properties>
-    <kafka.version>4.3.2</kafka.version>
-    <log4j.version>2.25.3</log4j.version>
+    <kafka.version>4.4.0</kafka.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
   <dependencies>
     <dependency>
@@ -35,7 +35,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>
