@@ -75,7 +75,7 @@ func TestSealsAreTrimmedWithTheirBlocks(t *testing.T) {
 	if err := l.TrimSeals(deadline(t), 1); err != nil {
 		t.Fatal(err)
 	}
-	for block := geo.Block(0); block < 5; block++ {
+	for block := range geo.Block(5) {
 		if err := l.PutSeal(deadline(t), sealOf(block)); err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestSealsAreTrimmedWithTheirBlocks(t *testing.T) {
 
 func TestSealsOfLostTailAreDropped(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
-	for block := geo.Block(0); block < 5; block++ {
+	for block := range geo.Block(5) {
 		if err := l.PutSeal(deadline(t), sealOf(block)); err != nil {
 			t.Fatal(err)
 		}

@@ -29,9 +29,8 @@ func ParseAddress(text string) (host string, port int, err error) {
 func parseAddress(text string) (address, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
-		var bad *net.AddrError
 		reason := "it is malformed"
-		if errors.As(err, &bad) {
+		if bad, ok := errors.AsType[*net.AddrError](err); ok {
 			reason = bad.Err
 		}
 		return address{}, fmt.Errorf("%s is not a host:port (%s); write e.g. 127.0.0.1:4222 or [::1]:4222", quote(text), reason)

@@ -64,8 +64,7 @@ users:
 teams:
   - {name: shop, publish: [">"], read: ["A B"]}
 `))
-	var found Problems
-	if !errors.As(err, &found) {
+	if _, ok := errors.AsType[Problems](err); !ok {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

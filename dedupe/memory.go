@@ -1,6 +1,7 @@
 package dedupe
 
 import (
+	"maps"
 	"slices"
 
 	"geomq/geo"
@@ -85,9 +86,7 @@ func (h *Horizon) Recall(c Copy) {
 // Recalled signals that all requested entries were passed to Recall.
 func (h *Horizon) Recalled() {
 	h.comparing = false
-	for s, k := range h.recalling {
-		h.memory[s] = k
-	}
+	maps.Copy(h.memory, h.recalling)
 	h.recalling = nil
 }
 

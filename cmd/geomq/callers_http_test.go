@@ -96,7 +96,7 @@ func nodeWithAllMetrics(t *testing.T) string {
 	d.regions["eu-west"].change = func(st *api.Status) {
 		st.Logs[0].Ledger, st.Logs[0].Scrub, st.Logs[0].Waiting = &api.LedgerCount{}, &api.Scrub{}, &api.Waiting{}
 		st.Logs[0].Confirm = &api.Confirmation{}
-		st.Links[0].RTTSeconds, st.Links[0].LastHeartbeat = ptr(1.0), noon
+		st.Links[0].RTTSeconds, st.Links[0].LastHeartbeat = new(1.0), noon
 		st.Links[0].Refused = map[string]uint64{"lost": 1}
 		st.Links[0].MaxRate, st.Links[0].HeldBack = 1, "nothing"
 		st.Links[0].Path = &api.Path{Congestion: "bbr", MTU: 1400}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -196,9 +197,7 @@ type shownEvent struct {
 // withCursors computes the cursor after each event of a page.
 func withCursors(after api.EventCursor, page api.EventPage) []shownEvent {
 	at := api.EventCursor{}
-	for region, offset := range after {
-		at[region] = offset
-	}
+	maps.Copy(at, after)
 	var shown []shownEvent
 	for _, e := range page.Events {
 		at[e.Region] = max(at[e.Region], e.Offset)

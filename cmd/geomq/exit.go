@@ -38,8 +38,7 @@ var allowed = map[string]string{
 
 // explainUsage replaces a flag parser's error with a description of the valid values.
 func explainUsage(err error) string {
-	var invalid *pflag.InvalidValueError
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if takes, known := allowed[invalid.GetFlag().Value.Type()]; known {
 			return fmt.Sprintf("--%s takes %s, not %q", invalid.GetFlag().Name, takes, invalid.GetValue())
 		}

@@ -31,8 +31,6 @@ var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
 // noon is the time of every fixed status.
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-func ptr[T any](v T) *T { return &v }
-
 // fakeRegion is an admin backend for a region that holds ORDERS@us-east. Tests modify it and run commands against a
 // real admin server.
 type fakeRegion struct {
@@ -146,7 +144,7 @@ func (r *fakeRegion) Local() api.Status {
 	if role == api.RoleReplica {
 		st.Links = []api.Link{{
 			Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: r.name, Node: st.Node,
-			State: api.LinkStreaming, Applied: r.last, Head: r.last, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.0),
+			State: api.LinkStreaming, Applied: r.last, Head: r.last, LagEntries: new(uint64(0)), LagBytes: new(uint64(0)), LagSeconds: new(0.0),
 		}}
 	}
 	if r.change != nil {

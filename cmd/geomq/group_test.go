@@ -62,8 +62,8 @@ func TestGroupResetPositions(t *testing.T) {
 		{"beginning", api.ResetGroupRequest{Beginning: true}},
 		{"now", api.ResetGroupRequest{Now: true}},
 		{"12,000", api.ResetGroupRequest{Offset: 12_000}},
-		{"90m", api.ResetGroupRequest{Time: ptr(noon.Add(-90 * time.Minute))}},
-		{"2026-02-28T09:30:00Z", api.ResetGroupRequest{Time: ptr(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
+		{"90m", api.ResetGroupRequest{Time: new(noon.Add(-90 * time.Minute))}},
+		{"2026-02-28T09:30:00Z", api.ResetGroupRequest{Time: new(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
 		{"eu-west", api.ResetGroupRequest{Like: "eu-west"}},
 	} {
 		var got api.ResetGroupRequest

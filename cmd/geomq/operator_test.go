@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -125,9 +126,7 @@ func (o *fakeOperator) Events(_ context.Context, after api.EventCursor, limit in
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	page := api.EventPage{Next: api.EventCursor{}}
-	for region, offset := range after {
-		page.Next[region] = offset
-	}
+	maps.Copy(page.Next, after)
 	for _, e := range o.events {
 		if e.Offset > page.Next[e.Region] && len(page.Events) < limit {
 			page.Events, page.Next[e.Region] = append(page.Events, e), e.Offset

@@ -69,7 +69,7 @@ func TestAllCommandsShowTheLagOfAPausedLink(t *testing.T) {
 	ap.last = 9
 	ap.change = func(st *api.Status) {
 		l := &st.Links[0]
-		l.State, l.Cause, l.LagEntries, l.LagBytes, l.LagSeconds = api.LinkWaiting, api.LinkPaused, nil, nil, ptr(40.0)
+		l.State, l.Cause, l.LagEntries, l.LagBytes, l.LagSeconds = api.LinkWaiting, api.LinkPaused, nil, nil, new(40.0)
 	}
 	for _, command := range []string{"status", "link ls", "link show ORDERS --region ap-south", "top --watch=false"} {
 		text := runAgainst(t, d, strings.Fields(command)...).out

@@ -74,13 +74,13 @@ func unhealthyStatus() *api.Status {
 		},
 		Links: []api.Link{
 			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: "eu-west", Node: "eu-west-1", State: api.LinkStreaming,
-				Since: at(time.Hour), Applied: 38_832, Head: 39_244, LagEntries: ptr(uint64(412)), LagBytes: ptr(uint64(179_632)), LagSeconds: ptr(0.8),
-				Entries: 38_832, WireBytes: 2_951_232, RawBytes: 16_931_840, Reconnects: 2, RTTSeconds: ptr(0.081), Refused: map[string]uint64{"lost": 2, "damaged": 1}},
+				Since: at(time.Hour), Applied: 38_832, Head: 39_244, LagEntries: new(uint64(412)), LagBytes: new(uint64(179_632)), LagSeconds: new(0.8),
+				Entries: 38_832, WireBytes: 2_951_232, RawBytes: 16_931_840, Reconnects: 2, RTTSeconds: new(0.081), Refused: map[string]uint64{"lost": 2, "damaged": 1}},
 			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "eu-west", To: "guest", Node: "guest-1", State: api.LinkStreaming,
-				Since: at(time.Minute), Applied: 38_832, Head: 38_832, LagEntries: ptr(uint64(0)), LagBytes: ptr(uint64(0)), LagSeconds: ptr(0.8),
+				Since: at(time.Minute), Applied: 38_832, Head: 38_832, LagEntries: new(uint64(0)), LagBytes: new(uint64(0)), LagSeconds: new(0.8),
 				NotOrigin: "us-east does not answer since 11:58:00", Switches: 1, Holders: []api.LinkHolder{
 					{Region: "us-east", Asked: at(time.Second), Problem: "no answer", Avoided: noon.Add(7 * time.Second)},
-					{Region: "eu-west", Last: 38_832, Asked: at(time.Second), RTTSeconds: ptr(0.03)}, {Region: "ap-south", Last: 12}}},
+					{Region: "eu-west", Last: 38_832, Asked: at(time.Second), RTTSeconds: new(0.03)}, {Region: "ap-south", Last: 12}}},
 			{Log: "ORDERS", Queue: "0", Stream: "ORDERS@us-east", Origin: "us-east", From: "us-east", To: "ap-south", Node: "ap-south-1", State: api.LinkWaiting,
 				Since: at(12 * time.Second), Applied: 12, Reason: "no node of region us-east answers; trying again in 4 s"},
 			{Log: "BILLS", Queue: "1", Stream: "BILLS-1@us-east", Origin: "us-east", From: "us-east", To: "eu-west", State: api.LinkHalted, Since: at(3 * time.Minute),
@@ -209,7 +209,7 @@ func TestDeadLettersOfAHaltedReplicaAreIncomplete(t *testing.T) {
 		d.regions["us-east"].change = func(st *api.Status) {
 			st.Links = append(st.Links, api.Link{
 				Log: "ORDERS-DLQ", Stream: "ORDERS-DLQ@eu-west", Origin: "eu-west", From: "eu-west", To: "us-east",
-				State: state, Applied: 4, Head: 6, LagEntries: ptr(uint64(2)),
+				State: state, Applied: 4, Head: 6, LagEntries: new(uint64(2)),
 			})
 		}
 		for _, line := range []string{"group dead-letters ls BILLING", "group dead-letters retry HEALTHY --yes"} {

@@ -35,7 +35,7 @@ func TestWorkerSelection(t *testing.T) {
 		team := Team{
 			Self: geo.Region(c.self), Origin: "us", Regions: []geo.Region{"us", "eu", "ap"}, Holder: geo.Region(c.holder), States: c.table,
 		}
-		for _, m := range strings.Fields(c.members) {
+		for m := range strings.FieldsSeq(c.members) {
 			if silent, is := strings.CutPrefix(m, "-"); is {
 				team.Silent = append(team.Silent, geo.Region(silent))
 				continue

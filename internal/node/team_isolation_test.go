@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -462,9 +463,7 @@ func (w *teamDeployment) rocketMQ(user string) signedClient {
 func (c signedClient) request(code int, fields remoting.Fields, body string) *remoting.Command {
 	c.t.Helper()
 	signed := remoting.Fields{"AccessKey": c.user}
-	for name, value := range fields {
-		signed[name] = value
-	}
+	maps.Copy(signed, fields)
 	signed["Signature"] = (&remoting.Command{Fields: signed, Body: []byte(body)}).Signature("secret")
 	response, err := c.try(code, signed, body)
 	if err != nil {

@@ -187,7 +187,7 @@ func TestSlowTransactionalMessagesMatchDatabase(t *testing.T) {
 		}
 		delivered := messages(ctx)
 		t.Logf("%d messages", len(delivered))
-		for _, id := range strings.Fields(string(reply.Data)) {
+		for id := range strings.FieldsSeq(string(reply.Data)) {
 			if !delivered[id] {
 				err = errors.Join(err, fmt.Errorf("I1: order %s was paid, and has no message", id))
 			}

@@ -86,12 +86,6 @@ func isolated(s suite, tests []test) *suite {
 	return &s
 }
 
-// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
-func mostlyFakeTime(t test) bool {
-	belowNode := t.in("internal/node") && t.Dir != "internal/node"
-	return belowNode || t.in("geo", "mirror", "internal/admin", "internal/sys", "broker/consume/sequence")
-}
-
 // concurrentCore selects the packages that the gate runs with the race detector: those whose goroutines share the state of
 // links, clients and groups. The full tier has the others.
 func concurrentCore(t test) bool {
@@ -101,17 +95,12 @@ func concurrentCore(t test) bool {
 
 // race completes a suite that runs the race detector with -short, which selects a sample of deployments. Instrumented brokers
 // are so slow that they miss deadlines at the usual parallelism.
-func (all testSet) race(name string, match func(test) bool, args ...string) *suite {
+func (all testSet) race(name string, match func(test) bool) *suite {
 	return all.packages(suite{
 		name: name, dir: ".", build: []string{"-race"}, skips: []string{"-short: "},
-		args: append([]string{"-test.short", "-test.parallel=5"}, args...),
+		args: []string{"-test.short", "-test.parallel=5"},
 	}, match)
 }
-
-// oneThread is necessary for the race detector with testing/synctest. Go 1.26 shares one race context among the timers of a
-// bubble, and crashes if two threads run expired timers at once (go.dev/issue/78156). The detector tracks synchronization, so it
-// also works with one thread.
-const oneThread = "-test.cpu=1"
 
 // gateSuites returns the suites that .ci/run runs for every commit, in that order.
 func gateSuites(all testSet) []*suite {
@@ -124,7 +113,7 @@ func gateSuites(all testSet) []*suite {
 			func(t test) bool { return t.Dir == "mirror" }),
 		all.packages(suite{name: "simulate-votes", dir: ".", args: []string{"-rapid.checks=200"}},
 			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
-		all.race("race-cores", concurrentCore, oneThread),
+		all.race("race-cores", concurrentCore),
 	}
 	for _, s := range list {
 		s.gate = true
@@ -150,13 +139,12 @@ func slowSuites(all testSet) []*suite {
 // fullSuites returns the other suites of .ci/full.
 func fullSuites(all testSet) []*suite {
 	// The tests under test exercise child processes, which have no race detector.
-	race := all.race("race", func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) })
+	race := all.race("race", func(t test) bool { return !t.in("test", "internal/testkit") })
 	race.build = append(race.build, "-tags=deployment")
 	return []*suite{
 		all.packages(suite{name: "deployment", dir: ".", build: []string{"-tags=deployment"}},
 			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
 		race,
-		all.race("race-serial", func(t test) bool { return mostlyFakeTime(t) && !concurrentCore(t) }, oneThread),
 		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
 		all.module(suite{name: "examples", dir: "examples/tracing"}),
 		all.module(suite{name: "rocketmq", dir: "test/rocketmq"}),

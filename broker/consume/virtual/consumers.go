@@ -62,7 +62,7 @@ func (s *consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, erro
 		return s.peers.toOwner(ctx, t.owner, r)
 	}
 	info, err := s.consumerInfo(ctx, r, t)
-	return server.JSApiConsumerInfoResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerInfoResponseType}, ConsumerInfo: info}, err
+	return server.JSApiConsumerInfoResponse{Type: server.JSApiConsumerInfoResponseType, ConsumerInfo: info}, err
 }
 
 // consumerInfo returns the info of a consumer as the caller sees it.
@@ -150,7 +150,7 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 	if t.local != nil {
 		t.local.tick() // a push consumer starts to deliver, after its initial counts were read
 	}
-	return server.JSApiConsumerCreateResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerCreateResponseType}, ConsumerInfo: info}, err
+	return server.JSApiConsumerCreateResponse{Type: server.JSApiConsumerCreateResponseType, ConsumerInfo: info}, err
 }
 
 // putConsumer creates or updates a group or a local consumer. t is the existing one, if any.
@@ -245,7 +245,7 @@ func (s *consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, e
 	default:
 		err = server.NewJSConsumerNotFoundError()
 	}
-	return server.JSApiConsumerDeleteResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerDeleteResponseType}, Success: true}, err
+	return server.JSApiConsumerDeleteResponse{Type: server.JSApiConsumerDeleteResponseType, Success: true}, err
 }
 
 // listPage is the number of consumers on one page of a list.
@@ -265,7 +265,7 @@ func (s *consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, er
 	page := server.ApiPaged{Total: len(names), Offset: start, Limit: listPage}
 	names = names[start:min(start+listPage, len(names))]
 	if r.Verb == "CONSUMER.NAMES" {
-		return server.JSApiConsumerNamesResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerNamesResponseType}, ApiPaged: page, Consumers: names}, nil
+		return server.JSApiConsumerNamesResponse{Type: server.JSApiConsumerNamesResponseType, ApiPaged: page, Consumers: names}, nil
 	}
 	infos := make([]server.JSApiConsumerInfoResponse, len(names))
 	parallel(len(names), func(i int) error {
@@ -273,7 +273,7 @@ func (s *consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, er
 		response, err := s.getConsumer(ctx, infoRequest)
 		return json.Unmarshal(encode(infoRequest, response, err), &infos[i])
 	})
-	list := server.JSApiConsumerListResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerListResponseType}, ApiPaged: page, Consumers: []*server.ConsumerInfo{}}
+	list := server.JSApiConsumerListResponse{Type: server.JSApiConsumerListResponseType, ApiPaged: page, Consumers: []*server.ConsumerInfo{}}
 	for i, info := range infos {
 		if info.ConsumerInfo != nil {
 			list.Consumers = append(list.Consumers, info.ConsumerInfo)

@@ -35,7 +35,7 @@ func (s *streamAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	return server.JSApiMsgGetResponse{ApiResponse: server.ApiResponse{Type: server.JSApiMsgGetResponseType}, Message: m}, nil
+	return server.JSApiMsgGetResponse{Type: server.JSApiMsgGetResponseType, Message: m}, nil
 }
 
 func selectsNothing(r *server.JSApiMsgGetRequest) bool {

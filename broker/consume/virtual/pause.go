@@ -39,8 +39,8 @@ func (s *consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, er
 	}
 	remaining := max(time.Until(until), 0)
 	return server.JSApiConsumerPauseResponse{
-		ApiResponse: server.ApiResponse{Type: server.JSApiConsumerPauseResponseType},
-		Paused:      remaining > 0, PauseUntil: until, PauseRemaining: remaining,
+		Type:   server.JSApiConsumerPauseResponseType,
+		Paused: remaining > 0, PauseUntil: until, PauseRemaining: remaining,
 	}, err
 }
 

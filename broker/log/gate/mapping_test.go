@@ -41,7 +41,7 @@ func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 // someSubject returns a random subject that usually matches topic.
 func someSubject(random *rand.Rand, topic geo.Topic) string {
 	var tokens []string
-	for _, token := range strings.Split(string(topic), ".") {
+	for token := range strings.SplitSeq(string(topic), ".") {
 		switch token {
 		case ">":
 			for range 1 + random.IntN(5) {

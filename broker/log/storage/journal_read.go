@@ -196,8 +196,7 @@ func (j *Journal) DeleteAll(ctx context.Context, seqs []uint64) error {
 
 func (j *Journal) remove(ctx context.Context, seq uint64) error {
 	err := j.home.API.Call(ctx, "STREAM.MSG.DELETE."+j.stream, server.JSApiMsgDeleteRequest{Seq: seq}, nil)
-	var apiErr *server.ApiError
-	if !errors.As(err, &apiErr) {
+	if _, ok := errors.AsType[*server.ApiError](err); !ok {
 		return err
 	}
 	// The server has several error codes for a missing message.

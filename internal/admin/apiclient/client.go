@@ -187,8 +187,7 @@ func ResponseError(c *Client, response *http.Response) error {
 
 // UnwrapURL removes the *url.Error, which would repeat the address.
 func UnwrapURL(err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		return wrapped.Err
 	}
 	return err

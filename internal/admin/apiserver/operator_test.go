@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"sync"
 
@@ -106,9 +107,7 @@ func (o *operator) Events(_ context.Context, after api.EventCursor, limit int) (
 		o.polled = nil
 	}
 	page := api.EventPage{Next: api.EventCursor{}}
-	for region, offset := range after {
-		page.Next[region] = offset
-	}
+	maps.Copy(page.Next, after)
 	for _, e := range o.events {
 		if e.Offset <= page.Next[e.Region] {
 			continue

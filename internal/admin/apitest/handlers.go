@@ -23,8 +23,8 @@ func NewHandlers(run api.OperationHandler[api.Operation]) *api.Handlers {
 
 // notReady returns the results of a handler that a test has not registered.
 func notReady(handler reflect.Type) (results []reflect.Value) {
-	for i := range handler.NumOut() {
-		result := reflect.Zero(handler.Out(i))
+	for out := range handler.Outs() {
+		result := reflect.Zero(out)
 		if result.Type() == reflect.TypeFor[error]() {
 			result = reflect.ValueOf(fmt.Errorf("%w: the test has no %v", api.ErrNotReady, handler))
 		}

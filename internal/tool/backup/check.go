@@ -83,8 +83,7 @@ func (c *checker) loadHoles(ctx context.Context) ([]Hole, error) {
 func (c *checker) reportDamage(ctx context.Context, s *Stream, cause error) error {
 	c.record(ctx, cause)
 	unread := s.Segments
-	var bad *SegmentError
-	if errors.As(cause, &bad) { // it may belong to the seals of s, and then none of s was read
+	if bad, ok := errors.AsType[*SegmentError](cause); ok { // it may belong to the seals of s, and then none of s was read
 		unread = unread[slices.Index(unread, bad.Segment)+1:]
 	}
 	for _, segment := range unread {
@@ -104,8 +103,7 @@ func (c *checker) record(ctx context.Context, damage error) {
 		return
 	}
 	c.report.Damage = append(c.report.Damage, damage.Error())
-	var bad *SegmentError
-	if errors.As(damage, &bad) {
+	if bad, ok := errors.AsType[*SegmentError](damage); ok {
 		c.markDamaged(ctx, bad.Segment)
 	}
 }

@@ -201,8 +201,7 @@ func (r *reply) read(data []byte) {
 
 // isPermanentRejection reports whether err is a rejection that retrying cannot fix.
 func isPermanentRejection(err error) bool {
-	var api *jetstream.APIError
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[*jetstream.APIError](err); ok {
 		return jserr.Classify(api.Code, uint16(api.ErrorCode), api.Description) == jserr.Final
 	}
 	return errors.Is(err, nats.ErrMaxPayload)

@@ -125,7 +125,7 @@ func TestRejectedProbesBackOff(t *testing.T) {
 	s.r.lost(s.v.now, errTest)
 	s.want(rewind).wait(firstBackoff)
 	begin := s.v.now
-	for probes := 0; probes < 8; probes++ {
+	for range 8 {
 		s.state(true, 0, false).want(sendOne)
 		s.r.rejected(s.v.now, errTest)
 		s.want(rewind)

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"sync"
 
 	"geomq/geo/vote"
@@ -28,12 +29,7 @@ func (i *inbox) put(e vote.Event) {
 
 // holds reports whether an identical heartbeat is queued, so that they do not pile up.
 func (i *inbox) holds(heartbeat vote.Heartbeat) bool {
-	for _, e := range i.events {
-		if e == vote.Event(heartbeat) {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(i.events, vote.Event(heartbeat))
 }
 
 func (i *inbox) take() []vote.Event {

@@ -34,7 +34,7 @@ func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 	} {
 		s := Share{PositionKey: PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: Backlog{Lag: c.left}}
 		s.Progress = group.Progress{Turn: group.Turn{Region: c.turn}}
-		for _, m := range strings.Fields(c.members) {
+		for m := range strings.FieldsSeq(c.members) {
 			s.Members = append(s.Members, geo.Region(m))
 		}
 		table := states.Table{"us-east": {Region: "us-east", State: c.state, StandIn: "eu-west"}}

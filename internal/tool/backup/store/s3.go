@@ -43,8 +43,7 @@ func openBucket(ctx context.Context, address string, l timeouts) (*bucket, error
 		prefix += "/"
 	}
 	b, err := openInRegion(ctx, name, prefix, "", l)
-	var elsewhere *regionError
-	if errors.As(err, &elsewhere) {
+	if elsewhere, ok := errors.AsType[*regionError](err); ok {
 		return openInRegion(ctx, name, prefix, elsewhere.region, l)
 	}
 	return b, err
