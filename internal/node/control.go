@@ -31,6 +31,9 @@ func (d dispatcher) run(ctx context.Context) {
 func (d dispatcher) hasRead(at geo.Offset) {
 	d.components.failover.HasRead(d.region, at)
 	d.components.groups.Tombstones.HasRead(d.region, at)
+	if d.region == d.shared.Config.Region {
+		d.shared.ControlRead.Store(uint64(at))
+	}
 }
 
 func (d dispatcher) onReplayed() {

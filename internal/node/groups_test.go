@@ -19,6 +19,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -542,6 +543,23 @@ func (w *deployment) createDeadLetterLog(brokers []geo.Region, queue string) {
 			_, err := js.Publish(ctx, "dead-letters.ORDERS.BILLING.orders.x", nil)
 			return err
 		})
+	}
+}
+
+// Any broker executes an operation, so it must first read what the others have recorded.
+func TestOperationOnAGroupSeesThoseOfOtherBrokers(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t)
+	remove := func(at int) error {
+		_, err := w.nodes[brokers[at%len(brokers)]].Backend().DeleteGroup(t.Context(), api.DeleteGroupRequest{Name: "BILLING"}, ignoreSteps)
+		return err
+	}
+	for round := range 12 {
+		must.NoError(t, w.createGroup(brokers[round%len(brokers)], api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}))
+		must.NoError(t, remove(round+1))
+		if err := remove(round + 2); !errors.Is(err, api.ErrNotFound) {
+			t.Fatalf("round %d: another broker deletes the group again: %v", round, err)
+		}
 	}
 }
 

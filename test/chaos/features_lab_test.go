@@ -193,10 +193,16 @@ const exitRefused = 5
 func (l *faultLab) ensure(line string, otherCodes ...int) {
 	l.t.Helper()
 	testkit.Await(l.t, failbackTimeout, func(context.Context) error {
-		if out, code := testkit.Run(l.t, l.arguments(line)...); code != 0 && !slices.Contains(otherCodes, code) {
-			return fmt.Errorf("geomq %s exited with code %d:\n%s", line, code, out)
+		out, code := testkit.Run(l.t, l.arguments(line)...)
+		if code == 0 {
+			return nil
 		}
-		return nil
+		err := fmt.Errorf("geomq %s exited with code %d:\n%s", line, code, out)
+		if slices.Contains(otherCodes, code) {
+			l.logf("%v", err)
+			return nil
+		}
+		return err
 	})
 }
 

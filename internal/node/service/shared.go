@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -29,6 +30,7 @@ import (
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/memory"
 	"geomq/internal/node/service/peers"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -50,13 +52,15 @@ type Shared struct {
 	Gate       *logs.Gate // the region's gate
 	Events     logs.Recorder
 	ControlLog ControlLog
-	Features   *lifecycle.Registry // consulted by operations
-	Disk       *diskspace.Monitor
-	Memory     memory.Plan
-	Stall      *diskstall.Detector
-	Gossip     *peers.Gossip // unusable in constructors, because gossip starts last
-	Peers      *peers.Peers
-	Network    Network
+	// ControlRead is the last offset of the region's control log that the features have been given.
+	ControlRead atomic.Uint64
+	Features    *lifecycle.Registry // consulted by operations
+	Disk        *diskspace.Monitor
+	Memory      memory.Plan
+	Stall       *diskstall.Detector
+	Gossip      *peers.Gossip // unusable in constructors, because gossip starts last
+	Peers       *peers.Peers
+	Network     Network
 
 	// The fields below need an open data directory, so the node sets them as it starts, in this order. The broker and the Role
 	// themselves depend on features, so a feature's constructor must not copy these fields.
@@ -117,4 +121,36 @@ func (s *Shared) CheckMayDefine() error {
 		return err
 	}
 	return s.Role.CheckLeader()
+}
+
+const (
+	definitionsTimeout      = 10 * time.Second
+	definitionsPollInterval = 5 * time.Millisecond
+)
+
+// PrepareToDefine is CheckMayDefine for an operation that depends on the current definitions. Any broker of a cluster may have
+// changed them a moment ago, or while this one was stalled, so it also waits until this node has read the region's control log.
+func (s *Shared) PrepareToDefine(ctx context.Context) error {
+	if err := s.CheckMayDefine(); err != nil || !s.Role.SharesStreams() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
+	defer cancel()
+	end, err := s.controlEnd(ctx)
+	if err == nil && !sys.Poll(ctx, definitionsPollInterval, func() bool { return geo.Offset(s.ControlRead.Load()) >= end }) {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s has not caught up with the control log of %s (%v): try again, or see geomq status", api.ErrNotReady, s.Config.Node, s.Config.Region, err)
+	}
+	return nil
+}
+
+func (s *Shared) controlEnd(ctx context.Context) (geo.Offset, error) {
+	held, err := s.Store.Lookup(ctx, geo.ControlLog(s.Config.Region))
+	if err != nil {
+		return 0, err
+	}
+	extent, err := held.Extent(ctx)
+	return extent.Last, err
 }

@@ -125,7 +125,7 @@ func (o Operations) findDurables(ctx context.Context, op api.AdoptGroupRequest) 
 
 // AdoptGroup handles an api.AdoptGroupRequest. It records a group.Adoption, on which each region's work loop acts.
 func (o Operations) AdoptGroup(ctx context.Context, op api.AdoptGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	found, log, err := o.findDurables(ctx, op)

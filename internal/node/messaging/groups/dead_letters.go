@@ -152,7 +152,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 
 // RepublishDead handles an api.RepublishDeadRequest.
 func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	groups, _ := o.Positions.Definitions()
@@ -161,7 +161,7 @@ func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadReque
 
 // RetryDead handles an api.RetryDeadRequest.
 func (o Operations) RetryDead(ctx context.Context, op api.RetryDeadRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	g, err := o.lookupGroupFor(ctx, op.Name)

@@ -255,7 +255,7 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 
 // AcceptGroupLoss handles an api.AcceptGroupLossRequest.
 func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)

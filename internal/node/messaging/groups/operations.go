@@ -37,7 +37,7 @@ type Operations struct {
 
 // CreateGroup handles an api.CreateGroupRequest.
 func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	g, known := op.Definition(), o.Positions.Definition(op.Name)
@@ -92,7 +92,7 @@ func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, 
 
 // DeleteGroup handles an api.DeleteGroupRequest.
 func (o Operations) DeleteGroup(ctx context.Context, op api.DeleteGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)

@@ -17,7 +17,7 @@ import (
 // ResetGroup handles an api.ResetGroupRequest. The selected parts start a new incarnation at another offset, and every region
 // discards their old positions.
 func (o Operations) ResetGroup(ctx context.Context, op api.ResetGroupRequest, report api.Report) (api.Outcome, error) {
-	if err := o.CheckMayDefine(); err != nil {
+	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	known, err := o.lookupGroupFor(ctx, op.Name)

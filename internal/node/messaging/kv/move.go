@@ -39,7 +39,7 @@ type closed struct {
 
 // MoveBucket handles an api.MoveBucketRequest.
 func (mgr *Manager) MoveBucket(ctx context.Context, op api.MoveBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := mgr.CheckMayDefine(); err != nil {
+	if err := mgr.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)

@@ -18,7 +18,7 @@ import (
 
 // CreateBucket handles an api.CreateBucketRequest.
 func (mgr *Manager) CreateBucket(ctx context.Context, op api.CreateBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := mgr.CheckMayDefine(); err != nil {
+	if err := mgr.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
@@ -210,7 +210,7 @@ func (mgr *Manager) availableIn(ctx context.Context, region geo.Region, d Defini
 
 // DeleteBucket handles an api.DeleteBucketRequest.
 func (mgr *Manager) DeleteBucket(ctx context.Context, op api.DeleteBucketRequest, report api.Report) (api.Outcome, error) {
-	if err := mgr.CheckMayDefine(); err != nil {
+	if err := mgr.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
 	d, err := mgr.lookup(op.Bucket)
