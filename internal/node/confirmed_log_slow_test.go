@@ -58,9 +58,9 @@ func TestSlowConfirmedLogWithMasterAndSlave(t *testing.T) {
 	w.publishConfirmed(west, "to the master", master)
 
 	// The slave keeps replicating, but the master could not fetch a message from it.
-	w.setFree(master, 0)
+	w.setFree(master, 8) // pauses its links, but does not make it yield
 	w.awaitLinkOf(master, geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}, false)
-	if ack, err := publishOnce(west, "only at the slave"); err == nil && w.nodes[slave].Master() == master {
+	if ack, err := publishOnce(west, "only at the slave"); err == nil {
 		t.Errorf("a slave has confirmed %+v", ack)
 	}
 
