@@ -237,6 +237,11 @@ func (mgr *Manager) copyInto(ctx context.Context, from logs.Stored, d Definition
 	if err != nil {
 		return d, err
 	}
+	if op.Lost || len(extent.Epochs) > 1 {
+		if err := mgr.lead(ctx, next.Log()); err != nil {
+			return d, err
+		}
+	}
 	if err := log.BeginRestore(ctx, extent.Last+1); err != nil {
 		return d, err
 	}
@@ -259,6 +264,29 @@ func (mgr *Manager) copyInto(ctx context.Context, from logs.Stored, d Definition
 		err = mgr.reportEpoch(ctx, log, d, op)
 	}
 	return next, err
+}
+
+// leadTimeout limits the wait for the leadership of a new log, of which this broker may have no copy.
+const leadTimeout = 20 * time.Second
+
+// lead makes this broker the leader of a log, because only the leader can skip the gap before an epoch with one record.
+func (mgr *Manager) lead(ctx context.Context, id geo.CommitLog) error {
+	if !mgr.Role.SharesStreams() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, leadTimeout)
+	defer cancel()
+	err := lifecycle.Until(ctx, func() bool {
+		if leader, _ := mgr.Broker.KnownLeader(id); leader == mgr.Broker.Name() {
+			return true
+		}
+		_ = mgr.Broker.TakeLead(ctx, id) // it fails during an election
+		return false
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %s could not become the leader of %s: repeat the command, with the --admin of another broker", api.ErrNotReady, mgr.Config.Node, id)
+	}
+	return nil
 }
 
 // reportEpoch records the event of the last epoch in a bucket's next log. Without it, the log's recovery would report an
