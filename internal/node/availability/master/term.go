@@ -141,11 +141,14 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 	// have none, and the checkpoint has the higher ceiling. The voters' volumes may also have been reverted together with this
 	// one, so f.Unverified applies to their state too.
 	own := f.Checkpoint
+	followed := f.TailSafe || checkpoint.CauseOf(f.UncleanReason) == checkpoint.HandedOver
 	f.Margin, f.Checkpoint = vote.MinMargin, checkpoint.Bounds{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
 		f.Checkpoint = own
 	} else if used > vote.MinMargin {
-		f.Checkpoint = checkpoint.Bounds{Known: true, Ceiling: used - vote.MinMargin}
+		// After a restore, the voters know only the ends of the restored copies.
+		stale := own.Stale && !followed
+		f.Checkpoint = checkpoint.Bounds{Known: true, Ceiling: used - vote.MinMargin, Stale: stale}
 	}
 	complete := hasAllEntries(f, own, t.election.FinalEnds())
 	f.Checkpoint.Flushed = complete
@@ -153,7 +156,7 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 		return
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
-	if f.TailSafe || checkpoint.CauseOf(f.UncleanReason) == checkpoint.HandedOver {
+	if followed {
 		if complete {
 			f.Confirmers = 0
 		}

@@ -75,6 +75,24 @@ func TestOnlyACompleteCopySkipsTheConfirmingRegions(t *testing.T) {
 	}
 }
 
+// The voters of a restored region report the ends of their copies, which bound nothing.
+func TestPlanDoesNotHideARestore(t *testing.T) {
+	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+	table := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 3000, First: 3001 + vote.MinMargin}}
+	master := &term{shared: &shared{election: &Election{}}, changed: make(chan struct{})}
+	master.begin(vote.Opening{Term: vote.Term{N: 2}, Plans: []vote.Plan{{Log: orders.Stream(), Table: table}}})
+	for _, followedMaster := range []bool{false, true} {
+		facts := checkpoint.Facts{
+			Log: orders, Own: geo.Extent{Last: 3000, Epochs: table[:1]}, TailSafe: followedMaster,
+			Checkpoint: checkpoint.Bounds{Known: true, Ceiling: 3000, Stale: true},
+		}
+		master.FillFacts(&facts)
+		if facts.Checkpoint.Stale == followedMaster {
+			t.Errorf("I4: followed a master since the restore: %t; the bounds are %+v", followedMaster, facts.Checkpoint)
+		}
+	}
+}
+
 func TestExcessLogDoesNotBlockOtherReservations(t *testing.T) {
 	master := &term{changed: make(chan struct{})}
 	master.begin(vote.Opening{Term: vote.Term{N: 1}})
