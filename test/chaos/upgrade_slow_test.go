@@ -139,7 +139,8 @@ func (r *Regions) awaitCursors(t *testing.T, group string) {
 		testkit.Await(t, convergeTimeout, func(context.Context) error {
 			state, _ := filepath.Glob(filepath.Join(streams, "GEOMQ-CURSORS")) // fails only for a malformed pattern
 			consumers, _ := filepath.Glob(filepath.Join(streams, "*", "obs", group))
-			if len(state) == 0 || len(consumers) > 0 {
+			isSlave := s.direct != nil && r.Master(t, s.region) != s.Name // it may never have served a group
+			if (len(state) == 0 && !isSlave) || len(consumers) > 0 {
 				return fmt.Errorf("%s has the state stream %v, and the JetStream consumers %v", s.Name, state, consumers)
 			}
 			return nil
