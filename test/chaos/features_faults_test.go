@@ -374,7 +374,14 @@ func recreateGroup(l *faultLab) fault {
 
 // createAndDeleteGroup creates and deletes a group, which no region may resurrect.
 func createAndDeleteGroup(l *faultLab) fault {
-	f := l.operation("group create", "TEMPORARY", "TEMPORARY --topic "+disposableSubjects)
-	f.cleanup = func() { l.ensure("group delete TEMPORARY", exitRefused) }
-	return f
+	var create *testkit.Process
+	remove := func() { l.ensure("group delete TEMPORARY", exitRefused) }
+	return fault{name: "group create", target: "TEMPORARY",
+		begin: func() { create = l.startCommand("group create TEMPORARY --topic " + disposableSubjects) },
+		undo: func() { // the group has no members, so a removal of a region would wait for it forever
+			create.Wait(l.t, failbackTimeout)
+			remove()
+		},
+		cleanup: remove, // a region that was removed has refused the first attempt
+	}
 }
