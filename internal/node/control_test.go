@@ -377,7 +377,13 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	}
 	must.Get(w.nodes["eu-west"].Backend().Repair(t.Context(), api.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))(t)
 	w.awaitEvent("eu-west", "us-east", "continues in epoch")
-	if got, want := len(w.ledger("eu-west")), len(forged); got != want {
-		t.Errorf("the ledger has %d records, want all %d that differ", got, want)
+	// The origin's compaction may have moved its first offset, and a repair does not keep what the origin has trimmed.
+	origin := must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), id))(t)
+	first := must.Get(origin.Extent(t.Context()))(t).First
+	saved := w.ledger("eu-west")
+	for _, e := range forged[first-1:] {
+		if !slices.ContainsFunc(saved, func(r api.LedgerRecord) bool { return r.Offset == e.Offset }) {
+			t.Errorf("the ledger lacks offset %d, which differs; the origin begins at %d", e.Offset, first)
+		}
 	}
 }
