@@ -381,9 +381,12 @@ func TestReplicaOfRestoredOriginHaltsIfTheyHaveDiverged(t *testing.T) {
 	origin := must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), id))(t)
 	first := must.Get(origin.Extent(t.Context()))(t).First
 	saved := w.ledger("eu-west")
+	if int(first) > len(forged) || len(saved) > len(forged) {
+		t.Fatalf("the ledger has %d records, although %d differ; the origin begins at %d", len(saved), len(forged), first)
+	}
 	for _, e := range forged[first-1:] {
 		if !slices.ContainsFunc(saved, func(r api.LedgerRecord) bool { return r.Offset == e.Offset }) {
-			t.Errorf("the ledger lacks offset %d, which differs; the origin begins at %d", e.Offset, first)
+			t.Errorf("offset %d differs, but is missing from the ledger; the origin begins at %d", e.Offset, first)
 		}
 	}
 }
