@@ -20,6 +20,7 @@ import (
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
+	"geomq/broker/log/jsstore"
 	"geomq/broker/log/snapshot"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/backpressure"
@@ -37,6 +38,8 @@ type Broker struct {
 	senders embedded.Senders
 	lock    io.Closer
 	api     *jsapi.Client
+	// startedAPI has api for the readers that may run before it is set.
+	startedAPI atomic.Pointer[jsapi.Client]
 
 	*cluster.Inventory // set when the first server starts
 	reports            *cluster.Reports
@@ -50,6 +53,7 @@ type Broker struct {
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
 	blocks  *blocks.Manager
+	parts   *jsstore.Stores
 	memory  *backpressure.Controller
 
 	seals *storage.SealStreams // set when the first server starts
@@ -97,6 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed,
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
 	})
+	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.memory = backpressure.New(backpressure.Config{
@@ -180,6 +185,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
+	b.startedAPI.Store(b.api)
 	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
 	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {

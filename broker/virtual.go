@@ -24,7 +24,7 @@ import (
 func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
-		Consumers: b.consumers, Memory: b.memory,
+		Consumers: b.consumers, Memory: b.memory, Stores: b.parts, Reasons: holeReasons{b},
 	})
 }
 

@@ -50,6 +50,7 @@ var privateUsers = []string{
 	"geomq/broker/cluster",             // Raft groups
 	"geomq/broker/consume/consumers",   // consumers
 	"geomq/broker/consume/cursors",     // the store from which cursors read
+	"geomq/broker/log/jsstore",         // the store from which parts are read
 	"geomq/broker/server/embedded",     // the server and its accounts
 	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
 	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API

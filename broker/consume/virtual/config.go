@@ -7,6 +7,7 @@ import (
 
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/sequence"
+	"geomq/broker/log/part"
 	"geomq/broker/server/backpressure"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -178,6 +179,8 @@ type Config struct {
 	API        *jsapi.Client
 	Broker     Broker
 	Catalog    Catalog
+	Stores     part.Stores
+	Reasons    part.Reasons
 	Memory     *backpressure.Controller
 	Log        *slog.Logger
 }

@@ -47,7 +47,7 @@ func New(cfg Config) *Server {
 	s.names = &streamNames{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, log: cfg.Log, shadows: map[shadowKey]bool{}}
 	s.peers = &peers{name: cfg.Name, id: brokerID(cfg.Name), api: cfg.API, catalog: cfg.Catalog}
 	s.sessions = &sessionTable{wake: s.wake}
-	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log}
+	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log, stores: cfg.Stores, reasons: cfg.Reasons}
 	reader.orders.byLog = map[geo.LogName]*logOrder{}
 
 	resolver := &resolver{api: cfg.API, catalog: cfg.Catalog, peers: s.peers, reader: reader, sessions: s.sessions}

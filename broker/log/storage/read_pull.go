@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/jsstore"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 )
@@ -67,8 +68,8 @@ func (p *pull) handle(m *wire.Msg) {
 	p.message(m)
 }
 
-// FillerPrefix starts the subject of a filler, which occupies an offset until it is purged and leaves a hole.
-const FillerPrefix = "geomq.hole."
+// FillerPrefix starts the subject of a filler.
+const FillerPrefix = jsstore.FillerPrefix
 
 var fillerSubject = []byte(FillerPrefix)
 

@@ -85,6 +85,26 @@ func (s *Store) writeSummary(number uint32, hashes []uint32) error {
 	return os.WriteFile(s.summary(number), data, 0o600)
 }
 
+// Span returns the offsets of the blocks from the first to the last one in which the index has a subject that matches a filter. Unlike
+// the server's own searches, it reads no message, so it also covers a message whose subject has become corrupt.
+func (s *Store) Span(filters []string) geo.Range {
+	first, last := ^uint32(0), uint32(0)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, filter := range filters {
+		s.subjects.match(filter, func(_ []byte, c *subjectCount) {
+			first = min(first, c.first)
+			last = max(last, c.last)
+		})
+	}
+	from := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number >= first })
+	to := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number > last })
+	if from >= to {
+		return geo.Range{First: 1}
+	}
+	return geo.Range{First: geo.Offset(s.block(from).first.load()), Last: geo.Offset(s.block(to - 1).last.load())}
+}
+
 // Search returns the offsets of the messages whose subjects match filter. If it finds fewer than the index counts, it also returns
 // the offsets of the corrupt messages, whose subjects are unknown. It calls progress with the first offset of each block that it
 // reads, and stops if that returns an error.

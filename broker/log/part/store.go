@@ -1,0 +1,64 @@
+package part
+
+import (
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// Stores opens a broker's copies of parts. It is safe for concurrent use.
+type Stores interface {
+	// Open returns a new handle for this broker's copy of a part, or ErrNoCopy. A follower's copy has only committed entries, but
+	// may lag.
+	Open(id geo.CommitLog) (Store, error)
+	// Leads reports whether this broker's copy is authoritative: it is the only one, or a quorum has recently followed it.
+	Leads(id geo.CommitLog) bool
+}
+
+// Store reads one copy of a part. Only Appended and Closed are safe for concurrent use. Empty topics match every subject.
+type Store interface {
+	// Extent describes the stored entries. It is cheap.
+	Extent() Extent
+	// Appended returns a channel that is closed when the next entry is stored. Call it before reading.
+	Appended() <-chan struct{}
+	// Closed returns a channel that is closed when the copy has been removed, or its broker has stopped. Reads then fail.
+	Closed() <-chan struct{}
+
+	// Read yields the entries in r until yield returns false. An entry is valid until the next call of the Store. Read passes the
+	// offsets outside the extent, and returns a *HoleError at the first other offset that has no readable entry.
+	Read(r geo.Range, form Form, yield func(*entry.Entry) bool) error
+	// Subjects is like Read, but does not read headers and bodies.
+	Subjects(r geo.Range, yield func(geo.Offset, string) bool) error
+	// Holes returns the offsets of the extent that are known to have no entry. A corrupt entry is found only by reading it.
+	Holes() (geo.Ranges, error)
+
+	// Span returns a range outside of which no entry has been stored under these topics, not even one that is now corrupt.
+	Span(topics geo.Topics) geo.Range
+	// OffsetAt returns the first offset that was stored at t or later, or the offset after the extent.
+	OffsetAt(t time.Time) geo.Offset
+	// Last returns the offset of the newest matching entry, or 0.
+	Last(topics geo.Topics) (geo.Offset, error)
+	// LastOfEach returns the newest offset up to through of each matching subject, in ascending order.
+	LastOfEach(topics geo.Topics, through geo.Offset) ([]geo.Offset, error)
+	// Count returns the number of matching entries after an offset, and the last offset that it has considered.
+	Count(topics geo.Topics, after geo.Offset) (n uint64, through geo.Offset, err error)
+}
+
+// Extent describes the entries of a copy.
+type Extent struct {
+	// Range has the offsets that retention has not removed. It includes the oldest entries if they were lost.
+	geo.Range
+	// Absent is the number of offsets in that range without an entry.
+	Absent uint64
+}
+
+// Form selects how an entry is represented.
+type Form int
+
+const (
+	// Canonical is the message as its producer has sent it.
+	Canonical Form = iota
+	// Escaped is the message as clients read it from a part. If it was replicated, it has the headers of entry.Entry.Stored.
+	Escaped
+)
