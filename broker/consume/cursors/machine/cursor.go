@@ -8,7 +8,6 @@
 package machine
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -63,6 +62,12 @@ type Lease struct {
 // isHole reports whether Restore has added the lease for a message that this cursor has never delivered.
 func (l Lease) isHole() bool { return l.State == Due && l.Deliveries == 0 && l.Since == 0 }
 
+func (l Lease) isOpen() bool { return l.State == InFlight || l.State == Due }
+
+func (l Lease) isRedelivered() bool {
+	return l.State == Exhausted || (l.isOpen() && l.Deliveries > 1)
+}
+
 // Cursor is the state of one group on one part.
 type Cursor struct {
 	settings Settings
@@ -72,12 +77,17 @@ type Cursor struct {
 	waiters  []string
 	tracked  group.Position // see processed.go; modified in place
 
-	// These are derived from leases.
-	due       []geo.Offset // in the order of redelivery; without holes
-	holes     []geo.Offset // ascending; any but the first may have ceased to be a hole
-	holeCount int
-	exhausted int
-	deadline  int64 // no lease expires earlier; 0 if none is in flight
+	// These are derived from leases; see index.go.
+	offsets     []geo.Offset // ascending; any but the first may be complete
+	openFrom    geo.Offset   // no lower offset is open
+	due         dueQueue     // without holes
+	holes       []geo.Offset // ascending; any but the first may have ceased to be a hole
+	holeCount   int
+	exhausted   int
+	redelivered int
+	timers      timerHeap // has each lease in flight
+	deadline    int64     // no lease expires earlier; 0 only if none is in flight
+	peak        int       // the most entries that the map leases has had
 
 	newlyExhausted []geo.Offset
 	version        uint64
@@ -109,7 +119,7 @@ func (c *Cursor) Leases() map[geo.Offset]Lease { return c.leases }
 func (c *Cursor) Open() int { return len(c.leases) - c.exhausted }
 
 // InFlight returns the number of leases in the state InFlight.
-func (c *Cursor) InFlight() int { return c.Open() - len(c.due) - c.holeCount }
+func (c *Cursor) InFlight() int { return c.Open() - c.due.len - c.holeCount }
 
 // Deadline returns when Expire must be called next, or 0.
 func (c *Cursor) Deadline() int64 { return c.deadline }
@@ -130,12 +140,15 @@ func (c *Cursor) Configure(settings Settings) {
 	if !slices.Equal(settings.Topics, c.settings.Topics) { // the earlier filter has passed messages that the new one matches
 		c.setTracked(c.tracked.Without(c.done()))
 	}
-	c.settings = settings
+	sameLimit := settings.MaxDeliver == c.settings.MaxDeliver
+	c.setSettings(settings)
 	c.note(settingsChanged)
-	for _, offset := range slices.Clone(c.due) {
+	if sameLimit {
+		return
+	}
+	for _, offset := range c.due.all() {
 		c.release(offset, c.leases[offset])
 	}
-	c.findDeadline()
 }
 
 // NextDue returns the offset of the next message through Last that may be delivered now, if there is one.
@@ -145,12 +158,12 @@ func (c *Cursor) Configure(settings Settings) {
 func (c *Cursor) NextDue() (geo.Offset, bool) {
 	holeIsDue := c.holeCount > 0 && c.admits(c.holes[0], c.Open()-c.holeCount)
 	switch {
-	case holeIsDue && (len(c.due) == 0 || c.holes[0] < c.due[0]):
+	case holeIsDue && (c.due.len == 0 || c.holes[0] < c.due.first()):
 		return c.holes[0], true
-	case len(c.due) == 0 || c.settings.Paused:
+	case c.due.len == 0 || c.settings.Paused:
 		return 0, false
 	}
-	return c.due[0], true
+	return c.due.first(), true
 }
 
 // Admits reports whether an offset after Last may be delivered now.
@@ -210,7 +223,7 @@ func (c *Cursor) Ack(offset geo.Offset) {
 func (c *Cursor) Nak(offset geo.Offset, delay time.Duration, now int64) bool {
 	lease := c.leases[offset]
 	switch {
-	case lease.State != InFlight && lease.State != Due:
+	case !lease.isOpen():
 		return false
 	case delay == 0:
 		c.release(offset, lease)
@@ -236,14 +249,13 @@ func (c *Cursor) Extend(offset geo.Offset, now int64) {
 // Return takes back a delivery that no application has received. It does nothing if the message has been delivered again.
 func (c *Cursor) Return(offset geo.Offset, deliveries uint64) {
 	lease := c.leases[offset]
-	open := lease.State == InFlight || lease.State == Due
-	if open && deliveries > 0 && lease.Deliveries == deliveries {
+	if lease.isOpen() && deliveries > 0 && lease.Deliveries == deliveries {
 		lease.Deliveries--
 		c.release(offset, lease)
 	}
 }
 
-// expiryResolution is the least time between two searches for expired leases, each of which examines all.
+// expiryResolution is the least time between two deadlines, so that leases expire in batches.
 const expiryResolution = 5 * time.Millisecond
 
 // Expire ends the deliveries whose ack wait has passed.
@@ -252,18 +264,22 @@ func (c *Cursor) Expire(now int64) {
 		return
 	}
 	var expired []geo.Offset
-	for offset, lease := range c.leases {
-		if lease.State == InFlight && c.expiry(lease) <= now {
-			expired = append(expired, offset)
+	c.deadline = 0
+	for len(c.timers) > 0 {
+		first := c.timers[0]
+		obsolete := c.isObsolete(first)
+		if !obsolete && first.at > now {
+			c.deadline = max(first.at, now+int64(expiryResolution))
+			break
 		}
+		if !obsolete {
+			expired = append(expired, first.offset)
+		}
+		c.timers.removeFirst()
 	}
 	slices.Sort(expired)
-	for _, offset := range expired {
+	for _, offset := range slices.Compact(expired) {
 		c.release(offset, c.leases[offset])
-	}
-	c.findDeadline()
-	if c.deadline != 0 {
-		c.deadline = max(c.deadline, now+int64(expiryResolution))
 	}
 }
 
@@ -277,8 +293,7 @@ func (c *Cursor) TakeExhausted() []geo.Offset {
 // Snapshot returns the state that a handover passes to another region.
 func (c *Cursor) Snapshot() group.Snapshot {
 	s := group.Snapshot{Last: c.last, Sequence: c.sequence}
-	for _, offset := range slices.Sorted(maps.Keys(c.leases)) {
-		lease := c.leases[offset]
+	for offset, lease := range c.Ascending() {
 		p := group.Pending{Offset: offset, Deliveries: lease.Deliveries}
 		if lease.State == InFlight {
 			p.Since = time.Unix(0, lease.Since)
@@ -318,9 +333,22 @@ func (c *Cursor) release(offset geo.Offset, lease Lease) {
 
 // set replaces or removes a lease, and updates the derived fields.
 func (c *Cursor) set(offset geo.Offset, lease Lease) {
-	if before := c.leases[offset]; before.State != lease.State || before.isHole() != lease.isHole() {
+	before := c.leases[offset]
+	if before.State != lease.State || before.isHole() != lease.isHole() {
 		c.leave(offset, before)
 		c.enter(offset, lease)
+	}
+	if before.isRedelivered() {
+		c.redelivered--
+	}
+	if lease.isRedelivered() {
+		c.redelivered++
+	}
+	if before.State == complete && lease.State != complete {
+		c.addOffset(offset)
+	}
+	if lease.isOpen() {
+		c.openFrom = min(c.openFrom, offset)
 	}
 	switch {
 	case lease.State == complete:
@@ -330,14 +358,34 @@ func (c *Cursor) set(offset geo.Offset, lease Lease) {
 	default:
 		c.leases[offset] = lease
 	}
+	c.peak = max(c.peak, len(c.leases))
 	if len(c.leases) == 0 {
-		c.deadline = 0
+		c.clearIndexes()
 	}
 	for len(c.holes) > 0 && !c.leases[c.holes[0]].isHole() {
 		c.holes = c.holes[1:]
 	}
-	c.lowerDeadline(lease)
+	c.startTimer(offset, lease)
+	c.pruneTimers()
+	c.pruneOffsets()
 	c.noteLease(offset)
+}
+
+// maxIdleCapacity is the number of leases for which a cursor without any keeps memory.
+const maxIdleCapacity = 1 << 14
+
+// clearIndexes is called when the last lease has ended. Maps and slices do not shrink, so large ones are replaced.
+func (c *Cursor) clearIndexes() {
+	c.deadline = 0
+	c.timers = c.timers[:0]
+	c.offsets = c.offsets[:0]
+	if c.peak > maxIdleCapacity {
+		c.leases = nil
+		c.timers = nil
+		c.offsets = nil
+		c.due = dueQueue{}
+		c.peak = 0
+	}
 }
 
 func (c *Cursor) leave(offset geo.Offset, lease Lease) {
@@ -346,11 +394,8 @@ func (c *Cursor) leave(offset geo.Offset, lease Lease) {
 		c.exhausted--
 	case lease.isHole():
 		c.holeCount--
-	case lease.State == Due && c.due[0] == offset:
-		c.due = c.due[1:]
 	case lease.State == Due:
-		at := slices.Index(c.due, offset)
-		c.due = slices.Delete(c.due, at, at+1)
+		c.due.remove(offset)
 	}
 }
 
@@ -362,7 +407,7 @@ func (c *Cursor) enter(offset geo.Offset, lease Lease) {
 		c.holes = append(c.holes, offset)
 		c.holeCount++
 	case lease.State == Due:
-		c.due = append(c.due, offset)
+		c.due.push(offset)
 	}
 }
 
@@ -372,20 +417,4 @@ func (c *Cursor) expiry(lease Lease) int64 {
 		wait = c.settings.Backoff[min(max(lease.Deliveries, 1), steps)-1]
 	}
 	return lease.Since + int64(wait)
-}
-
-func (c *Cursor) findDeadline() {
-	c.deadline = 0
-	for _, lease := range c.leases {
-		c.lowerDeadline(lease)
-	}
-}
-
-func (c *Cursor) lowerDeadline(lease Lease) {
-	if lease.State != InFlight {
-		return
-	}
-	if expiry := c.expiry(lease); c.deadline == 0 || expiry < c.deadline {
-		c.deadline = expiry
-	}
 }

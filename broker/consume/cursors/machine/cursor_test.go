@@ -138,7 +138,7 @@ func checkLeases(t *rapid.T, c *Cursor, unacked map[geo.Offset]uint64) {
 	if len(holes) != c.holeCount || !slices.IsSorted(holes) || (len(c.holes) > 0 && !slices.Contains(holes, c.holes[0])) {
 		t.Fatalf("the holes are %v in %+v", holes, c)
 	}
-	due := slices.Concat(c.due, holes)
+	due := slices.Concat(c.due.all(), holes)
 	for offset, deliveries := range unacked {
 		lease := c.leases[offset]
 		states[lease.State]++
@@ -150,6 +150,7 @@ func checkLeases(t *rapid.T, c *Cursor, unacked map[geo.Offset]uint64) {
 	if states[complete] > 0 || len(c.leases) != len(unacked) || states[Due] != len(due) || states[Exhausted] != c.exhausted {
 		t.Fatalf("%v are not acknowledged in %+v", unacked, c)
 	}
+	checkIndexes(t, c)
 }
 
 func FuzzApply(f *testing.F) {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 
 	"geomq/geo"
@@ -38,7 +37,8 @@ const (
 // ErrCorrupt is returned for a batch that cannot be decoded.
 var ErrCorrupt = errors.New("the stored state of cursors is corrupt")
 
-// maxChangedLeases bounds the memory of a cursor whose changes cannot be written.
+// maxChangedLeases bounds the memory of a cursor whose changes cannot be written. A cursor with more leases may have as many
+// changes, because writing all of it instead would cost more.
 const maxChangedLeases = 1 << 16
 
 func (c *Cursor) note(what changes) {
@@ -48,7 +48,7 @@ func (c *Cursor) note(what changes) {
 
 func (c *Cursor) noteLease(offset geo.Offset) {
 	c.note(positionChanged)
-	if len(c.changedLeases) >= maxChangedLeases {
+	if len(c.changedLeases) >= max(maxChangedLeases, len(c.leases)) {
 		c.changed = everything
 	}
 	if c.changed != everything {
@@ -92,7 +92,7 @@ func (c *Cursor) AppendChanges(batch []byte, name string) []byte {
 	batch = binary.AppendUvarint(batch, c.sequence)
 	offsets := c.changedLeases
 	if c.changed&replaced != 0 {
-		offsets = slices.Collect(maps.Keys(c.leases))
+		offsets = c.leased()
 	}
 	c.changed = 0
 	c.changedLeases = nil
@@ -164,11 +164,11 @@ type decoder struct {
 
 func (d *decoder) update(c *Cursor, what changes) {
 	if what&settingsChanged != 0 {
-		c.settings = Settings{}
-		if json.Unmarshal(d.text(), &c.settings) != nil {
+		var settings Settings
+		if json.Unmarshal(d.text(), &settings) != nil {
 			d.fail()
 		}
-		c.findDeadline()
+		c.setSettings(settings)
 	}
 	if what&waitersChanged != 0 {
 		c.waiters = nil

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -34,7 +33,7 @@ func (c *Cursor) Processed() group.Position {
 }
 
 func (c *Cursor) done() group.Position {
-	return group.Except(c.last, slices.Sorted(maps.Keys(c.leases)))
+	return group.Except(c.last, c.leased())
 }
 
 // Skip is like Pass for offsets that may have, or may have had, messages for the group.
