@@ -29,6 +29,7 @@ import (
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade"
 	"geomq/geo"
+	"geomq/internal/sys/membudget"
 )
 
 // Broker is one embedded server of a region's cluster. It is safe for concurrent use.
@@ -325,6 +326,9 @@ func (b *Broker) ServerID() string { return b.server().ID() }
 
 // Name returns the server's name in its cluster.
 func (b *Broker) Name() string { return b.cfg.Name }
+
+// Memory returns the memory budget, or nil if there is no limit.
+func (b *Broker) Memory() *membudget.Budget { return b.cfg.Memory }
 
 // MaxPayload returns the maximum message size in bytes.
 func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }

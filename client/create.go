@@ -35,7 +35,7 @@ type GroupConfig struct {
 	Backoff []time.Duration
 	// MaxDeliver is the number of deliveries after which a message becomes a dead letter; unlimited if 0.
 	MaxDeliver int
-	// MaxAckPending limits the unacknowledged messages of each CommitLog; 1,000 if 0.
+	// MaxAckPending limits the unacknowledged messages of each CommitLog; 1,000 if 0, and the maximum if -1.
 	MaxAckPending int
 }
 
@@ -55,8 +55,8 @@ func (g *GroupConfig) validate(name string) error {
 	if g.From.offset > 0 {
 		return fmt.Errorf("%w: each region has its own offsets; use FromBeginning, FromNew or FromTime", ErrStart)
 	}
-	if g.AckWait < 0 || g.MaxDeliver < 0 || g.MaxAckPending < 0 {
-		return errors.New("AckWait, MaxDeliver and MaxAckPending must not be negative")
+	if g.AckWait < 0 || g.MaxDeliver < 0 || g.MaxAckPending < -1 {
+		return errors.New("AckWait and MaxDeliver must not be negative, and MaxAckPending must be at least -1")
 	}
 	return nil
 }

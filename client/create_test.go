@@ -16,7 +16,7 @@ func TestInvalidGroupConfigFailsBeforeConnecting(t *testing.T) {
 		"Topics is empty":  {Group: "BILLING", Create: &GroupConfig{}},
 		"orders..paid":     {Group: "BILLING", Create: &GroupConfig{Topics: []string{"orders..paid"}}},
 		"its own offsets":  {Group: "BILLING", Create: &GroupConfig{Topics: topics, From: FromOffset(7)}},
-		"not be negative":  {Group: "BILLING", Create: &GroupConfig{Topics: topics, MaxAckPending: -1}},
+		"not be negative":  {Group: "BILLING", Create: &GroupConfig{Topics: topics, MaxDeliver: -1}},
 		"letters, digits,": {Group: "BILL.ING", Create: &GroupConfig{Topics: topics}},
 	} {
 		cfg.URL = "nats://127.0.0.1:0"

@@ -17,7 +17,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/filter"
-	"geomq/geo/group"
 	"geomq/internal/logstream"
 	"geomq/internal/sys"
 )
@@ -95,9 +94,12 @@ func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received
 	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
 }
 
+// maxWorkBatch limits the messages of a batch, for each of which every member has a slot in its queue.
+const maxWorkBatch = 10_000
+
 // WorkBatches is like Work but passes messages in batches, for callers that process many in one transaction. By default
-// it processes GOMAXPROCS batches concurrently. A batch holds up to limit messages that are available in one CommitLog;
-// WorkBatches does not wait to fill it.
+// it processes GOMAXPROCS batches concurrently. A batch holds up to limit messages, at most 10,000, that are available in one
+// CommitLog; WorkBatches does not wait to fill it.
 //
 // If do returns nil, the whole batch is acknowledged. An error from RetryAfter also applies to the whole batch. After
 // any other error, do is called again for each message separately, so that one bad message does not fail the others. A
@@ -117,7 +119,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 	}
 	cfg.Rediscover = cmp.Or(cfg.Rediscover, 10*time.Second)
 	cfg.Finish = cmp.Or(cfg.Finish, defaultFinishTimeout)
-	limit = min(max(limit, 1), group.MaxAckPending)
+	limit = min(max(limit, 1), maxWorkBatch)
 	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
 	cfg.Options = append(cfg.Options, nats.SyncQueueLen(max(limit, maxPrefetch)+64)) // one batch plus late replies; the default costs half a megabyte per member
 	handlerCtx, stop := context.WithCancel(context.WithoutCancel(ctx))

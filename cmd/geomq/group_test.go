@@ -106,7 +106,7 @@ func TestGroupCreateAndDelete(t *testing.T) {
 	contains(t, runAgainst(t, d, "group", "delete", "BILLING", "--yes").out, "group delete in")
 	for _, args := range [][]string{
 		{"create", "BILLING"}, {"create", "A B", "--topic", "orders.>"}, {"create", "BILLING", "--topic", ">"}, {"create", "BILLING", "--topic", "a", "--scope", "twice"},
-		{"create", "BILLING", "--topic", "a", "--from", "yesterday"}, {"create", "BILLING", "--topic", "a", "--ack-wait", "1ms"}, {"create", "BILLING", "--topic", "a", "--ordered", "--max-ack-pending", "5"}, {"delete", "a.b"}, {"delete"},
+		{"create", "BILLING", "--topic", "a", "--from", "yesterday"}, {"create", "BILLING", "--topic", "a", "--ack-wait", "1us"}, {"create", "BILLING", "--topic", "a", "--ordered", "--max-ack-pending", "5"}, {"delete", "a.b"}, {"delete"},
 	} {
 		if r := runAgainst(t, d, append([]string{"group"}, args...)...); r.code != exitUsage {
 			t.Errorf("%q: exit code %d, %s", args, r.code, r.err)

@@ -1,9 +1,7 @@
 package group
 
 import (
-	"cmp"
 	"slices"
-	"time"
 
 	"geomq/geo"
 )
@@ -28,22 +26,4 @@ func (d *Definition) AdoptedPush() []*Client {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(d.Adopt.Push), func(c *Client) bool { return d.Client != nil && c.Created == d.Client.Created })
-}
-
-// SetDelivery sets the delivery settings from those of a JetStream consumer, clamped to the limits of a group.
-// As in JetStream, zero selects the default and a negative limit means unlimited.
-func (d *Definition) SetDelivery(ackWait time.Duration, backoff []time.Duration, maxDeliver, maxAckPending int) {
-	d.AckWait = min(max(cmp.Or(ackWait, DefaultAckWait), time.Second), maxDelay)
-	if len(backoff) == 0 && ackWait > 0 && ackWait < d.AckWait {
-		backoff = []time.Duration{ackWait} // one backoff step has the same effect, and may be shorter
-	}
-	d.Backoff = slices.Clone(backoff[:min(len(backoff), maxBackoff)])
-	for i, wait := range d.Backoff {
-		d.Backoff[i] = min(max(wait, 100*time.Millisecond), maxDelay)
-	}
-	d.MaxDeliver = max(maxDeliver, 0)
-	d.MaxAckPending = cmp.Or(maxAckPending, DefaultAckPending)
-	if maxAckPending < 0 || maxAckPending > MaxAckPending {
-		d.MaxAckPending = MaxAckPending
-	}
 }

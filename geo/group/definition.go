@@ -22,11 +22,12 @@ const (
 
 const (
 	maxName = 64
-	// A group has at most maxBackoff backoff steps. maxDelay limits each of them, and the ack wait.
+	// A group has at most maxBackoff backoff steps. minDelay and maxDelay limit each of them, and the ack wait.
 	maxBackoff = 1000
+	minDelay   = time.Millisecond
 	maxDelay   = 365 * 24 * time.Hour
 	// MaxAckPending is the upper limit for messages in flight.
-	MaxAckPending = 10_000
+	MaxAckPending = 1_000_000
 	// Defaults for a new group.
 	DefaultAckWait    = 30 * time.Second
 	DefaultAckPending = 1000
@@ -151,8 +152,8 @@ func (d *Definition) Validate() error {
 	switch {
 	case d.Scope != Once && d.Scope != Everywhere:
 		return fmt.Errorf("%w: its scope is %q, not once or everywhere", ErrDefinition, d.Scope)
-	case d.AckWait < time.Second || d.AckWait > maxDelay:
-		return fmt.Errorf("%w: the ack wait must be 1s to 365 days, not %s", ErrDefinition, d.AckWait)
+	case d.AckWait < minDelay || d.AckWait > maxDelay:
+		return fmt.Errorf("%w: the ack wait must be 1ms to 365 days, not %s", ErrDefinition, d.AckWait)
 	case d.MaxAckPending < 1 || d.MaxAckPending > MaxAckPending:
 		return fmt.Errorf("%w: 1 to %d messages may be in flight, not %d", ErrDefinition, MaxAckPending, d.MaxAckPending)
 	case d.Ordered && d.MaxAckPending != 1:
@@ -167,8 +168,8 @@ func (d *Definition) Validate() error {
 		return fmt.Errorf("%w: there are %d backoff steps for only %d deliveries", ErrDefinition, len(d.Backoff), d.MaxDeliver)
 	}
 	for _, wait := range d.Backoff {
-		if wait < 100*time.Millisecond || wait > maxDelay {
-			return fmt.Errorf("%w: a backoff step must be 100ms to 365 days, not %s", ErrDefinition, wait)
+		if wait < minDelay || wait > maxDelay {
+			return fmt.Errorf("%w: a backoff step must be 1ms to 365 days, not %s", ErrDefinition, wait)
 		}
 	}
 	return nil

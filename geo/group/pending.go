@@ -103,16 +103,19 @@ func (c *Carried) knows(d *Carried) bool {
 	return c.Restored || !d.Restored
 }
 
-// Carry is HandOver for a consumer with pending messages. It passes on the first MaxAckPending of them. The next
+// MaxCarried limits the pending messages of one handover, so that it fits into one update.
+const MaxCarried = 10_000
+
+// Carry is HandOver for a consumer with pending messages. It passes on the first MaxCarried of them. The next
 // region delivers any others as new messages.
 func (p Progress) Carry(to geo.Region, here Snapshot) Progress {
 	done := here.Done()
 	p.Done = p.Done.Union(done)
 	p = p.HandOver(to, done)
 	p.Carried = nil
-	if len(here.Pending) > MaxAckPending {
-		here.Last = here.Pending[MaxAckPending].Offset - 1
-		here.Pending = here.Pending[:MaxAckPending]
+	if len(here.Pending) > MaxCarried {
+		here.Last = here.Pending[MaxCarried].Offset - 1
+		here.Pending = here.Pending[:MaxCarried]
 	}
 	if len(here.Pending) > 0 {
 		p.Carried = &Carried{Snapshot: here}

@@ -31,12 +31,12 @@ func TestCarriedMessagesSurviveEncoding(t *testing.T) {
 
 // Messages beyond the limit are not carried, and must not count as acknowledged for that reason.
 func TestCarryIsBoundedAndSkipsNothing(t *testing.T) {
-	here := Snapshot{Last: 3 * MaxAckPending}
+	here := Snapshot{Last: 3 * MaxCarried}
 	for o := geo.Offset(2); o <= here.Last; o += 2 {
 		here.Pending = append(here.Pending, Pending{Offset: o, Deliveries: 1})
 	}
 	p := Progress{Life: 1}.Carry("b", here)
-	if n := len(p.Carried.Pending); n != MaxAckPending {
+	if n := len(p.Carried.Pending); n != MaxCarried {
 		t.Errorf("%d messages are carried", n)
 	}
 	if done := p.Done.Union(p.Carried.Done()); !reflect.DeepEqual(done, here.Done()) {

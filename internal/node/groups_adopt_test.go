@@ -158,7 +158,7 @@ func TestAdoptGroup(t *testing.T) {
 		var cfg jetstream.ConsumerConfig
 		g := w.nodes["eu-west"].Definition("billing")
 		if err := json.Unmarshal(g.Client.Config, &cfg); err != nil || g.Managed() || g.Client.Stream != "ORDERS" || cfg.Durable != "billing" ||
-			g.Topic != "orders.>" || g.AckWait != time.Minute || g.MaxAckPending != group.MaxAckPending {
+			g.Topic != "orders.>" || g.AckWait != time.Minute || g.MaxAckPending != 50_000 {
 			t.Errorf("the group is %+v with %s, %v", g, g.Client.Config, err)
 		}
 		if hints := w.adoptHints("us-east"); slices.Contains(hints, "geomq group adopt billing --log ORDERS") {

@@ -5,18 +5,31 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/group"
 )
 
 // With the ack policy all, an acknowledgement also covers the earlier deliveries, which may be on any part. The backing
 // consumers have the policy explicit. The session observes their acknowledgements, and sends one for each earlier delivery.
 // If it ends first, those messages are redelivered.
 
-const (
-	// ackAllGrace is how long after the ack wait an idle session still waits for an acknowledgement.
-	ackAllGrace = time.Minute
-	// maxUnacked bounds the memory of a session whose clients never acknowledge. Older deliveries are forgotten.
-	maxUnacked = 100_000
-)
+// ackAllGrace is how long after the ack wait an idle session still waits for an acknowledgement.
+const ackAllGrace = time.Minute
+
+// spareUnacked is the number of deliveries that a session remembers beyond max_ack_pending. Messages may cease to be pending
+// without an acknowledgement, for example at max_deliver.
+const spareUnacked = 100_000
+
+// maxUnacked returns the number of deliveries that the session remembers. It bounds the memory if clients never acknowledge.
+func (s *session) maxUnacked() int {
+	perPart := s.cfg.MaxAckPending
+	switch {
+	case s.group != nil:
+		perPart = s.group.InFlight()
+	case perPart < 0:
+		perPart = group.MaxAckPending
+	}
+	return perPart*len(s.sources) + spareUnacked
+}
 
 // messageKey identifies a message of a virtual stream.
 type messageKey struct {
@@ -30,8 +43,8 @@ type unackedLog struct {
 	replies map[messageKey]string // the ack subject of each key's last delivery
 }
 
-// add records a delivery. A redelivered message keeps its place.
-func (l *unackedLog) add(key messageKey, reply string) {
+// add records a delivery, and forgets the oldest one if there are more than limit. A redelivered message keeps its place.
+func (l *unackedLog) add(key messageKey, reply string, limit int) {
 	if l.replies == nil {
 		l.replies = map[messageKey]string{}
 	}
@@ -39,7 +52,7 @@ func (l *unackedLog) add(key messageKey, reply string) {
 		l.order = append(l.order, key)
 	}
 	l.replies[key] = reply
-	if len(l.order) > maxUnacked {
+	if len(l.order) > limit {
 		delete(l.replies, l.order[0])
 		l.order = l.order[1:]
 	}

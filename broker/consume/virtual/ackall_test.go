@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"geomq/geo"
+	"geomq/geo/group"
 )
 
 var testParts = []geo.CommitLog{{Log: "A", Origin: "us"}, {Log: "A", Origin: "eu"}}
@@ -25,7 +26,7 @@ func TestAcknowledgementCoversEarlierDeliveries(t *testing.T) {
 	} {
 		var log unackedLog
 		for _, id := range test.delivered {
-			log.add(keys[id], id)
+			log.add(keys[id], id, len(keys))
 		}
 		covered := log.acknowledge(keys[test.acked])
 		var left []string
@@ -35,5 +36,18 @@ func TestAcknowledgementCoversEarlierDeliveries(t *testing.T) {
 		if !slices.Equal(covered, test.covered) || !slices.Equal(left, test.left) || len(log.replies) != len(left) {
 			t.Errorf("%s: covered %v and left %v, want %v and %v", name, covered, left, test.covered, test.left)
 		}
+	}
+}
+
+func TestAcknowledgementCoversMaxAckPendingOnEachPart(t *testing.T) {
+	const perPart = 120_000
+	s := &session{group: &group.Definition{MaxAckPending: perPart}, sources: make([]*source, len(testParts))}
+	for offset := range uint64(perPart) {
+		for _, part := range testParts {
+			s.unacked.add(messageKey{part, offset + 1}, "", s.maxUnacked())
+		}
+	}
+	if covered := s.unacked.acknowledge(messageKey{testParts[1], perPart}); len(covered) != 2*perPart-1 {
+		t.Errorf("the last acknowledgement covers %d messages", len(covered))
 	}
 }

@@ -101,7 +101,7 @@ func (s *session) deliver(src *source, m *message) bool {
 			_ = s.conn.Publish(string(m.reply), "", nil, nil) // a group always needs acknowledgements; without this one it redelivers
 		}
 		if s.cfg.AckPolicy == server.AckAll {
-			s.unacked.add(messageKey{src.part, m.Stream}, string(m.reply))
+			s.unacked.add(messageKey{src.part, m.Stream}, string(m.reply), s.maxUnacked())
 		}
 		s.last = sequences{consumer, stream}
 		s.charge(r, size)

@@ -263,32 +263,23 @@ func (s *durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.D
 	return slices.Equal(jsapi.Filters(info.Config), g.FilterOn(part.Log)) && info.Config.MaxAckPending == g.InFlight()
 }
 
-// minBackoff is the shortest redelivery delay of a group.
-const minBackoff = 100 * time.Millisecond
+// ackNoneWindow limits the messages in flight of a consumer with the ack policy none, which has no max_ack_pending. Its session
+// acknowledges them.
+const ackNoneWindow = 10_000
 
-// newGroup returns the definition for a consumer.
+// newGroup returns the definition for a consumer with a normalized configuration.
 func newGroup(name string, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) *group.Definition {
 	g := &group.Definition{
-		Name: name, Scope: group.Once, AckWait: cmp.Or(cfg.AckWait, group.DefaultAckWait), MaxDeliver: max(cfg.MaxDeliver, 0), MaxAckPending: cfg.MaxAckPending,
+		Name: name, Scope: group.Once,
 		Client: &group.Client{Stream: stream.namespace(), Consumer: cfg.Name, Config: marshal(cfg), Created: time.Now().UnixNano()},
 	}
 	g.SetFilter(topics)
-	if g.MaxAckPending <= 0 || g.MaxAckPending > group.MaxAckPending {
-		g.MaxAckPending = group.MaxAckPending
-	}
+	g.SetDelivery(cfg.AckWait, cfg.BackOff, cfg.MaxDeliver, cmp.Or(cfg.MaxAckPending, ackNoneWindow))
 	if cfg.Metadata[group.OrderedMetadata] != "" {
 		g.Ordered = true
 		g.Window = g.MaxAckPending
 		g.MaxAckPending = 1
 	}
-	backoff := cfg.BackOff
-	if len(backoff) == 0 && g.AckWait < time.Second {
-		backoff = []time.Duration{g.AckWait} // a group's AckWait is at least 1 s, and one backoff step has the same effect
-	}
-	for _, delay := range backoff {
-		g.Backoff = append(g.Backoff, max(delay, minBackoff))
-	}
-	g.AckWait = max(g.AckWait, time.Second)
 	if cfg.AckPolicy == server.AckNone {
 		g.MaxDeliver = 0 // nothing is redelivered, so no dead-letter log is needed
 	}

@@ -20,7 +20,7 @@ import (
 
 const (
 	// maxQueuedAcks limits the replies that wait for one consumer. The messages of further ones are redelivered.
-	maxQueuedAcks = 2 * group.MaxAckPending
+	maxQueuedAcks = 2 * group.MaxCarried
 	// ackBatch is the number of replies in one request.
 	ackBatch = 500
 )

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -204,7 +205,7 @@ func (o Operations) adoptingDefinition(ctx context.Context, op api.AdoptGroupReq
 		}
 		subjects[d.DeliverSubject] = true
 	}
-	if err := g.Validate(); err != nil {
+	if err := cmp.Or(g.Validate(), o.fitMemory(known, g)); err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrRefused, err)
 	}
 	if exists {

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -71,7 +72,10 @@ func (a *Applications) Put(ctx context.Context, old, g *group.Definition, start 
 		g.PausedUntil = known.PausedUntil
 	}
 	on := a.logsOf(g)
-	if err := errors.Join(g.Validate(), a.Dead.Check(g, on)); err != nil {
+	if err := errors.Join(g.Validate(), a.Dead.Check(g, on), checkSize(g)); err != nil {
+		return err
+	}
+	if err := a.fitMemory(known, g); err != nil {
 		return err
 	}
 	g.GaveUp = a.Dead.FormerSources(known, g)
@@ -82,7 +86,7 @@ func (a *Applications) Put(ctx context.Context, old, g *group.Definition, start 
 		}
 	}
 	s := lifecycle.NewSteps(func(api.Step) {}, false)
-	if err := a.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
+	if err := a.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, abbreviate(g.Filter()))); err != nil {
 		return err
 	}
 	// A replica that does not exist yet gets its consumer later.
@@ -99,6 +103,28 @@ func (a *Applications) Put(ctx context.Context, old, g *group.Definition, start 
 	defer cancel()
 	_ = a.awaitConsumers(short, s, g, stored)
 	return nil
+}
+
+// maxDefinitionSize leaves room in a control record for the text, and for later changes such as a pause or the deletion.
+const maxDefinitionSize = 60 << 10
+
+// checkSize refuses an application's group whose definition would not fit into a control record.
+func checkSize(g *group.Definition) error {
+	data, err := json.Marshal(g)
+	if err != nil || len(data) <= maxDefinitionSize {
+		return err
+	}
+	return fmt.Errorf("%w: its configuration takes %d bytes, in which filter subjects count twice, and the limit is %d; use wildcards, or less metadata",
+		group.ErrDefinition, len(data), maxDefinitionSize)
+}
+
+// abbreviate describes a filter for the text of an event.
+func abbreviate(filter geo.Topics) string {
+	const shown = 3
+	if len(filter) <= shown {
+		return filter.String()
+	}
+	return fmt.Sprintf("%s and %d more", filter[:shown], len(filter)-shown)
 }
 
 // ephemeralCreateTimeout limits the wait for the consumers of an ephemeral group.

@@ -148,7 +148,10 @@ func (c *consumer) extra() int {
 // pruneCancelled restores the consumer's limit once the exempt messages are acknowledged.
 func (c *consumer) pruneCancelled() {
 	before := c.extra()
-	maps.DeleteFunc(c.cancelled, func(o geo.Offset, _ int) bool { return !slices.Contains(c.acked.Open, o) })
+	maps.DeleteFunc(c.cancelled, func(o geo.Offset, _ int) bool {
+		_, open := slices.BinarySearch(c.acked.Open, o)
+		return !open
+	})
 	if c.extra() != before {
 		c.revision = 0
 	}

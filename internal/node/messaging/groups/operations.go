@@ -51,6 +51,9 @@ func (o Operations) CreateGroup(ctx context.Context, op api.CreateGroupRequest, 
 	if err := errors.Join(checkOrder(g, on, o.Queues), o.Dead.Check(g, on)); err != nil {
 		return api.Outcome{}, err
 	}
+	if err := o.fitMemory(known, g); err != nil {
+		return api.Outcome{}, fmt.Errorf("%w: %w", api.ErrRefused, err)
+	}
 	g.GaveUp = o.Dead.FormerSources(known, g)
 	begins := "with the oldest message"
 	switch {
@@ -138,6 +141,19 @@ func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definitio
 	}
 	return fmt.Errorf("%w: group %s has retried dead letters that would be lost; let its members process them, or skip them: %s",
 		api.ErrRefused, g.Name, strings.Join(resets, "; "))
+}
+
+// fitMemory applies this node's memory budget to g, which replaces known. A limit that the group already has is not refused.
+func (o Operations) fitMemory(known, g *group.Definition) error {
+	budget := o.Store.Broker.Memory()
+	if budget == nil {
+		return nil
+	}
+	limit := budget.Unacknowledged()
+	if known != nil && !known.Deleted {
+		limit = max(limit, known.InFlight())
+	}
+	return g.FitMemory(limit)
 }
 
 func names(on []*logs.Log) string {

@@ -16,6 +16,8 @@ import (
 const (
 	// ackWait is how long the messages of a failed listener wait. A working one renews them.
 	ackWait = 10 * time.Second
+	// maxAckPending limits the messages of each queue that are in flight or await a retry.
+	maxAckPending = 10_000
 	// maxDeliveries gives a group a dead-letter log. Clients decide on dead letters long before.
 	maxDeliveries = 10_000
 	// orderedWindow is the number of messages in flight in each queue of an ordered group.
@@ -44,7 +46,7 @@ func (m *member) configure(ctx context.Context, ordered bool, create *jetstream.
 		cfg := *create
 		cfg.Durable = m.key.group
 		cfg.AckWait = ackWait
-		cfg.MaxAckPending = group.MaxAckPending
+		cfg.MaxAckPending = maxAckPending
 		consumer, err = js.CreateConsumer(ctx, m.key.stream, withOrder(cfg, ordered))
 		if errors.Is(err, jetstream.ErrConsumerExists) {
 			consumer, err = js.Consumer(ctx, m.key.stream, m.key.group)
