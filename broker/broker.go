@@ -221,6 +221,9 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
+	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
+		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
+	}
 	b.joined.Store(true)
 	again, err := b.isolation.Join(ctx, b.api, b.Inventory)
 	if again {
@@ -354,7 +357,7 @@ func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (m
 	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
 }
 
-// Outdated returns the other brokers of the cluster that run a release before 0.5.0.
+// Outdated returns the other brokers of the cluster that run 0.5.0 or an earlier release.
 func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/rpc"
 	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -289,27 +287,4 @@ func TestGroupsWaitForTheStreamOfCursors(t *testing.T) {
 	r.awaitImport(importedMarks)
 	r.checkOpen(2, 1)
 	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), other)) == nil })
-}
-
-// Without these fields, a broker of 0.5.0 in the same cluster would convert the groups back to JetStream consumers, and report
-// damage that a cursor has waited for as skipped.
-func TestBrokerSendsTheCapabilitiesThatItsPredecessorReads(t *testing.T) {
-	t.Parallel()
-	r := openGroupRegion(t, true)
-	b := r.brokers[0]
-	reports := must.Get(b.api.System.SubscribeSync("$GEOMQ.LEADS"))(t)
-	report := string(must.Get(reports.NextMsgWithContext(deadline(t)))(t).Data)
-	for _, field := range []string{`"supports_cursors":true`, `"batches":true`} {
-		if !strings.Contains(report, field) {
-			t.Errorf("the report %s lacks %s", report, field)
-		}
-	}
-	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		request := map[string]string{"verb": "state", "name": billing.Name}
-		reply, err := rpc.Call[[]byte](ctx, b.api.Conn, "geomq.consumers.cursors."+orders.Stream(), request, time.Second)
-		if err != nil || !strings.Contains(string(reply), `"Cursor":true`) {
-			return fmt.Errorf("the cursor's state is %s, %v", reply, err)
-		}
-		return nil
-	})
 }

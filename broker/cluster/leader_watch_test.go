@@ -28,8 +28,8 @@ func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
 		report string
 		want   bool
 	}{
-		{`{"broker":"b","batches":true}`, false}, // c is connected, but has not reported
-		{`{"broker":"c","batches":true}`, true},
+		{`{"broker":"b"}`, false}, // c is connected, but has not reported
+		{`{"broker":"c"}`, true},
 	} {
 		reports.receive([]byte(step.report))
 		reports.updatePeers(&message{}, 2)

@@ -93,7 +93,7 @@ func (m *monitor) tick(s *server.Server) {
 	}
 	report := message{
 		Broker: m.reports.name, Ends: m.api.LedEnds(m.logs), Settled: settled, CatchingUp: m.catchingUp,
-		Delay: m.detector.delay().Truncate(10 * time.Millisecond), SupportsCursors: true, Batches: true,
+		Delay: m.detector.delay().Truncate(10 * time.Millisecond), Generation: generation, SupportsCursors: true,
 	}
 	if m.reports.cursors != nil {
 		report.Cursors = m.reports.cursors()

@@ -54,10 +54,11 @@ type message struct {
 	Delay time.Duration `json:"delay,omitempty"`
 	// Cursors counts the cursors on the logs that the broker leads.
 	Cursors map[string]int `json:"cursors,omitempty"`
-	// These are always set. Without them, a broker of 0.5.0 would convert the cluster's cursors to JetStream
-	// consumers, move its seals out of the shared stream, and stop batching its queries. Earlier releases omit them.
+	// Generation is the sender's value of that constant.
+	Generation int `json:"generation"`
+	// SupportsCursors is always set. A broker that is started beside those of 0.5.0 sends reports until it notices them, and without
+	// this field they would convert the cluster's cursors to JetStream consumers.
 	SupportsCursors bool `json:"supports_cursors"`
-	Batches         bool `json:"batches"`
 
 	id   string // in Raft groups
 	at   time.Time

@@ -74,11 +74,11 @@ func TestStallEndsOnlyWithALaterReport(t *testing.T) {
 	})
 }
 
-func TestBrokerBeforeTheSupportedReleaseIsOutdatedWhileItRuns(t *testing.T) {
+func TestBrokerOfThePreviousReleaseIsOutdatedWhileItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewReports("a")
-		r.receive([]byte(`{"broker":"b","settled":true}`))
-		r.receive([]byte(`{"broker":"c","settled":true,"supports_cursors":true,"batches":true}`))
+		r.receive([]byte(`{"broker":"b","settled":true,"supports_cursors":true,"batches":true}`))
+		r.receive([]byte(`{"broker":"c","settled":true,"generation":1}`))
 		if got := r.Outdated(); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("the outdated brokers are %v", got)
 		}

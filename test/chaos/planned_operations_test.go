@@ -115,8 +115,20 @@ func (g *generated) upgrade() {
 	g.terminate(witness)
 	g.start(witness)
 	g.awaitReady(witness)
-	g.restartEast()
+	g.restartEastAtOnce()
 	g.restartWest()
+}
+
+// restartEastAtOnce stops the whole cluster before it starts a broker, because it cannot mix this version with the previous one.
+func (g *generated) restartEastAtOnce() {
+	g.drainEast()
+	for _, s := range g.nodes("east") {
+		g.terminate(s)
+	}
+	for _, s := range g.nodes("east") {
+		g.start(s)
+	}
+	g.failBack("east")
 }
 
 func (g *generated) terminate(s *daemon) {

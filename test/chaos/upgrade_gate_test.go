@@ -4,4 +4,4 @@ package chaos
 
 import "testing"
 
-func TestSlowRollingUpgradeOfCluster(t *testing.T) { rollingUpgrade(t, 3) }
+func TestSlowUpgradeOfCluster(t *testing.T) { upgradeRegions(t, 3) }

@@ -18,12 +18,12 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-func TestSlowRollingUpgradeOfSingleBrokers(t *testing.T) { rollingUpgrade(t, 1) }
+func TestSlowRollingUpgradeOfSingleBrokers(t *testing.T) { upgradeRegions(t, 1) }
 
-func TestSlowRollingUpgradeOfMasterAndSlave(t *testing.T) { rollingUpgrade(t, 2) }
+func TestSlowRollingUpgradeOfMasterAndSlave(t *testing.T) { upgradeRegions(t, 2) }
 
-// Nodes return to the previous release one at a time, and are then upgraded again.
-func TestSlowRollingDowngrade(t *testing.T) {
+// The regions return to the previous release, and are then upgraded again.
+func TestSlowDowngrade(t *testing.T) {
 	for _, brokers := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
 			previous, current := testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t)
@@ -32,23 +32,35 @@ func TestSlowRollingDowngrade(t *testing.T) {
 	}
 }
 
-func rollingUpgrade(t *testing.T, brokers int) {
+func upgradeRegions(t *testing.T, brokers int) {
 	replaceBinaries(t, brokers, testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t))
 }
 
-// replaceBinaries starts two regions with one binary, and changes one node at a time to each of the next binaries, while
-// producers and a group run. us-east has that many brokers. Meanwhile old and new nodes replicate each other's logs, and
-// the commands of both binaries query both.
+// replaceBinaries starts two regions with one binary, and changes to each of the next binaries while producers and a group run.
+// us-east has that many brokers. Those of a cluster change together, and other nodes one at a time. Meanwhile old and new nodes
+// replicate each other's logs, and the commands of both binaries query both.
 func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: programOf(first)})
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)
 	before := work.awaitCommitted(t, geo.BlockSize) // so that the first binary has stored seals and positions
 
+	var clients *partConsumers
+	if first != testkit.Binary(t) { // the previous release cannot read the cursors of clients' consumers
+		clients = startPartConsumers(t, r)
+	}
+
 	var away []outage
 	for _, binary := range next {
 		for _, s := range r.sites {
-			away = append(away, r.switchBinary(t, load, s, programOf(binary)))
+			switch {
+			case brokers < 3 || s.region != "us-east":
+				away = append(away, r.switchBinary(t, load, s, programOf(binary)))
+			case s.Name == r.Nodes(s.region)[0]:
+				away = append(away, r.switchCluster(t, load, s.region, binary))
+			default:
+				continue
+			}
 			for _, asked := range r.sites {
 				checkCommands(t, first, asked.Admin)
 				checkCommands(t, next[0], asked.Admin)
@@ -69,6 +81,9 @@ func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
 		must.NoError(t, err)
 	}
 	work.checkNotRedelivered(t, before)
+	if clients != nil {
+		clients.check(t, r)
+	}
 	if brokers > 2 {
 		r.awaitSharedSeals(t, "us-east")
 	}
@@ -189,6 +204,46 @@ func (r *Regions) switchBinary(t *testing.T, load *Workload, s *site, run progra
 	r.Restart(t, s.Name)
 	progress(t, load)
 	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
+}
+
+// switchCluster drains a region, stops all its brokers, starts them with another binary, and fails back. It returns the outage.
+func (r *Regions) switchCluster(t *testing.T, load *Workload, region, binary string) outage {
+	t.Helper()
+	progress(t, load)
+	stopped := time.Now().Add(-ackLossWindow)
+	r.retryOperation(t, region, "region", "drain", region, "--yes")
+	var brokers []*site
+	for _, name := range r.Nodes(region) {
+		brokers = append(brokers, r.site(t, name))
+	}
+	for i, s := range brokers {
+		s.up = false
+		s.process.Interrupt()
+		s.run = programOf(binary)
+		if i == 0 && binary == testkit.Binary(t) {
+			r.checkRefusesMixedCluster(t, s)
+		}
+	}
+	for _, s := range brokers {
+		r.Launch(t, s.Name)
+	}
+	for _, s := range brokers {
+		s.awaitReady(t)
+	}
+	r.retryOperation(t, region, "failback", region, "--yes")
+	progress(t, load)
+	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
+}
+
+// checkRefusesMixedCluster starts a broker of this version beside those of the previous release, as a rolling upgrade would.
+func (r *Regions) checkRefusesMixedCluster(t *testing.T, s *site) {
+	t.Helper()
+	r.Launch(t, s.Name)
+	s.up = false
+	s.process.Wait(t, time.Minute)
+	if out := r.Output(t, s.Name); s.process.ExitCode() == 0 || !strings.Contains(out, "cannot share a cluster with 0.5.0") {
+		t.Fatalf("beside the previous release, %s exits with %d:\n%s", s.Name, s.process.ExitCode(), out)
+	}
 }
 
 // programOf starts nodes with a binary.

@@ -1,6 +1,8 @@
-# Three regions with a users file and RocketMQ are upgraded from the previous chart and binary. Then one loses its pods.
+# Three regions with a users file and RocketMQ are upgraded from the previous chart and binary, and then to another image.
+# Then one loses its pods.
 . "$ROOT/test/containers/kubernetes.sh"
 build_image bin/geomq "$GEOMQ_IMAGE"
+build_image bin/geomq localhost/geomq:next
 build_image "$OLD_BINARY" localhost/geomq:old
 git -C "$ROOT" archive "$OLD_COMMIT" deploy | tar -x
 start_control_plane
@@ -37,10 +39,20 @@ step "upgrade"
 # --wait would time out: Helm skips only a Deployment that is paused in the chart's own manifest.
 for region in us-east eu-west ap-south; do kubectl rollout pause deployment $region-gateway; done
 geomq user add nodes --certificate CN=tls --admin view --rights all --file users.yaml
-helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway --set-file users.file=users.yaml --timeout 15m
-for region in us-east eu-west ap-south; do kubectl rollout status statefulset $region --timeout 5m; done
+set_strategy() { for region in us-east eu-west ap-south; do kubectl patch statefulset $region -p "{\"spec\": {\"updateStrategy\": $1}}"; done; }
+set_strategy '{"type": "OnDelete", "rollingUpdate": null}'
+helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway,upgradeJobs=false --set-file users.file=users.yaml
+run_manual 'kubectl delete pod us-east-1'
+await regions_up 3
+for region in eu-west ap-south; do
+  kubectl delete pod $region-1 # a region's only broker drains it first
+  kubectl wait pod $region-1 --for create --timeout 1m
+  kubectl wait pod $region-1 --for condition=ready --timeout 5m
+  await regions_up 3
+done
+set_strategy '{"type": "RollingUpdate"}'
 list_gateways
-helm upgrade geomq "$CHART" --reuse-values --set-file users.file=users.yaml --timeout 15m
+helm upgrade geomq "$CHART" --reuse-values --set upgradeJobs=true --set-file users.file=users.yaml --timeout 15m
 admits_gateways() { GEOMQ_CERT=$PWD/certs/gateway.crt GEOMQ_KEY=$PWD/certs/gateway.key geomq region ls --admin "https://$1.lb.test:8300"; }
 for node in us-east-{1,2,3} eu-west-1 ap-south-1; do await admits_gateways "$node"; done
 for region in us-east eu-west ap-south; do
@@ -52,8 +64,16 @@ await publishes_in us-east
 check_traffic
 only_rejections() { run_notes >status.log && ! grep '^!' status.log | grep -v 'recently rejected'; } # of admits_gateways
 await only_rejections
+
+step "upgrade one pod at a time"
+earlier=$(wc -l <worker.log)
+start_traffic tls://$clients:4222 10s
+helm upgrade geomq "$CHART" --reuse-values --set image.tag=next --wait --timeout 15m
+await regions_up 3
+await publishes_in us-east
+check_traffic
 # Each broker must have been ready again before the next one stopped.
-awk '$2 !~ /^(us-east|eu-west|ap-south)-[0-9]$/ { next }
+awk -v earlier="$earlier" 'NR <= earlier || $2 !~ /^(us-east|eu-west|ap-south)-[0-9]$/ { next }
   $3 == "stopping" { if (away) overlap = 1; away = $2; restarts++ }
   $3 == "ready" && $2 == away { away = "" }
   END { exit overlap || restarts != 5 }' worker.log

@@ -195,7 +195,7 @@ func (r *Reconciler) MemberProblems() []string {
 		return nil
 	}
 	if outdated := r.Broker.Outdated(); len(outdated) > 0 {
-		return []string{fmt.Sprintf("the cluster of %s has brokers of a release before 0.5.0, which cannot run beside this version: upgrade %s to 0.5.0 first",
+		return []string{fmt.Sprintf("the cluster of %s mixes this version with 0.5.0 or earlier, which runs on %s: drain the region, stop all its brokers, and start them with one version",
 			r.Config.Region, strings.Join(outdated, ", "))}
 	}
 	membership := r.Broker.Membership()
