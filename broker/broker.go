@@ -211,7 +211,8 @@ func (b *Broker) start(ctx context.Context) error {
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
-		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports)); err != nil {
+		reads := storage.ReadServer{Parts: b.parts, Sender: b.Sender, Suspect: holeReasons{b}.Suspect}
+		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports), reads.Serve(b.api.Conn, b.cfg.Name)); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
 	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/cluster"
+	"geomq/broker/log/part"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
@@ -26,6 +27,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -179,7 +181,8 @@ func TestCluster(t *testing.T) {
 	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
-	t.Run("replay at a corrupt follower", func(t *testing.T) { replayAtCorruptFollower(t, brokers) })
+	t.Run("a reader at a broker without a copy", func(t *testing.T) { readWithoutCopy(t, brokers) })
+	t.Run("a reader at a corrupt follower", func(t *testing.T) { readAtCorruptFollower(t, brokers) })
 	t.Run("Raft internals", func(t *testing.T) { checkRaftInternals(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
@@ -432,41 +435,78 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
 	await(t, func() bool { return !eligible(follower.Name()) })
 
-	var r *storage.Reader
-	await(t, func() bool { // the cluster places consumers at random
-		if r != nil {
-			r.Close()
-		}
-		if r, err = l.Read(deadline(t), 1, 1<<20); err != nil {
-			t.Fatal(err)
-		}
-		pending := r.Pending()
-		entries, _ := r.TryNext()
-		return pending == 0 && len(entries) == 0
-	})
+	at := must.Get(follower.Lookup(deadline(t), id))(t)
+	r := must.Get(at.Read(deadline(t), 1, 1<<20))(t)
 	defer r.Close()
-	short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	if entries, err := r.NextStored(short); err == nil {
-		t.Fatalf("I14: the log seems to end after %d of 3 entries", len(entries))
+	sameEntries(t, must.Get(r.NextStored(deadline(t)))(t), makeEntries(1, 3)) // I14
+	if entries := must.Get(r.NextStored(deadline(t)))(t); len(entries) > 0 {
+		t.Errorf("read %d entries after the last", len(entries))
 	}
 	raft.ResumeApply()
 	await(t, func() bool { return eligible(follower.Name()) })
-	read := 0
-	for more := true; more; {
-		entries, err := r.NextStored(deadline(t))
-		if err != nil {
-			t.Fatal(err)
+}
+
+// A broker without a copy reads from the leader, also entries that exceed max_payload together with the reply's framing.
+func readWithoutCopy(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "REMOTE", Queue: geo.SoleQueue, Origin: "eu-west"}
+	l := must.Get(brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 1}))(t)
+	var other *Broker
+	for _, b := range brokers {
+		if _, err := b.parts.Open(id); err != nil {
+			other = b
 		}
-		read, more = read+len(entries), len(entries) > 0
 	}
-	if read != 3 {
-		t.Errorf("read %d entries, want 3", read)
+	all := strangeEntries(500_000)
+	n := geo.Offset(len(all))
+	all = append(all, makeEntries(n+1, n+3000)...)
+	for i := range 4 {
+		all[len(all)-5-i].Body = make([]byte, other.MaxPayload()*3/4)
+	}
+	appendAll(t, l, storage.AppenderConfig{}, all)
+	if err := l.DeleteEntries(deadline(t), []geo.Offset{n + 7}); err != nil {
+		t.Fatal(err)
+	}
+	at := must.Get(other.Lookup(deadline(t), id))(t)
+	r := must.Get(at.Read(deadline(t), 1, 16<<20))(t)
+	defer r.Close()
+	sameEntries(t, upTo(t, r, n+3000), except(all, n+7))
+
+	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if entries, err := r.Next(short); len(entries) > 0 || !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("at the end: %d entries, %v", len(entries), err)
+	}
+	appendAll(t, l, storage.AppenderConfig{Last: n + 3000}, makeEntries(n+3001, n+3001))
+	sameEntries(t, upTo(t, r, n+3001), makeEntries(n+3001, n+3001))
+	if info := must.Get(other.api.StreamInfo(deadline(t), id.Stream()))(t); info.State.Consumers > 0 {
+		t.Errorf("the stream has %d consumers", info.State.Consumers)
+	}
+
+	checked := must.Get(at.Read(deadline(t), n+1, 1<<20))(t)
+	defer checked.Close()
+	checked.StopAtDamage(noReasons{})
+	sameEntries(t, upTo(t, checked, n+6), makeEntries(n+1, n+6))
+	_, err := checked.Next(deadline(t))
+	if damage, is := errors.AsType[*part.DamageError](err); !is || damage.Offset != n+7 {
+		t.Errorf("at a hole without a reason: %v", err)
+	}
+
+	if err := l.broker.Remove(deadline(t), id); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+		t.Errorf("after the log was removed: %v", err)
 	}
 }
 
+// noReasons explains no hole.
+type noReasons struct{}
+
+func (noReasons) Explained(context.Context, geo.CommitLog) (geo.Ranges, error) { return nil, nil }
+func (noReasons) Suspect(geo.CommitLog, geo.Offset)                            {}
+
 // A follower's copy has a hole that the others do not have.
-func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
+func readAtCorruptFollower(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
 	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
@@ -492,11 +532,8 @@ func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
 			t.Errorf("offset %d has the time %v, %v, want %v", e.Offset, when, err, e.When())
 		}
 	}
-	var r *storage.Replay
-	await(t, func() bool { // the cluster places the Reader's consumer at random
-		r = replayed(t, at, 1)
-		return len(upTo(t, r, 9)) == 9
-	})
+	r := replayed(t, at, 1)
+	sameEntries(t, upTo(t, r, 9), makeEntries(1, 9))
 	appendAll(t, l, storage.AppenderConfig{Last: 9}, makeEntries(10, 11))
 	sameEntries(t, upTo(t, r, 11), makeEntries(10, 11))
 }

@@ -41,8 +41,8 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.sealLog = storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
-		ID: id, Replica: l.role == streams.Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: stream.End,
-		Unreadable: func(offset geo.Offset) { b.blocks.Suspect(id.Stream(), offset) },
+		ID: id, Replica: l.role == streams.Replica, API: b.api, Parts: b.parts,
+		Info: stream.Info, Created: l.Created, End: stream.End, Suspect: holeReasons{b}.Suspect,
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
 			info, err := stream.Info(ctx)
 			if err != nil {
@@ -55,7 +55,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Standalone: l.role == streams.Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
-		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers,
+		MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, Flusher: l.flusher, RemoveFillers: l.RemoveFillers,
 	}
 }
 

@@ -69,7 +69,4 @@ func TestDirectWritesNotifyConsumers(t *testing.T) {
 		}
 	}
 	sameEntries(t, got, makeEntries(1, 500))
-	if n := r.Pending(); n != 0 {
-		t.Errorf("%d entries are reported as pending", n)
-	}
 }

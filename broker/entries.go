@@ -12,18 +12,12 @@ import (
 )
 
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
-// next offset to be written. window is in bytes.
+// next offset to be written. window limits its memory use in bytes.
 func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
 	return storage.OpenReader(ctx, l.reading, from, window)
 }
 
-// Replay is like Read, but opens a Replay. window limits its memory use in bytes.
-func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*storage.Replay, error) {
-	return storage.OpenReplay(ctx, l.reading, from, window)
-}
-
-// Entry returns the entry at offset with at most one request, whereas opening a Reader takes several. The error wraps
-// ErrNoEntry if there is none.
+// Entry returns the entry at offset with at most one request. The error wraps ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
 }

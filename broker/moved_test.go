@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// readersMoveAlong checks that a reader follows its queue to another broker without a heartbeat timeout.
+// readersMoveAlong checks that a reader follows its queue to another broker.
 func readersMoveAlong(t *testing.T, brokers []*Broker) {
 	id, topics := geo.CommitLog{Log: "WANDERS", Origin: "us-east", Queue: geo.SoleQueue}, []geo.Topic{"wander.>"}
 	l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})

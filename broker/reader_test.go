@@ -69,25 +69,3 @@ func TestReaderStopsAtInvalidEntry(t *testing.T) {
 	}
 	sameEntries(t, got, makeEntries(1, 3))
 }
-
-// Entries are still in flight when the Reader is closed.
-func TestReaderCloseDeletesConsumer(t *testing.T) {
-	t.Parallel()
-	b := openBroker(t, testConfig(t, "us-east"))
-	l := openOrigin(t, b)
-	produce(t, l, unkeyed(1, 5000))
-	for range 30 {
-		r, err := l.Read(deadline(t), 1, 1<<20)
-		if err == nil {
-			_, err = r.Next(deadline(t))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Close()
-	}
-	await(t, func() bool {
-		info, err := b.api.StreamInfo(deadline(t), orders.Stream())
-		return err == nil && info.State.Consumers == 0
-	})
-}

@@ -20,10 +20,10 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-// replayed opens a Replay that reads from the store first.
-func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Replay {
+// replayed opens a Reader that reads from the store first.
+func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
 	t.Helper()
-	r, err := l.Replay(deadline(t), from, 1<<20)
+	r, err := l.Read(deadline(t), from, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Replay {
 }
 
 // upTo returns copies of the entries up to an offset.
-func upTo(t testing.TB, r *storage.Replay, to geo.Offset) []entry.Entry {
+func upTo(t testing.TB, r *storage.Reader, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -56,7 +56,7 @@ func except(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 }
 
 // It covers large and unusual entries, a hole, deleted entries and concurrent writes.
-func TestReplayMatchesReader(t *testing.T) {
+func TestReaderReturnsEveryKindOfEntry(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	all := strangeEntries(500_000)
@@ -74,7 +74,6 @@ func TestReplayMatchesReader(t *testing.T) {
 	appendAll(t, l, storage.AppenderConfig{Last: n + 7000}, live)
 	got = append(got, upTo(t, r, n+7010)...)
 	sameEntries(t, got, append(want, live...))
-	sameEntries(t, got, readTo(t, l, 1, n+7010))
 	appendAll(t, l, storage.AppenderConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
 	sameEntries(t, upTo(t, r, n+7011), makeEntries(n+7011, n+7011))
 }
@@ -92,7 +91,7 @@ func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
 }
 
 // Entries are returned as their producers sent them.
-func TestReplayOfOrigin(t *testing.T) {
+func TestReaderOfOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	produce(t, l, unkeyed(1, 5000))
 	got := upTo(t, replayed(t, l, 1), 5000)
@@ -104,7 +103,7 @@ func TestReplayOfOrigin(t *testing.T) {
 
 // Retention and deletions rewrite and remove blocks during the replay, which must return all remaining entries in
 // order.
-func TestReplayDuringCompaction(t *testing.T) {
+func TestReaderDuringCompaction(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	const last = 12_000
@@ -131,7 +130,7 @@ func TestReplayDuringCompaction(t *testing.T) {
 }
 
 // It must not continue with a new log of the same name.
-func TestReplayFailsWhenLogIsGone(t *testing.T) {
+func TestReaderFailsWhenLogIsGone(t *testing.T) {
 	t.Parallel()
 	ends := map[string]func(*Broker) error{
 		"removed":        func(b *Broker) error { return b.Remove(t.Context(), orders) },
@@ -158,7 +157,7 @@ func TestReplayFailsWhenLogIsGone(t *testing.T) {
 }
 
 // The server omits an entry whose checksum fails, so that verifying the block finds it missing.
-func TestReplaySkipsCorruptEntry(t *testing.T) {
+func TestReaderSkipsCorruptEntry(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
@@ -188,7 +187,7 @@ func TestReplaySkipsCorruptEntry(t *testing.T) {
 	sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, 500))
 }
 
-func TestReplayClose(t *testing.T) {
+func TestReaderClose(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 6000))
 	for _, read := range []geo.Offset{1, 6000} {
@@ -201,7 +200,7 @@ func TestReplayClose(t *testing.T) {
 	}
 }
 
-func TestReplayFollowsLogWithoutConsumer(t *testing.T) {
+func TestReaderFollowsLogWithoutConsumer(t *testing.T) {
 	if parallel.Isolate(t) { // the busy state is process-wide
 		return
 	}

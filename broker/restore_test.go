@@ -11,6 +11,7 @@ import (
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
 )
 
 // produce publishes entries verbatim, as a producer would.
@@ -194,7 +195,9 @@ func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "rubbish")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Read(deadline(t), 1, 1<<20); !errors.Is(err, streams.ErrMetadata) {
+	r = must.Get(l.Read(deadline(t), 1, 1<<20))(t)
+	defer r.Close()
+	if _, err := r.Next(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); !errors.Is(err, jsapi.ErrConflict) {

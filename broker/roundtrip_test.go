@@ -179,7 +179,7 @@ func TestReaderDeliversNewEntriesImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
+	if entries, err := r.NextStored(deadline(t)); len(entries) > 0 || err != nil {
 		t.Fatalf("an empty log gave %d entries, %v", len(entries), err)
 	}
 	least := time.Hour

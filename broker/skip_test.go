@@ -80,7 +80,6 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 	}
 }
 
-// The reader sees the fillers before they are purged.
 func TestReaderSkipsFillers(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
@@ -90,8 +89,7 @@ func TestReaderSkipsFillers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	await(t, func() bool { return r.Pending() == 0 })
-	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
+	if entries, err := r.NextStored(deadline(t)); len(entries) > 0 || err != nil {
 		t.Fatalf("fillers were read as %d entries, %v", len(entries), err)
 	}
 	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 502))

@@ -61,8 +61,9 @@ type store struct {
 	stream private.Stream
 	local  private.Copy
 
-	loaded server.StoreMsg
-	entry  entry.Entry
+	loaded  server.StoreMsg
+	entry   entry.Entry
+	batches batchLoader
 
 	// escaped has the offsets up to classified that are stored in the escaped form.
 	escaped    geo.Ranges
@@ -192,6 +193,11 @@ func (s *store) isEscaped(offset geo.Offset) (bool, error) {
 	if s.id.Control() { // it has no producers
 		return true, nil
 	}
+	return s.isRecordedAsEscaped(offset)
+}
+
+// isRecordedAsEscaped reports whether the stream's configuration says that the message at an offset is escaped.
+func (s *store) isRecordedAsEscaped(offset geo.Offset) (bool, error) {
 	if offset <= s.classified {
 		return s.escaped.Contains(offset), nil
 	}

@@ -30,6 +30,12 @@ type Store interface {
 	Read(r geo.Range, form Form, yield func(*entry.Entry) bool) error
 	// Subjects is like Read, but does not read headers and bodies.
 	Subjects(r geo.Range, yield func(geo.Offset, string) bool) error
+	// ReadBatch fills b with the entries at and after from, until they have maxBytes, and reports the holes that it passes. It is much
+	// cheaper than Read for a reader of all entries. After an error, b has what preceded it. The error wraps entry.ErrStored for a
+	// message that no link has written to a replica.
+	ReadBatch(from geo.Offset, maxBytes int, b *Batch) error
+	// BypassCache makes ReadBatch keep no blocks in memory, until it reaches the copy's end.
+	BypassCache()
 	// Holes returns the offsets of the extent that are known to have no entry. A corrupt entry is found only by reading it.
 	Holes() (geo.Ranges, error)
 

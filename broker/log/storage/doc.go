@@ -3,11 +3,14 @@
 //
 // # Reading
 //
-// A [Reader] returns entries in offset order and in canonical form, from origins and replicas, as soon as they are
-// stored. It buffers at most its window, regardless of lag. It does not reconnect: if it loses its connection, consumer
-// or ordering, the caller opens a new one after the last entry received. A [Replay] reads the server's store directly
-// while it is far behind. A follower's copy holds only committed entries, but may lag or be corrupt, so an offset that
-// it does not have is read through a consumer.
+// A [Reader] returns entries in offset order and in canonical form, from origins and replicas, as soon as they are stored. It reads
+// this broker's copy in batches, and is woken by its writes. A follower's copy holds only committed entries, but may lag or be
+// corrupt. If it has a hole, or there is no current copy, the Reader requests batches from the leader's [ReadServer] until it has
+// reached the log's end. No reader creates a consumer. After an error, the caller opens a new Reader after the last entry
+// received.
+//
+// Links, repairs and checks find holes by the offsets of the entries, and decide for themselves how to continue. All other readers
+// call [Reader.StopAtDamage].
 //
 // # Appending
 //

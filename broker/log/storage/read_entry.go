@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"geomq/broker/log/jsstore"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/geo"
@@ -16,8 +17,10 @@ import (
 // ErrNoEntry is returned if there is no entry at the requested offset.
 var ErrNoEntry = errors.New("no entry at this offset")
 
-// Entry returns the entry at offset with at most one request, whereas opening a Reader takes several. The error wraps
-// ErrNoEntry if there is none.
+// FillerPrefix starts the subject of a filler.
+const FillerPrefix = jsstore.FillerPrefix
+
+// Entry returns the entry at offset with at most one request. The error wraps ErrNoEntry if there is none.
 func (r ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	m, err := r.API.Message(ctx, r.ID.Stream(), uint64(offset))
 	filler := err == nil && strings.HasPrefix(m.Subject, FillerPrefix)
@@ -42,9 +45,8 @@ func (r ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, 
 func (r ReadSource) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
 	if local, ok := r.API.LocalCopy(r.ID.Stream()); ok && offset > 0 && ctx.Err() == nil {
 		if found, err := local.Store.LoadMsg(uint64(offset), nil); err == nil && !strings.HasPrefix(private.AsMessage(found).Subject, FillerPrefix) {
-			var s segment
-			s.addLoaded(private.AsMessage(found))
-			e, err := r.Canonical(&s.entries[0])
+			m := private.AsMessage(found)
+			e, err := r.Canonical(&entry.Entry{Offset: offset, Time: m.Time, Subject: m.SubjectBytes(), Header: m.Header, Body: m.Body})
 			return e.When(), err
 		}
 	}

@@ -34,11 +34,6 @@ func (f *form) refresh(ctx context.Context) error {
 	return nil
 }
 
-// raw reports whether all entries up to last are known to be stored as producers sent them.
-func (f *form) raw(last geo.Offset) bool {
-	return !f.log.Replica && !f.log.ID.Control() && len(f.escaped) == 0 && last <= f.known
-}
-
 // entry decodes a stored message. The error wraps entry.ErrStored or is that of refresh.
 func (f *form) entry(stored *entry.Entry) (entry.Entry, error) {
 	if !f.log.Replica {

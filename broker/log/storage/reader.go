@@ -2,18 +2,44 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"strconv"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
+)
+
+const (
+	// maxFollowerLag is how many entries a follower's copy may be behind its leader's when a Reader begins to use it.
+	maxFollowerLag = 4096
+	// staleTimeout is how long a Reader waits at a follower that is not following a leader.
+	staleTimeout = 5 * time.Second
+	// batchesPerWindow is the ratio of a Reader's window to the size of its batches.
+	batchesPerWindow = 32
+	// maxIdleBuffer is the number of bytes that a Reader may keep allocated while its log is idle.
+	maxIdleBuffer = 16 << 10
+)
+
+// Waking up for each entry of a busy log delays producers on a saturated machine. While they are busy, a Reader that has
+// read busyEntries since it last waited pauses for busyInterval.
+const (
+	busyEntries  = 100
+	busyInterval = 10 * time.Millisecond
+)
+
+// A replica makes a hole just before it records the reason, and most repairs are quick. A Reader therefore retries at damage
+// after each damageInterval. Next reports it after damageTimeout, and NextStored after storedDamageTimeout.
+const (
+	damageInterval      = 100 * time.Millisecond
+	damageTimeout       = 2 * time.Second
+	storedDamageTimeout = 300 * time.Millisecond
 )
 
 // ReadSource holds the dependencies for reading a CommitLog.
@@ -23,266 +49,302 @@ type ReadSource struct {
 	// records of a control log.
 	Replica bool
 	API     *jsapi.Client
-	// Dial opens a dedicated connection for a Reader.
-	Dial func(ctx context.Context, name string) (*wire.Conn, error)
-	// MaxMessage is the maximum message size in bytes.
-	MaxMessage int
+	Parts   part.Stores
+	// Info returns the stream's info according to its leader.
+	Info func(ctx context.Context) (*server.StreamInfo, error)
+	// Created returns the creation time of the stream.
+	Created func(ctx context.Context) (time.Time, error)
 	// End returns the newest offset.
 	End     func(ctx context.Context) (geo.Offset, error)
 	Escaped func(ctx context.Context) (geo.Ranges, error)
-	// Unreadable is called with an offset whose file may be corrupt.
-	Unreadable func(geo.Offset)
+	// Suspect is called with an offset whose file may be corrupt.
+	Suspect func(geo.CommitLog, geo.Offset)
 }
 
-// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas. One goroutine may
-// call Next and TryNext, and any may call Close.
-//
-// A Reader has at most its window of bytes in flight or buffered, unless a single message is larger.
+// Reader returns a CommitLog's entries in order, in canonical form for both origins and replicas. It passes every hole, unless
+// StopAtDamage was called. One goroutine may read, and any may call Close.
 type Reader struct {
-	log      ReadSource
-	conn     *wire.Conn
-	consumer string
-	next     string // subject for pull requests
-	window   int    // bytes
-	segment  int    // bytes after which a segment is full
-	watchdog *time.Timer
-	wake     sys.Signal
-	closing  sync.Once
+	log        ReadSource
+	batchBytes int
+	next       geo.Offset
+	rule       *part.Checked // nil unless the Reader stops at damage
+	damagedAt  time.Time     // when the Reader first found next to be damaged, or zero
 
-	borrowed *segment // last result of Next; owned by the caller's goroutine
-	form     form     // owned by the caller's goroutine
+	local   part.Store // nil while the Reader uses the leader's copy
+	batch   part.Batch // of local
+	current time.Time  // when local was last seen to be current
+	recent  int        // entries read since the last wait
+	leader  leaderReader
 
-	mu           sync.Mutex // guards the fields below
-	pulls        [pulls]pull
-	quota        int        // bytes of one request
-	full         []*segment // oldest first
-	filling      *segment
-	free         []*segment
-	buffered     int    // bytes in full, filling and lent
-	consumerSeq  uint64 // of the last delivery
-	streamSeq    uint64
-	pending      uint64 // entries remaining after the last delivery
-	received     uint64 // messages received from the server
-	lastReceived uint64 // received at the watchdog's last check
-	missed       int    // heartbeats
-	noResponders int    // requests that had no responders
-	broker       string // hosts the consumer
-	waiting      bool   // Next wants to be woken
-	err          error  // why the Reader has stopped
+	closed context.Context
+	close  context.CancelFunc
 }
 
 // OpenReader opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
-// next offset to be written. window is in bytes.
+// next offset to be written. window limits its memory use in bytes, unless a single entry is larger.
 func OpenReader(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Reader, error) {
-	if _, err := log.checkStart(ctx, from); err != nil {
+	end, err := log.End(ctx)
+	if err != nil {
 		return nil, err
 	}
-	r, err := newReader(ctx, log, from, window)
-	if err != nil {
-		return nil, fmt.Errorf("read %s from %d: %w", log.ID, from, err)
+	if from == 0 || from > end+1 {
+		return nil, fmt.Errorf("read %s from %d: %w: it ends at %d", log.ID, from, ErrBeyondEnd, end)
+	}
+	r := &Reader{log: log, batchBytes: max(window/batchesPerWindow, 1), next: from}
+	r.leader = leaderReader{log: log, batchBytes: min(max(window/4, 1), maxReplyBytes)}
+	if !log.API.Standalone {
+		if r.leader.route.created, err = log.Created(ctx); err != nil {
+			return nil, err
+		}
+	}
+	r.closed, r.close = context.WithCancel(context.Background())
+	r.leader.closed = r.closed
+	r.openLocal(end)
+	if r.local == nil && log.API.Standalone {
+		return nil, r.readError(part.ErrNoCopy)
 	}
 	return r, nil
 }
 
-// checkStart returns the log's last offset, or ErrBeyondEnd if reading cannot start at from.
-func (r ReadSource) checkStart(ctx context.Context, from geo.Offset) (geo.Offset, error) {
-	end, err := r.End(ctx)
-	if err == nil && (from == 0 || from > end+1) {
-		err = fmt.Errorf("read %s from %d: %w: it ends at %d", r.ID, from, ErrBeyondEnd, end)
+// openLocal switches to this broker's copy, if that is current and not far behind end.
+func (r *Reader) openLocal(end geo.Offset) {
+	if _, current := r.log.API.LocalCopy(r.log.ID.Stream()); !current {
+		return
 	}
-	return end, err
+	if local, err := r.log.Parts.Open(r.log.ID); err == nil && local.Extent().Last+maxFollowerLag >= end {
+		r.local = local
+		r.current = time.Now()
+	}
 }
 
-func newReader(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Reader, error) {
-	consumer, err := createConsumer(ctx, log, from)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := log.Dial(ctx, "geomq reader "+log.ID.Stream())
-	if err != nil {
-		removeConsumer(log, consumer.Name)
-		return nil, err
-	}
-	r := &Reader{
-		log: log, conn: conn, consumer: consumer.Name, window: window, segment: max(window/(2*pulls), 1),
-		next:      jsapi.RawPrefix + jsapi.NextEndpoint + log.ID.Stream() + "." + consumer.Name,
-		quota:     max(window/pulls, log.MaxMessage),
-		wake:      sys.NewSignal(),
-		filling:   &segment{},
-		streamSeq: uint64(from) - 1,
-		pending:   consumer.NumPending,
-		form:      form{log: log},
-	}
-	if consumer.Cluster != nil {
-		r.broker = consumer.Cluster.Leader
-	}
-	if err = r.form.refresh(ctx); err == nil {
-		err = r.begin()
-	}
-	if err != nil {
-		conn.Close()
-		removeConsumer(log, consumer.Name)
-		return nil, err
-	}
-	return r, nil
+// StopAtDamage makes the Reader pass only the holes that have a recorded reason. At any other it returns a *part.DamageError, and
+// remains usable. It is for callers that deliver or derive messages.
+func (r *Reader) StopAtDamage(reasons part.Reasons) {
+	r.rule = part.NewChecked(r.log.ID, nil, reasons) // Pass needs no Store
 }
 
-func createConsumer(ctx context.Context, log ReadSource, from geo.Offset) (*server.ConsumerInfo, error) {
-	stream := log.ID.Stream()
-	request := server.CreateConsumerRequest{Stream: stream, Config: server.ConsumerConfig{
-		Description:   jsapi.ReaderDescription,
-		DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: uint64(from),
-		AckPolicy: server.AckNone, ReplayPolicy: server.ReplayInstant,
-		Replicas: 1, MemoryStorage: true, InactiveThreshold: jsapi.ConsumerExpires,
-	}}
-	var response server.JSApiConsumerCreateResponse
-	if err := log.API.Call(ctx, "CONSUMER.CREATE."+stream, request, &response); err != nil {
-		return nil, err
+// BypassCache makes the Reader read the local block files where it can, until it reaches the log's end. A slow scan then does not
+// keep whole blocks in the server's memory.
+func (r *Reader) BypassCache() {
+	if r.local != nil {
+		r.local.BypassCache()
 	}
-	return response.ConsumerInfo, nil
 }
 
-// removeConsumer does not wait for a response, since an abandoned consumer expires. It avoids the Reader's connection,
-// because the server drops unread input if that is closed with entries in flight.
-func removeConsumer(log ReadSource, name string) {
-	_ = log.API.Conn.Publish(jsapi.EndpointSubject("CONSUMER.DELETE."+log.ID.Stream()+"."+name), nil)
-}
-
-func (r *Reader) begin() error {
-	inbox := jsapi.NewInbox()
-	for i := range r.pulls {
-		p := &r.pulls[i]
-		p.reader, p.inbox = r, inbox+"."+strconv.Itoa(i)
-		if _, err := r.conn.Subscribe(p.inbox, p.handle); err != nil {
-			return err
-		}
-	}
-	if !r.log.API.Standalone {
-		if _, err := r.conn.Subscribe(server.JSAdvisoryConsumerLeaderElectedPre+"."+r.log.ID.Stream()+"."+r.consumer, r.onLeaderElected); err != nil {
-			return err
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.watchdog = time.AfterFunc(heartbeat, r.watch)
-	r.renew()
-	return r.err
-}
-
-// Next waits for entries and returns those that have arrived, up to an eighth of the window. They are valid until the
-// next call of Next, TryNext or Close. An error of ctx leaves the Reader usable. After ErrReadGap, ErrSilent,
+// Next waits for entries and returns some. They are valid until the next call. An error of ctx leaves the Reader usable. After
 // ErrReader, entry.ErrStored or ErrClosed, open a new Reader after the last entry received.
-func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) {
-	for {
-		entries, err := r.TryNext()
-		if len(entries) > 0 || err != nil {
-			return entries, err
-		}
-		select {
-		case <-r.wake:
-		case <-r.conn.Done():
-			r.lost()
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-}
-
-// TryNext is like Next, but returns no entries instead of waiting. It queries the server if an origin's newest entries
-// may have been restored.
-func (r *Reader) TryNext() ([]entry.Entry, error) {
-	got, err := r.swap()
-	if got == nil {
-		return nil, err
-	}
-	entries, err := got.canonical(&r.form)
-	if err == nil {
-		return entries, nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.fail(err)
-	if len(entries) == 0 {
-		return nil, r.err
-	}
-	return entries, nil
-}
+func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) { return r.read(ctx, true) }
 
 // NextStored is like Next, but returns no entries instead of waiting for some to be written.
 func (r *Reader) NextStored(ctx context.Context) ([]entry.Entry, error) {
-	r.mu.Lock()
-	pending, next := r.pending, r.streamSeq+1 // before TryNext, which then returns all earlier deliveries
-	r.mu.Unlock()
-	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
-		return entries, err
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
-	if pending == 0 && r.log.API.Standalone {
-		return nil, nil
-	}
-	if pending == 0 {
-		// The consumer may be on a follower that has not applied the newest entries. Only the leader answers this request.
-		err := r.log.API.Read(ctx, "STREAM.MSG.GET."+r.log.ID.Stream(), server.JSApiMsgGetRequest{Seq: next, NextFor: ">"}, nil)
-		if jsapi.HasCode(err, jsapi.CodeNoMessage) {
+	return r.read(ctx, false)
+}
+
+func (r *Reader) read(ctx context.Context, wait bool) ([]entry.Entry, error) {
+	for {
+		entries, err := r.attempt(ctx, wait)
+		if len(entries) > 0 { // the next call meets the error again
+			r.next = entries[len(entries)-1].Offset + 1
+			r.damagedAt = time.Time{}
+			return entries, nil
+		}
+		if _, damaged := errors.AsType[*part.DamageError](err); damaged {
+			err = r.awaitRepair(ctx, err, wait)
+		} else if err == nil {
 			return nil, nil
 		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s from %d: %w", r.log.ID, next, err)
+		if err != nil && !errors.Is(err, errReadAgain) {
+			return nil, err
 		}
 	}
-	return r.Next(ctx)
 }
 
-// Pending returns the number of entries that followed the last delivery when it was sent. Initially it is the backlog
-// at the time of Open.
-func (r *Reader) Pending() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.pending
+// errReadAgain means that an attempt has waited, or has switched to another copy.
+var errReadAgain = errors.New("read again")
+
+// awaitRepair pauses before the next attempt, and returns damage if that has lasted too long.
+func (r *Reader) awaitRepair(ctx context.Context, damage error, wait bool) error {
+	timeout := storedDamageTimeout
+	if wait {
+		timeout = damageTimeout
+	}
+	if r.damagedAt.IsZero() {
+		r.damagedAt = time.Now()
+	}
+	if !sys.Sleep(ctx, damageInterval) {
+		return context.Cause(ctx)
+	}
+	if time.Since(r.damagedAt) < timeout {
+		return nil
+	}
+	return damage
 }
 
-// fail stops the Reader after the buffered entries. The caller must hold r.mu.
-func (r *Reader) fail(err error) {
-	if r.err == nil {
-		r.err = fmt.Errorf("read %s: %w", r.log.ID, err)
+// attempt reads one batch. It returns neither entries nor an error only at the log's end, and if wait is not set.
+func (r *Reader) attempt(ctx context.Context, wait bool) ([]entry.Entry, error) {
+	switch {
+	case r.closed.Err() != nil:
+		return nil, fmt.Errorf("read %s: %w", r.log.ID, jsapi.ErrClosed)
+	case r.local == nil:
+		return r.readLeader(ctx, wait)
 	}
-	r.notify()
+	return r.readLocal(ctx, wait)
 }
 
-func (r *Reader) lost() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.fail(fmt.Errorf("%w: %w", ErrReader, r.conn.Err()))
+func (r *Reader) readLocal(ctx context.Context, wait bool) ([]entry.Entry, error) {
+	appended := r.local.Appended()
+	complete := !wait && r.log.Parts.Leads(r.log.ID) // a follower may not have applied the newest entries
+	failure := r.local.ReadBatch(r.next, r.batchBytes, &r.batch)
+	if errors.Is(failure, part.ErrClosed) {
+		return nil, r.localClosed()
+	}
+	suspectCorrupt(r.log.Suspect, r.log.ID, &r.batch)
+	if (failure != nil || r.inDoubt(&r.batch)) && !r.log.Parts.Leads(r.log.ID) {
+		r.local = nil
+		return nil, errReadAgain
+	}
+	entries, err := r.accept(&r.batch, failure)
+	r.recent += len(entries)
+	switch {
+	case len(entries) > 0 || err != nil || complete:
+		return entries, err
+	case !wait || r.stale():
+		r.local = nil
+		return nil, errReadAgain
+	}
+	return nil, r.await(ctx, appended)
 }
 
-// watch fails the Reader if the server misses heartbeats while a request is open.
-func (r *Reader) watch() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	pullOpen := false
-	for i := range r.pulls {
-		pullOpen = pullOpen || r.pulls[i].open
+// localClosed switches to the leader, because a cluster may have moved the copy to another broker.
+func (r *Reader) localClosed() error {
+	if r.log.API.Standalone {
+		return r.readError(part.ErrClosed)
 	}
-	r.missed++
-	if r.received != r.lastReceived || !pullOpen {
-		r.lastReceived, r.missed = r.received, 0
+	r.local = nil
+	return errReadAgain
+}
+
+// inDoubt reports whether the leader's copy may give another result than the follower's batch b.
+func (r *Reader) inDoubt(b *part.Batch) bool {
+	if r.log.API.Standalone {
+		return false
 	}
-	if r.missed > maxMissed {
-		r.fail(fmt.Errorf("%w: missed %d heartbeats of %v", jsapi.ErrSilent, maxMissed, heartbeat))
+	for i := range b.Entries {
+		e := &b.Entries[i]
+		// A follower may apply restored entries before the configuration which says that they are escaped.
+		if e.Offset != r.next+geo.Offset(i) || entry.MayBeStored(e.Header, e.Offset) {
+			return true
+		}
 	}
-	if r.err == nil {
-		r.watchdog.Reset(heartbeat)
+	return len(b.Holes) > 0
+}
+
+func (r *Reader) readLeader(ctx context.Context, wait bool) ([]entry.Entry, error) {
+	reply, err := r.leader.read(ctx, r.next, wait)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := r.accept(&reply.batch, reply.err)
+	next := r.next
+	if len(entries) > 0 {
+		next = entries[len(entries)-1].Offset + 1
+	}
+	switch {
+	case err != nil:
+	case !reply.batch.End:
+		r.leader.prefetch(next)
+	case len(entries) > 0 || wait:
+		r.openLocal(next - 1)
+	}
+	if wait && len(entries) == 0 && err == nil {
+		return nil, errReadAgain
+	}
+	return entries, err
+}
+
+// accept returns the entries of b that the caller may have, and the reason why it may have no more. failure has ended b.
+func (r *Reader) accept(b *part.Batch, failure error) ([]entry.Entry, error) {
+	for i := 0; r.rule != nil && i < len(b.Holes); i++ {
+		if err := r.pass(b.Holes[i]); err != nil {
+			damaged := b.Holes[i].Offsets.First
+			before, _ := slices.BinarySearchFunc(b.Entries, damaged, func(e entry.Entry, o geo.Offset) int { return int(e.Offset) - int(o) })
+			return b.Entries[:before], err
+		}
+	}
+	if failure != nil {
+		return b.Entries, r.readError(failure)
+	}
+	return b.Entries, nil
+}
+
+// pass returns a *part.DamageError unless all of a hole has a recorded reason.
+func (r *Reader) pass(hole part.HoleError) error {
+	for hole.Offsets.Len() > 0 {
+		through, err := r.rule.Pass(&hole)
+		if err != nil {
+			return err
+		}
+		hole.Offsets.First = through + 1
+	}
+	return nil
+}
+
+// suspectCorrupt has the corrupt entries of b repaired. A missing one is noticed without a reader.
+func suspectCorrupt(suspect func(geo.CommitLog, geo.Offset), id geo.CommitLog, b *part.Batch) {
+	for _, hole := range b.Holes {
+		if hole.Corrupt {
+			suspect(id, hole.Offsets.First)
+		}
 	}
 }
 
-// Close stops the Reader and deletes its consumer. Next returns the buffered entries and then ErrClosed.
+// stale reports whether the local copy has not been current for staleTimeout.
+func (r *Reader) stale() bool {
+	if r.log.API.Standalone || time.Since(r.current) < time.Second {
+		return false
+	}
+	if _, ok := r.log.API.LocalCopy(r.log.ID.Stream()); ok {
+		r.current = time.Now()
+	}
+	return time.Since(r.current) > staleTimeout
+}
+
+// await waits for a write, or until it has released a large buffer, or until the copy must be checked again: in a cluster, and
+// while it ends in a hole that a repair may fill. It then returns errReadAgain.
+func (r *Reader) await(ctx context.Context, appended <-chan struct{}) error {
+	if r.recent >= busyEntries && sys.ProducersBusy() && !sys.Sleep(ctx, busyInterval) {
+		return context.Cause(ctx)
+	}
+	r.recent = 0
+	var recheck <-chan time.Time
+	if !r.log.API.Standalone || len(r.batch.Holes) > 0 || cap(r.batch.Buffer) > maxIdleBuffer {
+		recheck = time.After(sys.UntilTick(staleTimeout / 2))
+	}
+	select {
+	case <-appended:
+	case <-r.closed.Done():
+	case <-recheck:
+		r.batch = part.Batch{}
+	case <-r.local.Closed():
+		return r.localClosed()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return errReadAgain
+}
+
+func (r *Reader) readError(err error) error {
+	if !errors.Is(err, entry.ErrStored) {
+		err = fmt.Errorf("%w: %w", ErrReader, err)
+	}
+	return fmt.Errorf("read %s: %w", r.log.ID, err)
+}
+
+// Close makes Next return ErrClosed. It is idempotent.
 func (r *Reader) Close() error {
-	r.closing.Do(func() {
-		r.mu.Lock()
-		r.fail(jsapi.ErrClosed)
-		r.watchdog.Stop()
-		r.mu.Unlock()
-		r.conn.Close()
-		removeConsumer(r.log, r.consumer)
-	})
+	r.close()
 	return nil
 }

@@ -21,8 +21,7 @@ const (
 
 	// StartTimeout limits operations that may wait for a cluster to start.
 	StartTimeout = 60 * time.Second
-	// ConsumerExpires is the inactivity threshold of a reader's consumer. A reader is inactive while its window is
-	// full.
+	// ConsumerExpires is the inactivity threshold of the consumer that reads a journal.
 	ConsumerExpires = 10 * time.Minute
 )
 

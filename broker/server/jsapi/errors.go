@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// ErrSilent stops a Reader that receives no heartbeats, or an Appender that receives no acks. Resynchronise from
+	// ErrSilent stops an Appender that receives no acks. Resynchronise from
 	// Extent and open a new one.
 	ErrSilent = errors.New("server stopped responding")
 	// ErrClosed is returned by a Broker, Reader or Appender after Close.

@@ -62,12 +62,12 @@ func (l storedLog) Read(ctx context.Context, from geo.Offset) (mirror.Reader, er
 	if err != nil {
 		return nil, err
 	}
-	replay, err := held.Replay(ctx, from, l.store.Window)
+	reader, err := held.CommitLog.Read(ctx, from, l.store.Window)
 	if err != nil {
 		return nil, err
 	}
-	replay.BypassCache()
-	return replay, nil
+	reader.BypassCache()
+	return reader, nil
 }
 
 func (l storedLog) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error) {

@@ -98,7 +98,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 	if r.next == 0 || r.term != out.Term() || r.next > extent.Last+1 {
 		r.next, r.term = extent.Last+1, out.Term()
 	}
-	reader, err := stored.Replay(ctx, r.next, readWindow)
+	reader, err := stored.CommitLog.Read(ctx, r.next, readWindow)
 	if err != nil {
 		return false, err
 	}
@@ -109,7 +109,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 }
 
 // forward publishes the entries of reader until an error occurs.
-func (r *relay) forward(ctx context.Context, reader *storage.Replay, out *broker.Broadcaster) error {
+func (r *relay) forward(ctx context.Context, reader *storage.Reader, out *broker.Broadcaster) error {
 	for {
 		entries, err := next(ctx, reader, r.filter.skipped > 0)
 		if err != nil {
@@ -128,7 +128,7 @@ func (r *relay) forward(ctx context.Context, reader *storage.Replay, out *broker
 }
 
 // next blocks until there are entries. If limited is set, it returns none after idleAfter.
-func next(ctx context.Context, reader *storage.Replay, limited bool) ([]entry.Entry, error) {
+func next(ctx context.Context, reader *storage.Reader, limited bool) ([]entry.Entry, error) {
 	if !limited {
 		return reader.Next(ctx)
 	}

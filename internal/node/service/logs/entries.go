@@ -56,7 +56,7 @@ type entryScan struct {
 
 // read yields entries until the range ends or yield returns false.
 func (s *entryScan) read(ctx context.Context) error {
-	reader, err := s.log.Replay(ctx, s.next, s.log.Store.Window)
+	reader, err := s.log.CommitLog.Read(ctx, s.next, s.log.Store.Window)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *entryScan) read(ctx context.Context) error {
 
 // nextStored returns the next stored entries without waiting for new ones. It returns none if the log ends in holes or
 // is empty.
-func nextStored(ctx context.Context, reader *storage.Replay) ([]entry.Entry, error) {
+func nextStored(ctx context.Context, reader *storage.Reader) ([]entry.Entry, error) {
 	// The entries that the broker announced may have been removed since.
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrStalled)
 	defer cancel()

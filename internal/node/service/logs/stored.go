@@ -29,7 +29,7 @@ func (s Stored) Extent(ctx context.Context) (geo.Extent, error) {
 }
 
 func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
-	return s.Replay(ctx, from, s.Store.Window)
+	return s.CommitLog.Read(ctx, from, s.Store.Window)
 }
 
 func (s Stored) Unsealed(ctx context.Context) (geo.Block, error) {
