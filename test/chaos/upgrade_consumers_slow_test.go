@@ -30,7 +30,7 @@ type partConsumers struct {
 // startPartConsumers creates the consumers, and leaves them with acknowledged and pending messages, and without a client.
 func startPartConsumers(t *testing.T, r *Regions) *partConsumers {
 	t.Helper()
-	js := connect(t, r.site(t, r.Master(t, "us-east")).Region)
+	js := connectToLeader(t, r)
 	defer js.Conn().Close()
 	c := &partConsumers{acked: map[string]map[uint64]bool{"pull": {}, "push": {}}}
 	legacy := must.Get(js.Conn().JetStream())(t)
@@ -49,6 +49,17 @@ func startPartConsumers(t *testing.T, r *Regions) *partConsumers {
 		stop()
 	}
 	return c
+}
+
+// connectToLeader connects to the broker that leads us-east's part.
+func connectToLeader(t *testing.T, r *Regions) jetstream.JetStream {
+	t.Helper()
+	nodes := r.Nodes("us-east")
+	leader := nodes[0]
+	if len(nodes) > 1 {
+		leader = r.Master(t, "us-east")
+	}
+	return connect(t, r.site(t, leader).Region)
 }
 
 // receiveFrom binds to one of the consumers. next returns a message and its offset, or an error after a short wait.
@@ -82,7 +93,7 @@ func receiveFrom(t *testing.T, js jetstream.JetStream, name string) (next func()
 // acknowledged.
 func (c *partConsumers) check(t *testing.T, r *Regions) {
 	t.Helper()
-	js := connect(t, r.site(t, r.Master(t, "us-east")).Region)
+	js := connectToLeader(t, r)
 	part := must.Get(js.Stream(t.Context(), stream("us-east")))(t)
 	stored := part.CachedInfo().State.Msgs
 	for name, acked := range c.acked {

@@ -67,8 +67,8 @@ func (b *Budget) Links() int64 { return b.bytes / 16 }
 // MaxBacklog returns the bytes for all clients above which some are disconnected.
 func (b *Budget) MaxBacklog() int64 { return b.bytes / 4 }
 
-// Unacknowledged returns the highest limit for a group's unacknowledged messages on one part. Each takes up to 512 bytes in the
-// cursor, the group's worker and the session, so together they fit into a quarter of the budget.
+// Unacknowledged returns the highest limit for a group's unacknowledged messages on one part. It allows a quarter of the budget
+// for them, and 512 bytes for each: about 128 in the cursor, and the rest in the group's worker and a session with the ack policy all.
 func (b *Budget) Unacknowledged() int { return int(b.bytes / 4 / 512) }
 
 // LimitSocket bounds the unsent bytes of a client in the kernel, which count towards a cgroup's limit. It does not bound
