@@ -17,6 +17,7 @@ import (
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
@@ -70,6 +71,10 @@ type Broker struct {
 	teams       *tenants.Teams
 	own         *tenants.ClientStreams // clients' streams; set when the first server starts
 
+	// These are set when the first server starts.
+	reader     *partapi.Reader
+	directGets *partapi.DirectGets
+
 	virtual    *virtual.Server // set when the first server starts
 	hasVirtual atomic.Bool     // virtual has been set
 
@@ -109,7 +114,6 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
 	})
 	b.consumers = newConsumers(ctx, b)
-	b.infos.Cursors = b.consumers.Count
 	b.engine = embedded.New(b.embedded())
 	b.openGate(ctx)
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
@@ -195,13 +199,18 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.memory.Start(ctx, b.api.System); err != nil {
 		return fmt.Errorf("%w: apply the memory budget: %w", embedded.ErrStart, err)
 	}
+	b.reader = partapi.NewReader(b.api, b, b.parts, holeReasons{b})
+	b.directGets = partapi.NewDirectGets(b.reader, partClients{b}, b.memory)
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
+	if err := b.serveParts(); err != nil {
+		return fmt.Errorf("%w: serve the readers of logs: %w", embedded.ErrStart, err)
+	}
 	b.consumers.Start(ctx, b.api)
 	if b.hasNode() {
 		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.ImportConsumers(ctx, b.consumers, b.cfg.Log) })
 	}
-	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, b.virtual)
+	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
 	b.serveAPI, err = b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup)
@@ -234,6 +243,9 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
+	if b.hasNode() {
+		b.runUntilClose(ctx, b.stopMirrorGets)
+	}
 	if b.cfg.clustered() && b.hasNode() {
 		b.runUntilClose(ctx, b.consumers.PrepareCluster)
 		b.runUntilClose(ctx, b.seals.Maintain)
@@ -277,7 +289,7 @@ func (b *Broker) Teams() *tenants.Teams { return b.teams }
 // ClientStreams returns the streams that clients have created, and the topics that they may not capture.
 func (b *Broker) ClientStreams() *tenants.ClientStreams { return b.own }
 
-// Infos returns the filter of the stream infos that clients receive.
+// Infos returns the source of further metadata in the stream infos that clients receive.
 func (b *Broker) Infos() *access.Infos { return &b.infos }
 
 // Virtual returns the server that presents each log as one stream.

@@ -193,7 +193,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if !isLog {
 		return nil, fmt.Errorf("look up %s: %w", id, &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}
-	if err := b.exposeToTeams(id); err != nil {
+	if err := b.expose(id); err != nil {
 		return nil, err
 	}
 	b.relax(id)
@@ -215,7 +215,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 // errors are those of Lookup.
 func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	if name, known := b.KnownLeader(id); known {
-		return name, b.exposeToTeams(id)
+		return name, b.expose(id)
 	}
 	held, err := b.Lookup(ctx, id)
 	if err != nil {
@@ -224,8 +224,11 @@ func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	return held.Leader(ctx)
 }
 
-// exposeToTeams lets teams read a log on this broker, whichever broker created it.
-func (b *Broker) exposeToTeams(id geo.CommitLog) error {
+// expose lets clients and teams read a log on this broker, whichever broker created it.
+func (b *Broker) expose(id geo.CommitLog) error {
+	if err := b.directGets.Add(id); err != nil {
+		return fmt.Errorf("serve the direct gets of %s: %w", id, err)
+	}
 	if err := b.teams.AddLog(id.Stream()); err != nil {
 		return fmt.Errorf("give teams read access to %s: %w", id, err)
 	}

@@ -17,7 +17,6 @@ import (
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
-	"geomq/geo"
 	"geomq/geo/group"
 )
 
@@ -25,6 +24,7 @@ func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
 		Consumers: b.consumers, Memory: b.memory, Stores: b.parts, Reasons: holeReasons{b},
+		Parts: b.reader, DirectGets: b.directGets,
 	})
 }
 
@@ -76,6 +76,7 @@ func (v virtualBroker) holdPulls(s *server.Server) error {
 	var subjects []string
 	if !v.b.cfg.clustered() {
 		subjects = append(subjects, gate.HeldPullSubject+"*.*")
+		subjects = append(subjects, v.b.directGetSubjects()...)
 	}
 	for _, stream := range v.b.cfg.Catalog.Streams() {
 		prefixes, err := v.Intercept(stream.Name)
@@ -114,11 +115,6 @@ func release(held *gate.EarlyRequests, conn *nats.Conn, serve nats.MsgHandler) e
 
 func (v virtualBroker) Holds(stream, consumer string) bool {
 	return v.b.members.Holds(gate.Consumer{Stream: stream, Name: consumer})
-}
-
-func (v virtualBroker) Repairing(part geo.CommitLog) bool {
-	files, err := v.b.blocks.Copy(part)
-	return err == nil && files.Holding()
 }
 
 func (v virtualBroker) ReadsHeld(stream string) bool           { return v.b.gate.ReadsHeld(stream) }

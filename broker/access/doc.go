@@ -1,7 +1,7 @@
 // Package access defines a broker's accounts, users and permissions, and authenticates connections.
 //
 // All internal credentials are derived from the deployment's secret. An internal stream is written at a subject that
-// contains a [Token]. Nothing that clients can read or subscribe to reveals it, and [Infos] redacts it from responses.
+// contains a [Token]. Nothing that clients can read or subscribe to reveals it, and [Redact] removes it from responses.
 //
 // # Authentication
 //

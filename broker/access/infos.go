@@ -3,7 +3,6 @@ package access
 import (
 	"bytes"
 	"encoding/json"
-	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -52,14 +51,6 @@ func withoutTokens(response []byte) []byte {
 	return tokens.ReplaceAll(response, []byte("$1.hidden"))
 }
 
-// Infos rewrites JetStream's stream info responses for clients.
-type Infos struct {
-	// Cursors returns the number of a stream's consumers that JetStream does not know.
-	Cursors func(stream string) int
-
-	extraMetadata atomic.Pointer[func(stream string) map[string]string]
-}
-
 // IsInfoEndpoint reports whether endpoint returns stream info.
 func IsInfoEndpoint(endpoint string) bool {
 	return endpoint == "STREAM.LIST" || strings.HasPrefix(endpoint, infoEndpoint)
@@ -67,45 +58,9 @@ func IsInfoEndpoint(endpoint string) bool {
 
 const infoEndpoint = "STREAM.INFO."
 
-// For returns the response of endpoint as clients may see it.
-func (i *Infos) For(endpoint string, response []byte) []byte {
-	response = withReachableTotal(withoutMirrors(withoutTokens(response)))
-	response = i.withCursors(response)
-	if extraMetadata := i.extraMetadata.Load(); extraMetadata != nil {
-		response = withMetadata(response, (*extraMetadata)(strings.TrimPrefix(endpoint, infoEndpoint)))
-	}
-	return response
-}
-
-// withCursors adds the cursors to the consumer counts in a stream info or a list of them.
-func (i *Infos) withCursors(response []byte) []byte {
-	var parsed struct {
-		Config struct{ Name string }
-		State  struct {
-			Consumers int `json:"consumer_count"`
-		}
-		Streams []json.RawMessage
-	}
-	if json.Unmarshal(response, &parsed) != nil {
-		return response
-	}
-	cursors := i.Cursors(parsed.Config.Name)
-	if cursors == 0 && len(parsed.Streams) == 0 {
-		return response
-	}
-	var info, state map[string]json.RawMessage
-	_ = json.Unmarshal(response, &info) // cannot fail, here and below: it has been parsed
-	if json.Unmarshal(info["state"], &state) == nil {
-		state["consumer_count"], _ = json.Marshal(parsed.State.Consumers + cursors)
-		info["state"], _ = json.Marshal(state)
-	} else {
-		for at, stream := range parsed.Streams {
-			parsed.Streams[at] = i.withCursors(stream)
-		}
-		info["streams"], _ = json.Marshal(parsed.Streams)
-	}
-	response, _ = json.Marshal(info)
-	return response
+// Redact returns a stream info response, or a list of them, as clients may see it.
+func Redact(response []byte) []byte {
+	return withReachableTotal(withoutMirrors(withoutTokens(response)))
 }
 
 // withReachableTotal excludes unresponsive streams from the total on the last page of a list. Clients request pages
@@ -147,20 +102,18 @@ func withoutMirrors(response []byte) []byte {
 	return response
 }
 
-// SetMetadataFunc sets a function whose result is added to the metadata in each stream info response.
-func (i *Infos) SetMetadataFunc(of func(stream string) map[string]string) { i.extraMetadata.Store(&of) }
+// Infos holds the source of further metadata in the stream infos of parts. The zero value adds none.
+type Infos struct {
+	metadata atomic.Pointer[func(stream string) map[string]string]
+}
 
-// withMetadata adds metadata to a stream info response.
-func withMetadata(response []byte, more map[string]string) []byte {
-	var info, config map[string]json.RawMessage
-	metadata := map[string]string{}
-	if len(more) == 0 || json.Unmarshal(response, &info) != nil || json.Unmarshal(info["config"], &config) != nil {
-		return response // an error response
+// SetMetadataFunc sets that source.
+func (i *Infos) SetMetadataFunc(of func(stream string) map[string]string) { i.metadata.Store(&of) }
+
+// Metadata returns the further metadata of a stream.
+func (i *Infos) Metadata(stream string) map[string]string {
+	if of := i.metadata.Load(); of != nil {
+		return (*of)(stream)
 	}
-	_ = json.Unmarshal(config["metadata"], &metadata) // may be absent
-	maps.Copy(metadata, more)
-	config["metadata"], _ = json.Marshal(metadata) // cannot fail: only strings and parsed JSON
-	info["config"], _ = json.Marshal(config)
-	response, _ = json.Marshal(info)
-	return response
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/cluster"
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -22,7 +23,7 @@ import (
 // ClientStreams serves the requests with which clients manage their own streams.
 type ClientStreams struct {
 	api     *jsapi.Client
-	infos   func(endpoint string, answer []byte) []byte
+	parts   *partapi.API
 	virtual *virtual.Server
 	// mu is held for reading while a request is checked and executed, and for writing while topics are reserved.
 	mu    sync.RWMutex
@@ -39,10 +40,10 @@ type ClientStream struct {
 	Bytes    uint64
 }
 
-// NewClientStreams returns the Streams of the broker that api queries. infos redacts stream info responses. A non-empty shut is the
-// reason why clients may not create streams.
-func NewClientStreams(api *jsapi.Client, infos func(endpoint string, answer []byte) []byte, shut string, virtual *virtual.Server) *ClientStreams {
-	return &ClientStreams{api: api, infos: infos, shut: shut, virtual: virtual}
+// NewClientStreams returns the Streams of the broker that api queries. A non-empty shut is the reason why clients may not create
+// streams.
+func NewClientStreams(api *jsapi.Client, parts *partapi.API, shut string, virtual *virtual.Server) *ClientStreams {
+	return &ClientStreams{api: api, parts: parts, shut: shut, virtual: virtual}
 }
 
 // Shut rejects the creation and update of streams with the given reason, or allows them again if it is empty. Deleting
@@ -134,6 +135,7 @@ func (s *ClientStreams) Serve() error {
 		case caller.Account != datadir.AppAccount:
 		case IsList(endpoint) && FromClient(caller):
 			s.list(m, endpoint, caller)
+		case FromClient(caller) && s.answerPartInfo(m, endpoint):
 		case !isPlainClient(caller) || !s.AnswerVirtual(m, endpoint, CallerOf(caller)):
 			s.Answer(m, endpoint, caller)
 		}
@@ -266,7 +268,7 @@ func (s *ClientStreams) Request(header nats.Header, endpoint string, body []byte
 		return nil, err
 	}
 	if access.IsInfoEndpoint(endpoint) {
-		return s.infos(endpoint, answer.Data), nil
+		return access.Redact(answer.Data), nil
 	}
 	return answer.Data, nil
 }

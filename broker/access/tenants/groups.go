@@ -24,6 +24,9 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
 		}
+		if s.answerGet(m, endpoint, caller) {
+			return
+		}
 		if caller.Account == datadir.AppAccount {
 			if answer, ok := groups.Answer(endpoint, m.Data); ok {
 				_ = m.Respond(answer) // the client may be gone

@@ -108,7 +108,7 @@ func (t *Teams) respond(m *nats.Msg, answer any, err error) {
 	if !raw {
 		data, _ = json.Marshal(answer) // cannot fail: it was parsed from JSON
 	}
-	_ = m.Respond(data) // the client may be gone
+	t.own.api.Respond(m, data)
 }
 
 // ask sends a JetStream request in the logs' account, as an ordinary client would.

@@ -31,7 +31,7 @@ func (s *ClientStreams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Ca
 		}
 	}
 	if ok {
-		_ = m.Respond(response) // the client may be gone
+		s.api.Respond(m, response)
 	}
 	return ok
 }
@@ -63,8 +63,11 @@ func (s *ClientStreams) list(m *nats.Msg, endpoint string, caller server.ClientI
 		s.refuse(m, Unavailable)
 		return
 	}
+	if endpoint == "STREAM.LIST" {
+		response = s.parts.CompleteList(response)
+	}
 	if isPlainClient(caller) {
 		response = s.WithVirtual(CallerOf(caller), endpoint, m.Data, response)
 	}
-	_ = m.Respond(response) // the client may be gone
+	s.api.Respond(m, response)
 }

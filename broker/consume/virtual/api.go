@@ -1,11 +1,9 @@
 package virtual
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"math"
 	"strings"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/consume/partapi"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/rpc"
 	"geomq/broker/server/wire"
@@ -133,19 +132,7 @@ func encode(r *apiRequest, response any, err error) []byte {
 }
 
 // decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
-func (r *apiRequest) decode(into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(r.Body))
-	decoder.DisallowUnknownFields()
-	for {
-		err := decoder.Decode(into)
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return server.NewJSInvalidJSONError(err)
-		}
-	}
-}
+func (r *apiRequest) decode(into any) error { return partapi.Decode(r.Body, into) }
 
 // servePeers starts to serve the requests that other brokers forward, until ctx is cancelled and conn is closed.
 func (s *Server) servePeers(ctx context.Context, conn *wire.Conn) error {

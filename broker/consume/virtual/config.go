@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
 	"geomq/broker/log/part"
 	"geomq/broker/server/backpressure"
@@ -156,8 +157,6 @@ type Broker interface {
 	ReleasePulls() error
 	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.
 	Holds(stream, consumer string) bool
-	// Repairing reports whether this broker's copy of a part is missing messages for which its consumers wait.
-	Repairing(part geo.CommitLog) bool
 	// Withheld returns the reason why clients may not read a stream at this broker, or "".
 	Withheld(stream string) string
 	// ReadsHeld reports whether clients may not read a stream until it has been recovered.
@@ -181,6 +180,8 @@ type Config struct {
 	Catalog    Catalog
 	Stores     part.Stores
 	Reasons    part.Reasons
+	Parts      *partapi.Reader
+	DirectGets *partapi.DirectGets
 	Memory     *backpressure.Controller
 	Log        *slog.Logger
 }

@@ -69,7 +69,7 @@ func (s *streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, erro
 			return nil, err
 		}
 	}
-	info, err := s.streamInfo(ctx, &r.Stream, false, s.api.Current)
+	info, err := s.streamInfo(ctx, &r.Stream, false, s.statesOf(""))
 	response := server.JSApiStreamCreateResponse{StreamInfo: info}
 	response.Type = server.JSApiStreamCreateResponseType
 	if r.Verb == "STREAM.UPDATE" {

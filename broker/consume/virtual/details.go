@@ -25,7 +25,7 @@ func (s *streamAPI) details(ctx context.Context, consumers, config bool) ([]serv
 	leader := &server.ClusterInfo{Leader: s.peers.name}
 	var details []server.StreamDetail
 	for _, stream := range streams {
-		info, err := s.streamInfo(ctx, &stream, true, s.api.Current)
+		info, err := s.streamInfo(ctx, &stream, true, s.statesOf(""))
 		if err != nil {
 			return nil, err
 		}

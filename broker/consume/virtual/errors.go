@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/partapi"
 	"geomq/broker/server/jsapi"
 )
 
@@ -22,14 +23,7 @@ func forbidden(format string, args ...any) *server.ApiError {
 }
 
 // apiError converts err for a client. Any error that is not a JetStream error is reported as temporary.
-func apiError(stream string, err error) *server.ApiError {
-	if api, ok := errors.AsType[*server.ApiError](err); ok {
-		return api
-	}
-	unavailable := *server.NewJSClusterNotAvailError()
-	unavailable.Description = fmt.Sprintf("%s is temporarily unavailable: %v; retry", stream, err)
-	return &unavailable
-}
+func apiError(stream string, err error) *server.ApiError { return partapi.APIError(stream, err) }
 
 // isUnavailable reports whether err is reported to clients as temporary.
 func isUnavailable(err error) bool { return apiError("", err).Code >= http.StatusInternalServerError }

@@ -47,14 +47,14 @@ func (s *streamAPI) addToList(c Caller, endpoint string, body, response []byte) 
 	for _, stream := range streams[min(added, len(streams)):] {
 		var item any = stream.Name
 		if endpoint == "STREAM.LIST" {
-			item, err = s.streamInfo(ctx, &stream, false, func(ctx context.Context, part string) (*server.StreamInfo, error) {
-				if infos[part] != nil {
-					return infos[part], nil
+			item, err = s.streamInfo(ctx, &stream, false, func(ctx context.Context, id geo.CommitLog) (server.StreamState, error) {
+				if info := infos[id.Stream()]; info != nil {
+					return info.State, nil
 				}
-				if slices.Contains(page.Missing, part) {
-					return nil, context.DeadlineExceeded
+				if slices.Contains(page.Missing, id.Stream()) {
+					return server.StreamState{}, context.DeadlineExceeded
 				}
-				return s.api.Current(ctx, part)
+				return s.statesOf("")(ctx, id)
 			})
 		}
 		if err != nil {

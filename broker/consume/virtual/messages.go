@@ -8,36 +8,34 @@ import (
 	"math"
 	"slices"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats-server/v2/server/gsl"
-
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
+	"geomq/geo/entry"
 )
 
 // partCopy reads single messages of a stream. It uses this broker's copy as far as that goes, and otherwise asks the
 // stream's leader. It is meant for one task, because it does not notice that the copy grows.
 type partCopy struct {
-	parts       *partReader
-	id          geo.CommitLog
-	store       server.StreamStore // nil if this broker has no copy
-	first, last geo.Offset         // the offsets of store
+	parts        *partReader
+	id           geo.CommitLog
+	store        *partapi.Copy // nil if this broker has no copy
+	oldest, last geo.Offset    // the offsets of store
 	// leaderLast is the last offset that the leader has reported, or 0.
 	leaderLast geo.Offset
 }
 
 func (r *partReader) copyOf(id geo.CommitLog) *partCopy {
 	c := &partCopy{parts: r, id: id}
-	store, err := r.api.LocalStore(id.Stream())
+	store, err := r.leaders.Local(id)
 	if err != nil {
 		return c
 	}
-	var state server.StreamState
-	store.FastState(&state)
+	extent := store.Extent()
 	c.store = store
-	c.first = geo.Offset(state.FirstSeq)
-	c.last = geo.Offset(state.LastSeq)
+	c.oldest = extent.First
+	c.last = extent.Last
 	return c
 }
 
@@ -52,57 +50,39 @@ func (c *partCopy) end(ctx context.Context, needed geo.Offset) (geo.Offset, erro
 	return extent.Last, err
 }
 
-// next returns the first message after an offset that matches any of the topics, or nil. No topics match all messages.
-func (c *partCopy) next(ctx context.Context, topics geo.Topics, after geo.Offset) (*server.StoredMsg, error) {
-	if after < c.last {
-		m, err := c.nextStored(topics, after)
-		if m != nil || err != nil {
-			return m, err
+// first returns the first entry that a search finds, or nil, and the offset through which none precedes it. That offset is also
+// valid with an error.
+func (c *partCopy) first(ctx context.Context, s partapi.Search) (*entry.Entry, geo.Offset, error) {
+	s.Limit = 1
+	for {
+		page, err := c.search(ctx, s)
+		s.After = max(s.After, page.Through)
+		switch {
+		case len(page.Entries) > 0:
+			return &page.Entries[0], page.Entries[0].Offset - 1, nil
+		case err != nil || page.Complete:
+			return nil, s.After, err
+		case ctx.Err() != nil:
+			return nil, s.After, ctx.Err()
 		}
-		after = c.last
 	}
-	if c.store != nil && c.parts.api.Standalone {
-		return c.nextStored(topics, after)
-	}
-	if len(topics) == 0 {
-		topics = geo.Topics{">"}
-	}
-	var requests []server.JSApiMsgGetRequest
-	for _, topic := range topics {
-		requests = append(requests, server.JSApiMsgGetRequest{Seq: uint64(after) + 1, NextFor: string(topic)})
-	}
-	m, _, err := c.parts.choose(ctx, []geo.CommitLog{c.id}, hasLowerOffset, requests)
-	return m, err
 }
 
-func hasLowerOffset(a, b *server.StoredMsg) bool { return a.Sequence < b.Sequence }
-
-// nextStored is like next, but reads only this broker's copy.
-func (c *partCopy) nextStored(topics geo.Topics, after geo.Offset) (*server.StoredMsg, error) {
-	var found *server.StoreMsg
-	var err error
-	if len(topics) == 0 {
-		found, _, err = c.store.LoadNextMsg(">", true, uint64(after)+1, nil)
-	} else {
-		found, _, err = c.store.LoadNextMsgMulti(sublistOf(topics), uint64(after)+1, nil)
+// search returns the next page of a search.
+func (c *partCopy) search(ctx context.Context, s partapi.Search) (partapi.Page, error) {
+	if c.store != nil && s.After < c.last {
+		page, err := c.store.Search(s)
+		if err == nil && page.Through > s.After { // a truncated copy makes no progress
+			page.Complete = s.Through > 0 && page.Through >= s.Through // otherwise the leader may have more
+			return page, nil
+		}
+		// The damage of a follower's copy need not be in the leader's.
 	}
-	if errors.Is(err, server.ErrStoreEOF) {
-		return nil, nil
+	page, err := c.parts.leaders.Search(ctx, c.id, s)
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return partapi.Page{Complete: true}, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	m := jsapi.StoredMsg(found)
-	c.parts.api.Recent.Used(c.store, m.Sequence)
-	return m, nil
-}
-
-func sublistOf(topics geo.Topics) *gsl.SimpleSublist {
-	filters := gsl.NewSimpleSublist()
-	for _, topic := range topics {
-		_ = filters.Insert(string(topic), struct{}{}) // a topic is a valid subject
-	}
-	return filters
+	return page, err
 }
 
 // These limit the timestamps that one extension of the order reads, from this broker's copies and by requests.
@@ -159,11 +139,12 @@ func (m *logMessages) Next(ctx context.Context, part geo.CommitLog, after geo.Of
 	if found {
 		return fetched[i], true, nil
 	}
-	next, err := m.copies[part].next(ctx, nil, after)
+	// A damaged message is numbered like a deleted one, and its readers wait at its number.
+	next, _, err := m.copies[part].first(ctx, partapi.Search{After: after, StampsOnly: true, PassDamage: true})
 	if err != nil || next == nil {
 		return sequence.Stamp{}, false, err
 	}
-	return sequence.Stamp{Offset: geo.Offset(next.Sequence), Time: next.Time.UnixNano()}, true, nil
+	return sequence.Stamp{Offset: next.Offset, Time: next.Kept}, true, nil
 }
 
 func (m *logMessages) ExactLimit() int {

@@ -2,12 +2,12 @@ package virtual
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -78,10 +78,26 @@ func (o *logOrder) resolve(ctx context.Context, number uint64) (sequence.Place, 
 	}
 }
 
-// skipUnwanted returns the offset up to which a part has no message after another offset that matches the topics, and
-// whether one follows. A backing consumer cannot prove that, because its copy may lag behind the one that was ordered.
-// blocked is the step at which the reader has stopped.
+// skipTimeout limits a call of skipUnwanted, so that a long search proceeds in steps.
+const skipTimeout = partTimeout
+
+// skipUnwanted is like findWanted for a consumer, which waits at a damaged message and continues a long search later.
 func (o *logOrder) skipUnwanted(ctx context.Context, c *partCopy, topics geo.Topics, after geo.Offset, blocked sequence.Step) (through geo.Offset, found bool, err error) {
+	step, cancel := context.WithTimeout(ctx, skipTimeout)
+	defer cancel()
+	through, found, err = o.findWanted(step, c, topics, after, blocked)
+	_, isDamage := asDamage(err)
+	isUnfinished := errors.Is(err, context.DeadlineExceeded) && through > after
+	if isDamage || isUnfinished {
+		return through, false, nil
+	}
+	return through, found, err
+}
+
+// findWanted returns the offset up to which a part has no message after another offset that matches the topics, and
+// whether one follows. A backing consumer cannot prove that, because its copy may lag behind the one that was ordered.
+// blocked is the step at which the reader has stopped. The offset is also valid with an error.
+func (o *logOrder) findWanted(ctx context.Context, c *partCopy, topics geo.Topics, after geo.Offset, blocked sequence.Step) (through geo.Offset, found bool, err error) {
 	var needed geo.Offset
 	if c.id == blocked.Part {
 		needed = blocked.Through
@@ -96,23 +112,8 @@ func (o *logOrder) skipUnwanted(ctx context.Context, c *partCopy, topics geo.Top
 	if end <= after {
 		return after, false, nil
 	}
-	var m *server.StoredMsg
-	if end == c.last {
-		m, err = c.nextStored(topics, after)
-	} else {
-		m, err = c.next(ctx, topics, after)
-	}
-	switch {
-	case err != nil:
-		return after, false, err
-	case m != nil && geo.Offset(m.Sequence) == after+1:
-		return after, true, nil
-	case o.parts.broker.Repairing(c.id): // an offset without a message may get one back
-		return after, false, nil
-	case m == nil:
-		return end, false, nil
-	}
-	return geo.Offset(m.Sequence - 1), true, nil
+	e, through, err := c.first(ctx, partapi.Search{Topics: topics, After: after, Through: end, StampsOnly: true})
+	return through, e != nil, err
 }
 
 // planFor returns the next plan of a reader that has stopped at a step.

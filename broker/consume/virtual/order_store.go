@@ -11,7 +11,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
+	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -54,7 +56,7 @@ func (s *orderStore) Extent(ctx context.Context, region geo.Region) (geo.Range, 
 		return s.parts.extent(ctx, id)
 	}
 	if local, confirmed := s.parts.copyOf(id), s.confirmed(); local.store != nil && confirmed > 0 {
-		return geo.Range{First: local.first, Last: max(local.last, confirmed)}, nil
+		return geo.Range{First: local.oldest, Last: max(local.last, confirmed)}, nil
 	}
 	extent, err := s.parts.extent(ctx, id)
 	s.confirm(extent.Last, sequence.Record{})
@@ -86,15 +88,13 @@ func (s *orderStore) Record(ctx context.Context, region geo.Region, from geo.Off
 	if r := s.lastAppended(); region == s.state.Region() && from > local.last && r.Offset == from {
 		return r, true, nil
 	}
-	m, err := local.next(ctx, nil, from-1)
-	if err != nil || m == nil {
+	e, _, err := local.first(ctx, partapi.Search{After: from - 1, Form: part.Canonical})
+	if err != nil || e == nil {
 		return sequence.Record{}, false, err
 	}
-	offset := geo.Offset(m.Sequence)
-	_, body := published(offset, m.Header, m.Data)
-	record, err := sequence.DecodeRecord(s.log, offset, body)
+	record, err := sequence.DecodeRecord(s.log, e.Offset, e.Body)
 	if err != nil {
-		return sequence.Record{}, false, fmt.Errorf("offset %d of %s: %w", offset, id, err)
+		return sequence.Record{}, false, fmt.Errorf("offset %d of %s: %w", e.Offset, id, err)
 	}
 	return record, true, nil
 }

@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/partapi"
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -25,6 +27,7 @@ type partReader struct {
 	log       *slog.Logger
 	stores    part.Stores
 	reasons   part.Reasons
+	leaders   *partapi.Reader
 
 	orders orders
 }
@@ -67,14 +70,8 @@ func (r *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
 
 // extent returns the first and last offset of a stream at its leader. A stream that does not exist is empty.
 func (r *partReader) extent(ctx context.Context, id geo.CommitLog) (geo.Range, error) {
-	info, err := r.api.Current(ctx, id.Stream())
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		return geo.Range{}, nil
-	}
-	if err != nil {
-		return geo.Range{}, err
-	}
-	return extentOf(&info.State), nil
+	extent, err := r.leaders.Extent(ctx, id)
+	return extent, jsapi.IgnoreNoStream(err)
 }
 
 func extentOf(state *server.StreamState) geo.Range {
@@ -86,42 +83,41 @@ func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offs
 	if found, known := r.consumers.Cursors().Client(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
 		return found.Len(), true
 	}
-	store, err := r.api.LocalStore(part.Stream())
+	local, err := r.leaders.Local(part)
 	if err != nil {
 		return 0, false
 	}
-	total, _, err = store.NumPendingMulti(uint64(after)+1, sublistOf(topics), false)
+	total, err = local.Count(topics, after)
 	return total, err == nil
 }
 
 func isOlder(a, b *server.StoredMsg) bool { return a.Time.Before(b.Time) }
 func isNewer(a, b *server.StoredMsg) bool { return a.Time.After(b.Time) }
 
-// choose sends the requests to all parts. Of the messages found, it returns the preferred one and the index of its part.
-func (r *partReader) choose(ctx context.Context, parts []geo.CommitLog, prefer func(a, b *server.StoredMsg) bool, requests []server.JSApiMsgGetRequest) (best *server.StoredMsg, index int, err error) {
-	for i, part := range parts {
-		for _, request := range requests {
-			m, err := r.message(ctx, part, request)
-			if err != nil {
-				return nil, 0, err
-			}
-			if m != nil && (best == nil || prefer(m, best)) {
-				best, index = m, i
-			}
+// choose sends a request to all parts. Of the matching messages, it returns the preferred one and the index of its part.
+func (r *partReader) choose(
+	ctx context.Context, parts []geo.CommitLog, topics geo.Topics, prefer func(a, b *server.StoredMsg) bool, request server.JSApiMsgGetRequest,
+) (best *server.StoredMsg, index int, err error) {
+	for i, id := range parts {
+		m, err := r.leaders.Get(ctx, partapi.View{Part: id, Topics: topics, Form: part.Canonical}, request)
+		if jsapi.IgnoreNoStream(err) != nil {
+			return nil, 0, err
+		}
+		if m != nil && (best == nil || prefer(m, best)) {
+			best, index = m, i
 		}
 	}
 	return best, index, nil
 }
 
-// message returns a message of a part, or nil if there is none.
-func (r *partReader) message(ctx context.Context, part geo.CommitLog, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
-	var response server.JSApiMsgGetResponse
-	err := r.api.Read(ctx, "STREAM.MSG.GET."+part.Stream(), request, &response)
-	if jsapi.HasCode(err, jsapi.CodeNoMessage) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		return nil, nil
-	}
-	return response.Message, err
+// messageAt returns a message of a part, or nil if there is none.
+func (r *partReader) messageAt(ctx context.Context, id geo.CommitLog, offset geo.Offset) (*server.StoredMsg, error) {
+	view := partapi.View{Part: id, Topics: geo.Topics{">"}, Form: part.Canonical}
+	m, err := r.leaders.Get(ctx, view, server.JSApiMsgGetRequest{Seq: uint64(offset)})
+	return m, jsapi.IgnoreNoStream(err)
 }
+
+func asDamage(err error) (*part.DamageError, bool) { return errors.AsType[*part.DamageError](err) }
 
 // published returns the header and body of a stored message as its producer sent them.
 func published(offset geo.Offset, header, body []byte) ([]byte, []byte) {

@@ -48,6 +48,7 @@ func New(cfg Config) *Server {
 	s.peers = &peers{name: cfg.Name, id: brokerID(cfg.Name), api: cfg.API, catalog: cfg.Catalog}
 	s.sessions = &sessionTable{wake: s.wake}
 	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log, stores: cfg.Stores, reasons: cfg.Reasons}
+	reader.leaders = cfg.Parts
 	reader.orders.byLog = map[geo.LogName]*logOrder{}
 
 	resolver := &resolver{api: cfg.API, catalog: cfg.Catalog, peers: s.peers, reader: reader, sessions: s.sessions}
@@ -75,7 +76,7 @@ func New(cfg Config) *Server {
 		api: cfg.API, catalog: cfg.Catalog, maxPayload: cfg.MaxPayload,
 		consumers: s.consumers, names: s.names, peers: s.peers, reader: reader, sessions: s.sessions,
 	}
-	s.directGets = &directGets{api: cfg.API, broker: cfg.Broker, names: s.names, reader: reader, slots: make(chan struct{}, maxDirectGets)}
+	s.directGets = &directGets{server: cfg.DirectGets, names: s.names, reader: reader}
 	return s
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/sequence"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
@@ -190,11 +191,7 @@ func (r *partReader) beforeLast(ctx context.Context, parts []geo.CommitLog, topi
 	if err != nil {
 		return nil, err
 	}
-	var requests []server.JSApiMsgGetRequest
-	for _, topic := range topics {
-		requests = append(requests, server.JSApiMsgGetRequest{LastFor: string(topic), NoHeaders: true})
-	}
-	m, i, err := r.choose(ctx, parts, isNewer, requests)
+	m, i, err := r.choose(ctx, parts, topics, isNewer, server.JSApiMsgGetRequest{LastFor: ">", NoHeaders: true})
 	if m != nil {
 		p[parts[i]] = min(p[parts[i]], geo.Offset(m.Sequence-1))
 	}
@@ -205,13 +202,11 @@ func (r *partReader) beforeLast(ctx context.Context, parts []geo.CommitLog, topi
 func (r *partReader) beforeTime(ctx context.Context, parts []geo.CommitLog, t time.Time) (sequence.Position, error) {
 	p, err := r.ends(ctx, parts)
 	for part, end := range p {
-		m, err := r.message(ctx, part, server.JSApiMsgGetRequest{StartTime: &t, NextFor: ">", NoHeaders: true})
-		if err != nil {
+		first, err := r.leaders.OffsetAt(ctx, part, t)
+		if jsapi.IgnoreNoStream(err) != nil {
 			return nil, err
 		}
-		if m != nil {
-			p[part] = min(end, geo.Offset(m.Sequence-1))
-		}
+		p[part] = min(end, max(first, 1)-1)
 	}
 	return p, err
 }

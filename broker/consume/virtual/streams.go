@@ -47,14 +47,7 @@ func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 		now := s.catalog.Now(ctx, r.Stream.Log)
 		return geo.MomentResponse{Now: &now}, nil
 	}
-	info, err := s.streamInfo(ctx, &r.Stream, false, func(ctx context.Context, part string) (*server.StreamInfo, error) {
-		if request.SubjectsFilter == "" {
-			return s.api.Current(ctx, part)
-		}
-		var response server.JSApiStreamInfoResponse
-		err := s.api.Read(ctx, "STREAM.INFO."+part, server.JSApiStreamInfoRequest{SubjectsFilter: request.SubjectsFilter}, &response)
-		return response.StreamInfo, err
-	})
+	info, err := s.streamInfo(ctx, &r.Stream, false, s.statesOf(request.SubjectsFilter))
 	if err != nil {
 		return nil, err
 	}
@@ -65,42 +58,57 @@ func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 	return response, nil
 }
 
-// streamInfo combines the infos of a stream's parts, which get returns. Parts that do not answer are named in the metadata.
+// stateFunc returns the state of a part.
+type stateFunc func(context.Context, geo.CommitLog) (server.StreamState, error)
+
+// statesOf returns a stateFunc that asks the leaders. The states list the subjects that match the filter, if there is one.
+func (s *streamAPI) statesOf(filter string) stateFunc {
+	return func(ctx context.Context, id geo.CommitLog) (server.StreamState, error) {
+		state, err := s.reader.leaders.State(ctx, id, server.JSApiStreamInfoRequest{SubjectsFilter: filter})
+		return state.StreamState, err
+	}
+}
+
+// streamInfo combines the states of a stream's parts, which get returns. Parts that do not answer are named in the metadata.
 // With asSums, the first and last sequence are sums of offsets, like the sequences in the info of a durable consumer.
-func (s *streamAPI) streamInfo(
-	ctx context.Context, stream *Stream, asSums bool, get func(context.Context, string) (*server.StreamInfo, error),
-) (*server.StreamInfo, error) {
+func (s *streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool, get stateFunc) (*server.StreamInfo, error) {
 	parts, err := s.reader.parts(stream)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	infos := make([]*server.StreamInfo, len(parts))
+	total := &server.StreamInfo{Config: s.config(stream), TimeStamp: time.Now().UTC()}
+	states := make([]server.StreamState, len(parts))
 	errs := parallel(len(parts), func(i int) (err error) {
-		infos[i], err = get(ctx, parts[i].Stream())
+		if states[i], err = get(ctx, parts[i]); err != nil {
+			return err
+		}
+		if stream.Partial {
+			if states[i].Msgs, err = s.reader.leaders.Count(ctx, parts[i], stream.Topics, 0); err != nil {
+				return err
+			}
+		}
+		if i > 0 {
+			return nil
+		}
+		first, err := s.api.Current(ctx, parts[0].Stream())
+		if err == nil {
+			total.Created = first.Created
+			total.Config.Replicas = first.Config.Replicas
+		}
 		return err
 	})
-	total := &server.StreamInfo{Config: s.config(stream), TimeStamp: time.Now().UTC()}
 	var unavailable []string
 	extents := map[geo.CommitLog]geo.Range{}
-	for i, info := range infos {
+	for i, state := range states {
 		if errs[i] != nil {
 			if !jsapi.HasCode(errs[i], jsapi.CodeStreamNotFound) {
 				unavailable = append(unavailable, parts[i].Stream())
 			}
 			continue
 		}
-		if i == 0 {
-			total.Created, total.Config.Replicas = info.Created, info.Config.Replicas
-		}
-		state := info.State
 		extents[parts[i]] = extentOf(&state)
-		if stream.Partial {
-			if n, ok := s.reader.count(parts[i], stream.Topics, 0); ok {
-				state.Msgs = n
-			}
-		}
 		addState(&total.State, &state, stream.Topics)
 	}
 	if total.State.LastSeq > 0 {

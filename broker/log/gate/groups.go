@@ -109,7 +109,7 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, endpoint := range []string{"CONSUMER.CREATE.%s", "CONSUMER.UNPIN.%s.>", "STREAM.MSG.GET.%s", jsapi.VirtualReset + ".%s.>"} {
+	for _, endpoint := range []string{"CONSUMER.CREATE.%s", "CONSUMER.UNPIN.%s.>", jsapi.VirtualReset + ".%s.>"} {
 		endpoint = fmt.Sprintf(endpoint, name)
 		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return err

@@ -3,10 +3,12 @@ package jsstore
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
+	"geomq/broker/log/part"
 	"geomq/broker/server/private"
 	"geomq/geo"
 )
@@ -33,16 +35,35 @@ func (s *store) Span(topics geo.Topics) geo.Range {
 
 func (s *store) Last(topics geo.Topics) (last geo.Offset, _ error) {
 	for _, topic := range orAll(topics) {
-		found, err := s.local.Store.LoadLastMsg(string(topic), &s.loaded)
-		if errors.Is(err, server.ErrStoreMsgNotFound) {
+		found, err := s.lastOf(string(topic))
+		if errors.Is(err, server.ErrStoreMsgNotFound) || errors.Is(err, server.ErrStoreEOF) {
 			continue
 		}
 		if err != nil {
 			return 0, err
 		}
-		last = max(last, geo.Offset(private.AsMessage(found).Sequence))
+		last = max(last, geo.Offset(found))
 	}
 	return last, nil
+}
+
+// lastOf returns the newest matching offset in the index, even if its entry is corrupt.
+func (s *store) lastOf(filter string) (sequence uint64, err error) {
+	sequence = uint64(s.local.End())
+	if filter != ">" {
+		sequence, err = s.local.Store.LoadLastSeq(filter)
+	}
+	for err == nil && sequence > 0 {
+		subject, failure := s.local.Store.SubjectForSeq(sequence)
+		if private.IsCorrupt(failure) || (failure == nil && !fillers.Matches(subject)) {
+			return sequence, nil
+		}
+		if sequence <= uint64(s.Extent().First) {
+			return 0, nil
+		}
+		_, sequence, err = s.local.Store.LoadPrevMsg(filter, !server.IsValidLiteralSubject(filter), sequence-1, &s.loaded)
+	}
+	return sequence, err
 }
 
 func (s *store) LastOfEach(topics geo.Topics, through geo.Offset) ([]geo.Offset, error) {
@@ -50,11 +71,49 @@ func (s *store) LastOfEach(topics geo.Topics, through geo.Offset) ([]geo.Offset,
 		return nil, nil
 	}
 	sequences, err := s.local.Store.MultiLastSeqs(orAll(topics).Strings(), uint64(through), 0)
-	offsets := make([]geo.Offset, len(sequences))
-	for i, sequence := range sequences {
-		offsets[i] = geo.Offset(sequence)
+	if err != nil {
+		return nil, err
+	}
+	excluded, err := s.local.Store.MultiLastSeqs([]string{string(fillers)}, uint64(through), 0)
+	offsets := make([]geo.Offset, 0, len(sequences))
+	for _, sequence := range sequences {
+		if !slices.Contains(excluded, sequence) {
+			offsets = append(offsets, geo.Offset(sequence))
+		}
 	}
 	return offsets, err
+}
+
+func (s *store) CountBySubject(topic geo.Topic) map[string]uint64 {
+	counts := s.local.Store.SubjectsTotals(string(topic))
+	for filler := range s.local.Store.SubjectsTotals(string(fillers)) {
+		delete(counts, filler)
+	}
+	return counts
+}
+
+func (s *store) Totals() part.Totals {
+	var state server.StreamState
+	s.local.Store.FastState(&state)
+	totals := part.Totals{
+		Extent: s.Extent(), Entries: state.Msgs, Bytes: state.Bytes, Subjects: state.NumSubjects, FirstTime: state.FirstTime, LastTime: state.LastTime,
+	}
+	if appended := totals.Last > geo.Offset(state.LastSeq); appended { // the count must agree with the extent
+		totals.Last = geo.Offset(state.LastSeq)
+		totals.First = min(totals.First, max(geo.Offset(state.FirstSeq), 1))
+	}
+	for _, n := range s.local.Store.SubjectsTotals(string(fillers)) {
+		totals.Entries -= min(n, totals.Entries)
+		totals.Subjects = max(totals.Subjects-1, 0)
+	}
+	return totals
+}
+
+// Visited notes a read at an offset. The server caches the block that has it, and only the most recent of those are kept.
+func (s *store) Visited(offset geo.Offset) {
+	if api := s.stores.API(); api != nil {
+		api.Recent.Used(s.local.Store, uint64(offset))
+	}
 }
 
 func (s *store) Count(topics geo.Topics, after geo.Offset) (uint64, geo.Offset, error) {

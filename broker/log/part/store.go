@@ -49,6 +49,19 @@ type Store interface {
 	LastOfEach(topics geo.Topics, through geo.Offset) ([]geo.Offset, error)
 	// Count returns the number of matching entries after an offset, and the last offset that it has considered.
 	Count(topics geo.Topics, after geo.Offset) (n uint64, through geo.Offset, err error)
+	// CountBySubject returns the number of entries of each subject that matches a topic.
+	CountBySubject(topic geo.Topic) map[string]uint64
+	// Totals is like Extent, but also has what a stream info reports.
+	Totals() Totals
+}
+
+// Totals describes the entries of a copy for its clients.
+type Totals struct {
+	Extent
+	Entries, Bytes uint64
+	Subjects       int
+	// FirstTime and LastTime are when the entries at the ends of the extent were stored.
+	FirstTime, LastTime time.Time
 }
 
 // Extent describes the entries of a copy.

@@ -10,7 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// baseStream returns the configuration that origins and replicas share.
+// baseStream returns the configuration that origins and replicas share. geomq serves their direct gets, because any follower
+// would answer those of JetStream.
 func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs geo.Epochs) server.StreamConfig {
 	return server.StreamConfig{
 		Name:     id.Stream(),
@@ -20,20 +21,18 @@ func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs g
 		Retention: server.LimitsPolicy, Discard: server.DiscardOld,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxMsgsPer: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
 
-		AllowDirect: true, AllowBatchPublish: true,
+		AllowBatchPublish: true,
 		Metadata: map[string]string{
 			jsapi.MetaRole: string(role), FormKey: form, jsapi.MetaVersion: jsapi.FormVersion, EpochsKey: epochs.String(),
 		},
 	}
 }
 
-// setHistory makes a bucket's log keep only the newest entries per key, and only the last of a purged key. It disables
-// direct gets, which the bucket's mirror would otherwise answer for the log.
+// setHistory makes a bucket's log keep only the newest entries per key, and only the last of a purged key.
 func setHistory(s *server.StreamConfig, history int) {
 	if history > 0 {
 		s.MaxMsgsPer = int64(history)
 		s.AllowRollup = true
-		s.AllowDirect = false
 	}
 }
 

@@ -153,6 +153,14 @@ func (c *Client) systemRequest(endpoint string, body []byte) *nats.Msg {
 	return request
 }
 
+// Respond answers a request that has arrived in the system account. Like those of JetStream, the response may exceed max_payload,
+// as it does with a large message in base64. If it cannot be sent, the caller times out.
+func (c *Client) Respond(request *nats.Msg, response []byte) {
+	if err := request.Respond(response); errors.Is(err, nats.ErrMaxPayload) {
+		_ = private.SendAsServer(c.Server(), nil, request.Reply, response)
+	}
+}
+
 // Ready returns nil once JetStream serves the account.
 func (c *Client) Ready(ctx context.Context) error { return c.Read(ctx, "INFO", nil, nil) }
 

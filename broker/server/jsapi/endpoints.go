@@ -16,6 +16,8 @@ const (
 	RawPrefix = "geomq.raw."
 	// NextEndpoint precedes the stream and consumer names in a pull request.
 	NextEndpoint = "CONSUMER.MSG.NEXT."
+	// GetEndpoint precedes the stream name in a request for one message.
+	GetEndpoint = "STREAM.MSG.GET."
 	// DirectGetEndpoint precedes the stream name in a direct get.
 	DirectGetEndpoint = "DIRECT.GET."
 	// InboxPrefix is the agent's inbox prefix.
@@ -40,10 +42,11 @@ var Intercepted = []string{
 	"STREAM.INFO.>", "STREAM.LIST", "STREAM.NAMES",
 }
 
-// ConsumerEndpoints lists the endpoints at which the client's own broker answers for consumer groups and virtual streams. It
+// ConsumerEndpoints lists the endpoints at which the client's own broker answers for parts and virtual streams. It
 // forwards the other requests to JetStream. Those that name no consumer, as from the mirror of a bucket, go there directly.
 var ConsumerEndpoints = []string{
 	"CONSUMER.CREATE.*.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
+	GetEndpoint + "*",
 }
 
 func isConsumerEndpoint(endpoint string) bool {

@@ -78,6 +78,11 @@ func sendOutbound(queue, message unsafe.Pointer)
 //go:linkname sendErr github.com/nats-io/nats-server/v2/server.(*client).sendErr
 func sendErr(client unsafe.Pointer, text string)
 
+// SendAsServer publishes a []byte in an account, or in the system account if that is nil. max_payload does not apply to it.
+//
+//go:linkname SendAsServer github.com/nats-io/nats-server/v2/server.(*Server).sendInternalAccountMsg
+func SendAsServer(s *server.Server, account *server.Account, subject string, body any) error
+
 // subscribeInternal adds a subscription that calls handler, whose first two arguments are the subscription and the publisher.
 //
 //go:linkname subscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).subscribeInternal

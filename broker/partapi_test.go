@@ -1,0 +1,427 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
+	"geomq/geo"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
+)
+
+// directGet returns the responses to a direct get on ORDERS@us-east, each as its headers and its body.
+func directGet(t testing.TB, nc *nats.Conn, suffix, body string) (responses []*nats.Msg) {
+	t.Helper()
+	var request server.JSApiMsgGetRequest
+	_ = json.Unmarshal([]byte(body), &request) // some are malformed
+	inbox := must.Get(nc.SubscribeSync(nc.NewInbox()))(t)
+	defer inbox.Unsubscribe()
+	must.NoError(t, nc.PublishRequest("$JS.API.DIRECT.GET."+orders.Stream()+suffix, inbox.Subject, []byte(body)))
+	for {
+		m, err := inbox.NextMsg(testkit.RequestTimeout)
+		if err != nil {
+			t.Fatalf("direct get%s %s, after %d responses: %v", suffix, body, len(responses), err)
+		}
+		responses = append(responses, m)
+		isBatch := request.Batch != 0 || len(request.MultiLastFor) > 0
+		if !isBatch || m.Header.Get("Status") != "" {
+			return responses
+		}
+	}
+}
+
+func printMessages(messages []*nats.Msg) string {
+	var text strings.Builder
+	for _, m := range messages {
+		fmt.Fprintf(&text, "%q %q\n", m.Header, m.Data)
+	}
+	return text.String()
+}
+
+func apiResponse[T any](t testing.TB, nc *nats.Conn, endpoint, body string) (response T) {
+	t.Helper()
+	m := must.Get(nc.Request(jsapi.Prefix+endpoint, []byte(body), testkit.RequestTimeout))(t)
+	must.NoError(t, json.Unmarshal(m.Data, &response))
+	return response
+}
+
+// partOracle has a part with random messages, and a plain server whose stream has the same ones.
+type partOracle struct {
+	*testing.T
+	random        *rand.Rand
+	broker        *Broker
+	client, plain *nats.Conn
+	stores        []server.StreamStore // the part's, and the plain server's
+	times         []time.Time
+}
+
+var oracleFilters = []string{"orders.a.0", "orders.b.1", "orders.rare", "orders.none", "orders.*.2", "orders.a.*", "orders.>", "*.*"}
+
+func newPartOracle(t *testing.T, replica bool) *partOracle {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	o := &partOracle{T: t, random: rand.New(rand.NewPCG(seed, 0)), broker: openBroker(t, testConfig(t, "us-east"))}
+	entries := makeEntries(1, 900)
+	for i := range entries {
+		e := &entries[i]
+		e.Subject = fmt.Appendf(nil, "orders.%c.%d", 'a'+o.random.IntN(2), o.random.IntN(3))
+		e.Kept = time.Now().Add(time.Duration(i-len(entries)) * time.Second).UnixNano()
+		e.Header = nil
+		if i%3 == 0 {
+			e.Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\nColour: red\r\n\r\n", i)
+		}
+		if i%400 == 399 {
+			e.Subject = []byte("orders.rare")
+		}
+	}
+	if replica {
+		appendAll(t, openReplica(t, o.broker, 1), storage.AppenderConfig{}, entries)
+	} else {
+		produce(t, openOrigin(t, o.broker), entries)
+	}
+	o.client = connect(t, o.broker)
+
+	plain := natstest.Start(t, &server.Options{DontListen: true, JetStream: true})
+	o.plain = natstest.Connect(t, plain)
+	must.Get(must.Get(o.plain.JetStream())(t).AddStream(&nats.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, AllowDirect: true}))(t)
+	o.stores = []server.StreamStore{
+		must.Get(o.broker.api.LocalStore(orders.Stream()))(t), must.Get(private.StoreOf(plain, server.DEFAULT_GLOBAL_ACCOUNT, orders.Stream()))(t),
+	}
+	for _, e := range entries {
+		m := jsapi.StoredMsg(must.Get(o.stores[0].LoadMsg(uint64(e.Offset), nil))(t))
+		must.NoError(t, o.stores[1].StoreRawMsg(m.Subject, m.Header, m.Data, m.Sequence, m.Time.UnixNano(), 0, false))
+		o.times = append(o.times, m.Time)
+	}
+	return o
+}
+
+// remove deletes some messages, but not the last one, without which JetStream finds no last message for ">".
+func (o *partOracle) remove(trimTo uint64) {
+	first := 1 + o.random.Uint64N(850)
+	sequences := []uint64{first, first + 1, first + 2}
+	for range 40 {
+		sequences = append(sequences, 1+o.random.Uint64N(899))
+	}
+	for _, store := range o.stores {
+		must.Get(store.Compact(trimTo))(o)
+		for _, sequence := range sequences {
+			_, _ = store.RemoveMsg(sequence) // it may be gone already
+		}
+	}
+}
+
+// request returns a random request, which may be invalid.
+func (o *partOracle) request() string {
+	var r server.JSApiMsgGetRequest
+	sometimes := func(n int) bool { return o.random.IntN(n) == 0 }
+	filter := func() string { return oracleFilters[o.random.IntN(len(oracleFilters))] }
+	moment := func() *time.Time {
+		return new(o.times[o.random.IntN(len(o.times))].Add(time.Duration(o.random.IntN(3)-1) * []time.Duration{1, 1, 1, time.Hour}[o.random.IntN(4)]))
+	}
+	if sometimes(2) {
+		r.Seq = o.random.Uint64N(920)
+	}
+	if sometimes(5) {
+		r.StartTime = moment()
+	}
+	switch o.random.IntN(6) {
+	case 0:
+		r.LastFor = []string{filter(), ">"}[o.random.IntN(2)]
+	case 1, 2:
+		r.NextFor = filter()
+	case 3:
+		r.MultiLastFor = []string{filter(), filter()}
+	}
+	if sometimes(3) {
+		r.Batch = []int{-1, 1, 2, 30, 2000}[o.random.IntN(5)]
+	}
+	if sometimes(6) {
+		r.MaxBytes = o.random.IntN(1000)
+	}
+	if sometimes(4) {
+		r.UpToSeq = o.random.Uint64N(920)
+	}
+	if sometimes(6) {
+		r.UpToTime = moment()
+	}
+	r.NoHeaders = r.Batch == 0 && sometimes(6) // in a batch, JetStream then does not count the messages that it has sent
+	return string(must.Get(json.Marshal(r))(o))
+}
+
+func (o *partOracle) compareGets(body string) {
+	o.Helper()
+	for _, suffix := range []string{"", ".orders.a.1"} {
+		got, want := printMessages(directGet(o, o.client, suffix, body)), printMessages(directGet(o, o.plain, suffix, body))
+		if got != want {
+			o.Fatalf("direct get%s %s returns\n%.1500s\nwant\n%.1500s", suffix, body, got, want)
+		}
+	}
+	endpoint := jsapi.GetEndpoint + orders.Stream()
+	got, want := apiResponse[map[string]any](o, o.client, endpoint, body), apiResponse[map[string]any](o, o.plain, endpoint, body)
+	if !reflect.DeepEqual(got, want) {
+		o.Fatalf("get %s returns\n%v, want\n%v", body, got, want)
+	}
+}
+
+func (o *partOracle) compareInfos() {
+	for _, request := range []server.JSApiStreamInfoRequest{
+		{}, {DeletedDetails: true}, {SubjectsFilter: ">"}, {SubjectsFilter: "orders.a.*", Offset: 1}, {SubjectsFilter: "*.*", Offset: 9}, {SubjectsFilter: "none"},
+	} {
+		endpoint := "STREAM.INFO." + orders.Stream()
+		var want server.JSApiStreamInfoResponse
+		must.NoError(o, o.broker.api.Call(deadline(o), endpoint, request, &want))
+		if want.Config.AllowDirect {
+			o.Fatal("JetStream serves the direct gets of a part")
+		}
+		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, string(must.Get(json.Marshal(request))(o)))
+		asClientsSeeIt(want.StreamInfo, got.StreamInfo)
+		if !reflect.DeepEqual(got, want) {
+			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got, got.StreamInfo, want, want.StreamInfo)
+		}
+	}
+	var want server.JSApiStreamListResponse
+	must.NoError(o, o.broker.api.Call(deadline(o), "STREAM.LIST", nil, &want))
+	got := apiResponse[server.JSApiStreamListResponse](o, o.client, "STREAM.LIST", "")
+	if len(got.Streams) != len(want.Streams) {
+		o.Fatalf("the list has %d streams, want %d", len(got.Streams), len(want.Streams))
+	}
+	for i, info := range want.Streams {
+		if info.Config.Name == orders.Stream() {
+			asClientsSeeIt(info, got.Streams[i])
+			if !reflect.DeepEqual(got.Streams[i], info) {
+				o.Errorf("the list has\n%+v, want\n%+v", got.Streams[i], info)
+			}
+		}
+	}
+}
+
+// asClientsSeeIt applies the intended differences to JetStream's own info of a part.
+func asClientsSeeIt(own, got *server.StreamInfo) {
+	own.Config.AllowDirect = true
+	own.Config.Subjects = got.Config.Subjects // they are redacted
+	own.TimeStamp = got.TimeStamp
+}
+
+func TestPartAnswersMatchJetStream(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"origin", "replica"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			o := newPartOracle(t, role == "replica")
+			for _, body := range []string{"", "{}", "{", `{"seq":18446744073709551615}`, `{"next_by_subj":"orders..a"}`} {
+				o.compareGets(body)
+			}
+			for _, trimTo := range []uint64{1, 70, 500, 901} {
+				o.compareInfos()
+				for range 150 {
+					o.compareGets(o.request())
+				}
+				o.remove(trimTo)
+			}
+			o.compareInfos()
+			for range 50 {
+				o.compareGets(o.request())
+			}
+		})
+	}
+}
+
+// openDamagedPart returns a broker whose part has 3,000 messages. The one at offset 1500 is the only one for orders.lone, and the
+// newest before it is the one for orders.old.
+func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *testNode) {
+	node := &testNode{}
+	cfg := testConfig(t, "us-east")
+	cfg.Catalog = node
+	b := openBroker(t, cfg)
+	entries := unkeyed(1, 3000)
+	entries[1498].Subject = []byte("orders.old")
+	entries[1499].Subject = []byte("orders.lone")
+	produce(t, openOrigin(t, b), entries)
+	if damage == nil {
+		must.Get(must.Get(b.api.LocalStore(orders.Stream()))(t).RemoveMsg(1500))(t)
+		return b, node
+	}
+	b.Close()
+	path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "1.blk")
+	must.NoError(t, os.WriteFile(path, damage(must.Get(os.ReadFile(path))(t)), 0o600))
+	b = openBroker(t, cfg)
+	openOrigin(t, b)
+	return b, node
+}
+
+func TestGetsDoNotPassDamage(t *testing.T) {
+	t.Parallel()
+	replace := func(old, damaged string) func([]byte) []byte {
+		return func(block []byte) []byte { return bytes.Replace(block, []byte(old), []byte(damaged), 1) }
+	}
+	for name, damage := range map[string]func([]byte) []byte{
+		"missing": nil, "corrupt body": replace("body of 1500", "bodx of 1500"), "corrupt subject": replace("orders.lone", "orders.lonx"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, node := openDamagedPart(t, damage)
+			nc := connect(t, b)
+			get := func(body string) server.JSApiMsgGetResponse {
+				return apiResponse[server.JSApiMsgGetResponse](t, nc, jsapi.GetEndpoint+orders.Stream(), body)
+			}
+			after := get(`{"seq":1499}`).Message.Time.Add(1).Format(time.RFC3339Nano)
+			single := []string{`{"seq":1500}`, `{"next_by_subj":"orders.lone"}`, `{"last_by_subj":"orders.lone"}`, `{"start_time":"` + after + `","next_by_subj":">"}`}
+			several := []string{`{"seq":1490,"batch":20}`, `{"multi_last":["orders.lone","orders.old"]}`, `{"multi_last":["orders.*"],"up_to_seq":2000}`}
+			for _, body := range single {
+				if got := get(body); got.Error == nil || got.Error.Code != 503 || !strings.Contains(got.Error.Description, "offset 1500") {
+					t.Errorf("get %s: %+v, %+v", body, got.Error, got.Message)
+				}
+			}
+			for _, body := range append(single, several...) {
+				got := directGet(t, nc, "", body)
+				if end := got[len(got)-1].Header; end.Get("Status") != "500" || !strings.Contains(end.Get("Description"), "offset 1500") {
+					t.Errorf("direct get %s: %s", body, printMessages(got))
+				}
+			}
+			for _, body := range []string{`{"seq":1501}`, `{"next_by_subj":"orders.old"}`, `{"last_by_subj":"orders.>"}`} {
+				if got := get(body); got.Message == nil {
+					t.Errorf("get %s does not depend on the damage, but fails: %v", body, got.Error)
+				}
+			}
+
+			node.deleted.Store(1500)
+			for _, body := range single[:3] {
+				if got := get(body); got.Error == nil || got.Error.ErrCode != jsapi.CodeNoMessage {
+					t.Errorf("get %s after the loss was recorded: %+v, %+v", body, got.Error, got.Message)
+				}
+			}
+			if got := directGet(t, nc, "", several[0]); len(got) != 21 || got[10].Header.Get(server.JSSequence) != "1501" {
+				t.Errorf("the batch after the loss was recorded: %s", printMessages(got))
+			}
+		})
+	}
+}
+
+func TestPartAnswersOmitFillers(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, testConfig(t, "us-east"))
+	produce(t, openOrigin(t, b), unkeyed(1, 1))
+	_, _, err := must.Get(b.api.LocalStore(orders.Stream()))(t).StoreMsg(storage.Filler(orders), nil, nil, 0)
+	must.NoError(t, err)
+	nc := connect(t, b)
+	for body, want := range map[string]string{
+		`{"seq":2}`: "404", `{"seq":2,"next_by_subj":">"}`: "404", `{"last_by_subj":"geomq.>"}`: "404", `{"last_by_subj":">"}`: "1",
+		`{"seq":1,"batch":5}`: "1 204", `{"multi_last":[">"]}`: "1 204",
+	} {
+		var got []string
+		for _, m := range directGet(t, nc, "", body) {
+			got = append(got, m.Header.Get(server.JSSequence)+m.Header.Get("Status"))
+			if pending := m.Header.Get(server.JSNumPending); pending != "" && pending != "0" {
+				t.Errorf("%s: %s are pending", body, pending)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s returns %s, want %s", body, got, want)
+		}
+	}
+	state := apiResponse[server.StreamInfo](t, nc, "STREAM.INFO."+orders.Stream(), `{"subjects_filter":">"}`).State
+	if state.Msgs != 1 || state.NumSubjects != 1 || len(state.Subjects) != 1 {
+		t.Errorf("the state is %+v", state)
+	}
+}
+
+func TestOpenTakesOverDirectGets(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "us-east")
+	cfg.Catalog = &testNode{}
+	b := openBroker(t, cfg)
+	old := streams.OfOrigin(streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}, secret)
+	old.AllowDirect = true
+	must.NoError(t, b.api.CreateStream(deadline(t), old))
+	mirror := server.StreamConfig{Name: "COPY", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: orders.Stream()}, MirrorDirect: true}
+	must.NoError(t, b.api.CreateStream(deadline(t), mirror))
+	produce(t, openOrigin(t, b), unkeyed(1, 1))
+	if must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t).Config.AllowDirect {
+		t.Error("JetStream still serves the direct gets")
+	}
+
+	// A restarted broker answers before the log is opened, and from the moment at which it accepts connections.
+	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0))
+	b.Close()
+	await(t, nc.IsReconnecting)
+	answered := make(chan error, 1)
+	go func() {
+		m, err := nc.Request("$JS.API.DIRECT.GET."+orders.Stream(), []byte(`{"seq":1}`), time.Minute)
+		if err == nil && string(m.Data) != "body of 1" {
+			err = errors.New(printMessages([]*nats.Msg{m}))
+		}
+		answered <- err
+	}()
+	b = openBroker(t, cfg)
+	must.NoError(t, <-answered)
+	await(t, func() bool { return !must.Get(b.api.StreamInfo(deadline(t), mirror.Name))(t).Config.MirrorDirect })
+}
+
+func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
+	t.Parallel()
+	r := openLogRegion(t, true, &testNode{})
+	r.publish(1)
+	leader := atLeader(t, r.brokers, r.log).broker
+	followers := slices.DeleteFunc(slices.Clone(r.brokers), func(b *Broker) bool { return b == leader })
+	var raft server.RaftNode
+	await(t, func() bool {
+		stream, err := private.StreamOf(followers[0].server(), datadir.AppAccount, orders.Stream())
+		if err == nil {
+			raft, err = stream.Raft()
+		}
+		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
+	})
+	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-streams.Reserve-100) // in base64 it exceeds max_payload
+	must.Get(r.js.Publish(deadline(t), "orders.a", large))(t)
+
+	nc := connect(t, followers[0])
+	for range 10 { // any broker may receive a request
+		if got := directGet(t, nc, ".orders.a", "")[0]; !bytes.Equal(got.Data, large) {
+			t.Fatalf("the last message has %d bytes and the headers %v", len(got.Data), got.Header)
+		}
+		info := apiResponse[server.StreamInfo](t, nc, "STREAM.INFO."+orders.Stream(), "")
+		if info.State.LastSeq != 2 || info.Cluster.Leader != leader.Name() || len(info.Cluster.Replicas) != 2 {
+			t.Fatalf("the info has %+v and %+v", info.State, info.Cluster)
+		}
+	}
+	if got := apiResponse[server.JSApiMsgGetResponse](t, nc, jsapi.GetEndpoint+orders.Stream(), `{"seq":2}`); got.Message == nil || !bytes.Equal(got.Message.Data, large) {
+		t.Errorf("the get fails: %v", got.Error)
+	}
+	if got := directGet(t, nc, "", `{"seq":1,"batch":5}`); len(got) != 3 {
+		t.Errorf("the batch has %d responses, want 3", len(got))
+	}
+	if got := apiResponse[server.JSApiMsgGetResponse](t, nc, jsapi.GetEndpoint+"NONE@us-east", `{"seq":1}`); got.Error == nil || got.Error.ErrCode != jsapi.CodeStreamNotFound {
+		t.Errorf("a get on a part that does not exist: %v", got.Error)
+	}
+
+	raft.ResumeApply()
+	for _, b := range followers {
+		b.Close()
+	}
+	await(t, func() bool { return !leader.parts.Leads(orders) })
+	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if extent, err := leader.reader.Extent(short, orders); err == nil {
+		t.Errorf("a broker without a quorum reports the extent %s", extent)
+	}
+}
