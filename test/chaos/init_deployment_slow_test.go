@@ -155,6 +155,9 @@ func (g *generated) addNode(name, region string, host int, edit func(string) str
 func (g *generated) addGateway(region string, host int) {
 	config := g.path("gateway."+g.host(host), "gateway.yaml")
 	g.editFile(config, func(text string) string { return text + "admin: " + g.host(host) + ":8310\n" })
+	if g.binary != testkit.Binary(g.t) { // the previous release does not have this option
+		g.editFile(config, func(text string) string { return strings.Replace(text, "\nmetrics:", "\n# metrics:", 1) })
+	}
 	g.servers = append(g.servers, &daemon{name: "gateway-" + region, region: region, host: g.host(host), gateway: true, args: []string{"gateway", "-c", config}})
 }
 
