@@ -2,6 +2,7 @@ package geo
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -22,6 +23,15 @@ type Deletion struct {
 	// AfterExpired is set by a receiver, and is neither stored nor sent. It indicates that the receiver lacks the
 	// deletions before this one, and that they have expired at the holder.
 	AfterExpired bool
+}
+
+// LostPrefix starts the Reason of a deletion that records the loss of entries. It is stored, so it must not change.
+const LostPrefix = "lost: "
+
+// Lost reports whether d records the loss of entries. Their digests are unknown and zero, so a seal that was made earlier cannot be
+// verified.
+func (d Deletion) Lost() bool {
+	return strings.HasPrefix(d.Reason, LostPrefix) && len(d.Digests) > 0 && d.Digests[0] == [16]byte{}
 }
 
 // When returns At as a time.Time.

@@ -26,7 +26,7 @@ func NewBlockReader(cfg ProveConfig) *BlockReader {
 }
 
 // Check reads the block of seal, stores the digests of its entries and recorded deletions in d, and returns the size of
-// the entries. whole is false if retention has removed part of the block, which then cannot be verified. The error is a
+// the entries. whole is false if part of the block was removed by retention or lost, so that it cannot be verified. The error is a
 // *BlockError if the block does not match its seal; any other error prevented the check. Consecutive blocks share one
 // Reader.
 //

@@ -48,6 +48,7 @@ func setDeleted(d *BlockDigests, deletion *geo.Deletion, missing geo.Ranges) {
 	for i, o := range deletion.Offsets {
 		if missing.Contains(o) {
 			d.Set(o, entry.Digest(deletion.Digests[i]))
+			d.lost = d.lost || deletion.Lost()
 		}
 	}
 }

@@ -12,6 +12,7 @@ type BlockDigests struct {
 	block   geo.Block
 	digests [geo.BlockSize]entry.Digest
 	seen    [geo.BlockSize / 64]uint64
+	lost    bool // a digest is unknown, because its entry is recorded as lost
 }
 
 // Begin resets d for block.

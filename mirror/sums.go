@@ -95,7 +95,8 @@ type blockCheck struct {
 }
 
 // check reads one complete block and compares it with its seal. It returns nil if they match, a *BlockError if they do
-// not, errUnverifiable if only part of the block is stored, and any other error if the check could not be done.
+// not, errUnverifiable if only part of the block is stored or its digests are known, and any other error if the check
+// could not be done.
 func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	if len(c.Gaps.Intersect(seal.Block.Range())) > 0 {
 		return errUnverifiable
@@ -139,6 +140,8 @@ func (c blockCheck) evaluate(ctx context.Context, d *BlockDigests, seal geo.Seal
 	}
 	switch {
 	case extent.First > seal.Block.Range().First:
+		return errUnverifiable
+	case len(missing) == 0 && d.lost:
 		return errUnverifiable
 	case len(missing) == 0:
 		return &BlockError{Log: c.Log, Block: seal.Block, At: c.At, Kind: Damaged}

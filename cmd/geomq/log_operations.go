@@ -85,7 +85,10 @@ func newDelete(a *app) *cobra.Command {
 		Long: `delete permanently deletes the messages at OFFSETS in every region. OFFSETS is
 an offset (7), a range (5-9), or a comma-separated list of them. LOG is one
 CommitLog (ORDERS@us-east). The origin records the digests of the messages
-first, so that the rest of the log can still be verified.` + operationHelp,
+first, so that the rest of the log can still be verified.
+
+It also records the loss of missing or corrupt messages that cannot be repaired,
+so that their readers continue. That requires --accept-loss damage.` + operationHelp,
 		Example: `  geomq log delete ORDERS@us-east 4711 --reason "erasure request 12"
   geomq log delete ORDERS@us-east 17,20-25 --dry-run --json`,
 		Args: arguments("LOG", "OFFSETS"),

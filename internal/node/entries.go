@@ -17,6 +17,10 @@ func (e entryNode) Retired(id geo.CommitLog) *logs.Log {
 	return e.retiredWorker(id).Log
 }
 
+func (e entryNode) RepairDamage(ctx context.Context, log *logs.Log, suspect geo.Ranges) error {
+	return e.components.replicas.RepairDamage(ctx, log.ID, suspect)
+}
+
 func (e entryNode) Removed(ctx context.Context, log *logs.Log) {
 	e.components.retired.DropView(ctx, log.ID)
 }

@@ -265,15 +265,32 @@ func corruptionProblems(l *api.Log) []api.Problem {
 	} else {
 		remedy += fmt.Sprintf("fetch the whole log: geomq log repair %s --region %s", l.Stream, l.Region)
 	}
-	add := func(ranges geo.Ranges, what string) {
+	add := func(ranges geo.Ranges, what, more string) {
 		if len(ranges) > 0 {
 			all = append(all, api.Problem{Kind: api.ProblemDamage, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
-				"%s in %s %s at offsets %s, which are not replicated; %s", l.Stream, l.Region, what, formatRanges(ranges), remedy)})
+				"%s in %s %s at offsets %s, which are not replicated; %s%s", l.Stream, l.Region, what, formatRanges(ranges), remedy, more)})
 		}
 	}
-	add(l.Damaged, "has corrupt entries")
-	add(l.Lacking, "is missing entries for no recorded reason")
+	add(l.Damaged, "has corrupt entries", "")
+	add(l.Lacking, "is missing entries for no recorded reason", fmt.Sprintf(
+		"; its readers wait there, so if no region has them, record their loss: geomq log delete %s %s", l.Stream, offsetsArgument(l.Lacking)))
 	return all
+}
+
+// maxArgumentRanges limits the ranges in a suggested command. Status then suggests the next ones.
+const maxArgumentRanges = 20
+
+// offsetsArgument formats the first of ranges as an argument of a command.
+func offsetsArgument(ranges geo.Ranges) string {
+	var list []string
+	for _, r := range ranges[:min(len(ranges), maxArgumentRanges)] {
+		if r.Len() == 1 {
+			list = append(list, fmt.Sprint(r.First))
+		} else {
+			list = append(list, fmt.Sprintf("%d-%d", r.First, r.Last))
+		}
+	}
+	return strings.Join(list, ",")
 }
 
 // ledgerProblems reports the open records of a ledger. They are critical, because no consumer receives their messages.

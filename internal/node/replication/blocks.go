@@ -57,6 +57,15 @@ func (mgr *Manager) RepairBlocks(ctx context.Context, id geo.CommitLog, holders 
 	return c.repairBlocks(ctx, holders, nil).err
 }
 
+// RepairDamage is like RepairBlocks with all holders, and also checks the block files that overlap suspect.
+func (mgr *Manager) RepairDamage(ctx context.Context, id geo.CommitLog, suspect geo.Ranges) error {
+	c := mgr.Workers.CopyOf(id)
+	if c == nil || id.Compacted() {
+		return nil
+	}
+	return c.repairBlocks(ctx, c.blockHolders(), suspect).err
+}
+
 // repairBlocks is like RepairBlocks, and also checks the block files that overlap suspect.
 func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect geo.Ranges) repairResult {
 	c.blocks.running.Lock()
@@ -262,6 +271,9 @@ func (c *Copy) recordBlocks(result repairResult) {
 	if changed && len(result.left) > 0 {
 		c.Logger.Error("damaged block files could not be repaired, retrying", "error", result.err)
 		c.Event(control.LogDamaged, result.err.Error())
+	}
+	if scrubber := c.lastScrubber(); changed && len(result.left) == 0 && scrubber != nil { // their loss may have been recorded
+		scrubber.Recheck()
 	}
 	if result.remedy == remedyWriteOff && (changed || before.remedy != remedyWriteOff) {
 		if err := c.manager.Workers.Reopen(c.ID, corruptionReason); err != nil {

@@ -308,7 +308,7 @@ func (r *repair) checkComplete(ctx context.Context) error {
 	if len(state.Lacking) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: region %s is missing offsets %s of %s itself, so the new replica would stop there: wait for its repair, name another region with --from, or see docs/operating.md, entries that no region has",
+	return fmt.Errorf("%w: region %s is missing offsets %s of %s itself, so the new replica would stop there: wait for its repair, name another region with --from, or record their loss as geomq status suggests",
 		api.ErrRefused, r.from, state.Lacking.Brief(), r.copy.ID)
 }
 

@@ -98,7 +98,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 	if r.next == 0 || r.term != out.Term() || r.next > extent.Last+1 {
 		r.next, r.term = extent.Last+1, out.Term()
 	}
-	reader, err := stored.CommitLog.Read(ctx, r.next, readWindow)
+	reader, err := stored.Checked().OpenReader(ctx, r.next, readWindow)
 	if err != nil {
 		return false, err
 	}

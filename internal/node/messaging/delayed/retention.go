@@ -77,7 +77,7 @@ func (w *logWorker) oldestNeeded(ctx context.Context, region geo.Region) (time.T
 	if needed == 0 || region == w.Region {
 		return time.Now(), nil
 	}
-	for e, err := range logs.Entries(ctx, held, geo.Range{First: min(needed, extent.Last), Last: extent.Last}) {
+	for e, err := range logs.Entries(ctx, held.Checked(), geo.Range{First: min(needed, extent.Last), Last: extent.Last}) {
 		if err != nil {
 			return time.Time{}, err
 		}

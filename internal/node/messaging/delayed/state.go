@@ -73,7 +73,7 @@ func (w *logWorker) awaitOffset(ctx context.Context, region geo.Region, end geo.
 	}
 }
 
-// empty reports whether a region's log extends past r, and has no entries there.
+// empty reports whether a region's log extends past r, and has no entries there, nor any that a repair may restore.
 func (w *logWorker) empty(ctx context.Context, region geo.Region, r geo.Range) bool {
 	held, err := w.Store.Lookup(ctx, w.of(region))
 	if err != nil {
@@ -84,7 +84,11 @@ func (w *logWorker) empty(ctx context.Context, region geo.Region, r geo.Range) b
 		return false
 	}
 	left, err := held.Present(ctx, r)
-	return err == nil && len(left) == 0
+	if err != nil || len(left) > 0 {
+		return false
+	}
+	missing, err := held.Unexplained(ctx)
+	return err == nil && len(missing.Intersect(r)) == 0
 }
 
 func (w *logWorker) awaitLoaded(ctx context.Context) bool {

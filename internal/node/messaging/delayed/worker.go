@@ -158,7 +158,7 @@ func (w *logWorker) read(ctx context.Context, id geo.CommitLog, created *time.Ti
 	w.mu.Lock()
 	w.machine.Trim(id.Origin, extent.First)
 	w.mu.Unlock()
-	reader, err := held.Read(ctx, w.known(id.Origin)+1)
+	reader, err := held.Checked().Read(ctx, w.known(id.Origin)+1)
 	if err != nil {
 		return err
 	}

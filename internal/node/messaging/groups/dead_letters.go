@@ -112,7 +112,7 @@ func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o 
 	if dead == nil {
 		return fmt.Errorf("%s has no log %s; geomq group create with the same settings explains why", w.Region, w.ID.Log.DeadLetterLog())
 	}
-	for e, err := range logs.Entries(ctx, w.held, geo.Range{First: o, Last: o}) {
+	for e, err := range logs.Entries(ctx, w.held.Checked(), geo.Range{First: o, Last: o}) {
 		if err == nil {
 			err = w.coord.Dead.Add(ctx, dead, g.Name, fmt.Sprintf("%s/%d", w.ID, o), e, [2]string{deadletters.HeaderDeliveries, strconv.Itoa(g.MaxDeliver)})
 		}

@@ -320,7 +320,7 @@ func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent g
 	}
 	defer appender.Close()
 	next := max(extent.First, 1)
-	for e, err := range logs.Entries(ctx, from, extent.Range()) {
+	for e, err := range logs.Entries(ctx, from.Checked(), extent.Range()) {
 		if err == nil && e.Offset > next {
 			err = appender.Skip(ctx, e.Offset-1)
 		}

@@ -35,7 +35,7 @@ type Config struct {
 	View geo.CommitLog
 	// Logs are the inputs. There must be at least one.
 	Logs []geo.CommitLog
-	// Holder provides the local copies, which may not exist yet.
+	// Holder provides the local copies, which may not exist yet. Their readers fail at damage, which is then retried.
 	Holder mirror.Holder
 	// Entries reads a range of an input or of the view, without waiting for new entries.
 	Entries func(context.Context, geo.CommitLog, geo.Range) iter.Seq2[*entry.Entry, error]

@@ -22,6 +22,8 @@
 // offset that a reader has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too
 // new, the builder rereads the logs' keys.
 //
+// At an entry that is missing or corrupt, merging of that log waits for the repair or the recorded loss.
+//
 // Before a log is read, it is compared with the last entry that was merged from it. If it has another history, it is not
 // merged and that is reported, until an operator rebuilds the view. The other logs continue.
 //

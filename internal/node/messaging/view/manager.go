@@ -176,7 +176,7 @@ func (m *Manager) sources(log geo.LogName) (all []geo.CommitLog) {
 func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 	store, id := of.Store, of.ID
 	return &Builder{Config: Config{
-		View: id, Logs: m.sources(log.Name), Holder: store, Logger: m.Log.With("log", id.Stream()),
+		View: id, Logs: m.sources(log.Name), Holder: store.Checked(), Logger: m.Log.With("log", id.Stream()),
 		Entries: func(ctx context.Context, log geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
 			held, err := store.Lookup(ctx, log)
 			if err != nil {

@@ -71,30 +71,56 @@ func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op api.DeleteR
 	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
 }
 
-// checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
-// unreadable entry would remain in other regions.
-func checkReadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) error {
+// unreadable returns the offsets in ranges that are not in planned, and have no recorded reason for having no entry.
+func unreadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) (geo.Ranges, error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	known, err := held.Explained(ctx, extent.Epochs)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if extent.First > 1 {
 		known = known.Add(geo.Range{First: 1, Last: extent.First - 1})
 	}
 	known = geo.Union(known, geo.Deleted(planned))
 	if ranges[0].First > extent.Last {
-		return fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", api.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
+		return nil, fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", api.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
 	}
-	left := geo.Minus(ranges.Intersect(geo.Range{First: 1, Last: extent.Last}), known)
-	if len(left) == 0 {
-		return nil
+	return geo.Minus(ranges.Intersect(geo.Range{First: 1, Last: extent.Last}), known), nil
+}
+
+// planOffsets returns the deletions for the entries at d's offsets. Those that cannot be read are first repaired. The deletions for
+// the rest record their loss, which damage describes.
+func (svc *Service) planOffsets(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (planned []geo.Deletion, damage string, err error) {
+	held := log.Stored()
+	var left geo.Ranges
+	plan := func() (err error) {
+		if planned, err = plannedDeletions(ctx, s, held, d); err == nil {
+			left, err = unreadable(ctx, log, held, d.ranges, planned)
+		}
+		return err
 	}
-	return fmt.Errorf("%w: offsets %s of %s cannot be read in %s, so other regions would keep their copies: repair the log first (see docs/on-call.md), then delete",
-		api.ErrRefused, left.Brief(), log.ID, log.ID.Origin)
+	if err := plan(); err != nil || len(left) == 0 {
+		return planned, "", err
+	}
+	if d.internal || log.ID.Compacted() { // only an operator may give entries up, and a compacted log has holes anyway
+		return nil, "", fmt.Errorf("%w: offsets %s of %s cannot be read in %s: wait for their repair, and see geomq status", api.ErrRefused, left.Brief(), log.ID, log.Region)
+	}
+	why := svc.Node.RepairDamage(ctx, log, left)
+	if err := plan(); err != nil || len(left) == 0 {
+		return planned, "", err
+	}
+	return append(planned, logs.LostDeletions(left, d.reason)...), describeDamage(log, left, why), nil
+}
+
+// describeDamage describes the loss of unreadable offsets. why is the error of their repair, if that has noticed them.
+func describeDamage(log *logs.Log, offsets geo.Ranges, why error) string {
+	if why == nil {
+		why = fmt.Errorf("offsets %s of %s cannot be read in %s", offsets.Brief(), log.ID, log.Region)
+	}
+	return fmt.Sprintf("%v. Offsets %s are recorded as lost, and are also deleted in any region that still has them", why, offsets.Brief())
 }
 
 // Erase deletes the entries at these offsets in all regions.
@@ -169,21 +195,23 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (planned []geo.Deletion, unknown geo.Ranges, err error) {
 	held := log.Stored()
 	holes, err := held.Unexplained(ctx) // before the search, which may miss entries that are restored meanwhile
-	if err == nil && d.topic != "" {
-		d.ranges, unknown, err = search(ctx, s, svc.Broker, held, d.topic, d.ranges[0])
-		unknown = geo.Union(unknown, holes)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err == nil {
+	var damage string
+	if d.topic == "" {
+		planned, damage, err = svc.planOffsets(ctx, s, log, d)
+	} else if d.ranges, unknown, err = search(ctx, s, svc.Broker, held, d.topic, d.ranges[0]); err == nil {
+		unknown = geo.Union(unknown, holes)
 		planned, err = plannedDeletions(ctx, s, held, d)
 	}
-	if err == nil && d.topic == "" {
-		err = checkReadable(ctx, log, held, d.ranges, planned)
-	}
 	if err == nil && !d.internal {
-		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
+		err = svc.Features.Approve(ctx, s, lifecycle.Operation{
+			Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), Damage: damage, AcceptLoss: d.acceptLoss,
+		})
 	}
 	if err == nil && len(planned) > 0 && !s.Dry {
-		err = svc.prepareFiles(log.ID, holes, geo.Deleted(planned))
+		err = svc.prepareFiles(log.ID, geo.Minus(holes, geo.Deleted(planned)), geo.Deleted(planned))
 	}
 	return planned, unknown, err
 }

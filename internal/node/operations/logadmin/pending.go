@@ -24,6 +24,8 @@ type pendingPurge struct {
 	Offsets geo.Ranges `json:"offsets,omitempty"`
 	Before  geo.Offset `json:"before,omitempty"`
 	Reason  string     `json:"reason,omitempty"`
+	// Lost are those of Offsets whose loss the operator has accepted. A holder that is missing them does not wait for their repair.
+	Lost geo.Ranges `json:"lost,omitempty"`
 
 	// End is the highest offset that a reachable holder had. Later entries are deleted only if they are older than At,
 	// the time of the operation in the region By.

@@ -1,6 +1,7 @@
 package logadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -219,9 +220,11 @@ func (c *purgedCopy) applyOne(ctx context.Context, held logs.Stored, extent geo.
 	if err != nil {
 		return err
 	}
+	planned = append(planned, logs.LostDeletions(geo.Common(unknown, purge.Lost), purge.Reason)...)
+	unknown = geo.Minus(unknown, purge.Lost)
 	for i := range planned {
 		planned[i].At = purge.At.UnixNano()
-		planned[i].Reason = purge.Reason
+		planned[i].Reason = cmp.Or(planned[i].Reason, purge.Reason)
 	}
 	if err := c.svc.Store.Records.Provisional.Add(ctx, c.log.ID, planned); err != nil {
 		return err

@@ -130,20 +130,38 @@ func (r *purgeRequest) run(ctx context.Context, op api.PurgeRequest) (out api.Ou
 
 // erase plans the deletion of individual entries from the local replica, and then records the purge.
 func (r *purgeRequest) erase(ctx context.Context) (api.Outcome, error) {
-	var planned []geo.Deletion
-	var err error
-	if r.extent.Entries > 0 {
-		planned, _, err = r.purge.find(ctx, r.steps, r.svc, r.held, r.extent.Range(), time.Time{})
-	}
+	planned, damage, err := r.plan(ctx)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	offsets := geo.Deleted(planned)
-	err = r.svc.Features.Approve(ctx, r.steps, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: r.log, Offsets: offsets, AcceptLoss: r.acceptLoss})
+	offsets := geo.Union(geo.Deleted(planned), r.purge.Lost)
+	err = r.svc.Features.Approve(ctx, r.steps, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: r.log, Offsets: offsets, Damage: damage, AcceptLoss: r.acceptLoss})
 	if err != nil {
 		return api.Outcome{}, err
 	}
 	return r.record(ctx, offsets.Len())
+}
+
+// plan returns the deletions for the local replica. Named offsets that it is missing are first repaired. The purge records the loss
+// of the rest, which damage describes.
+func (r *purgeRequest) plan(ctx context.Context) (planned []geo.Deletion, damage string, err error) {
+	if r.extent.Range().Len() == 0 {
+		return nil, "", nil
+	}
+	planned, unknown, err := r.purge.find(ctx, r.steps, r.svc, r.held, r.extent.Range(), time.Time{})
+	if err != nil || r.purge.Subject != "" || len(unknown) == 0 {
+		return planned, "", err
+	}
+	why := r.svc.Node.RepairDamage(ctx, r.log, unknown)
+	planned, unknown, err = r.purge.find(ctx, r.steps, r.svc, r.held, r.extent.Range(), time.Time{})
+	if err != nil || len(unknown) == 0 {
+		return planned, "", err
+	}
+	if len(unknown) > maxPendingRanges {
+		return nil, "", fmt.Errorf("%w: while the origin of %s is unavailable, one command records the loss of at most %d separate ranges: name fewer offsets", api.ErrRefused, r.log.ID, maxPendingRanges)
+	}
+	r.purge.Lost = unknown
+	return planned, describeDamage(r.log, unknown, why), nil
 }
 
 // record writes the purge to the control log, and waits for the reachable holders. count is the number of entries that

@@ -45,7 +45,7 @@ func (svc *Service) droppedFrom(ctx context.Context, target geo.LogName) (map[st
 		if err != nil {
 			return nil, err
 		}
-		for e, err := range logs.Entries(ctx, held, extent.Range()) {
+		for e, err := range logs.Entries(ctx, held.Checked(), extent.Range()) {
 			if err != nil {
 				return nil, fmt.Errorf("search %s for drops: %w", log.ID, err)
 			}

@@ -45,6 +45,8 @@ type Node interface {
 	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
 	// deletions that this one has lost.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
+	// RepairDamage checks the files of some offsets of a log, and restores its damaged entries. The error says why some are left.
+	RepairDamage(context.Context, *logs.Log, geo.Ranges) error
 	// Removed notifies the node that entries were removed from a log.
 	Removed(context.Context, *logs.Log)
 }

@@ -43,6 +43,8 @@ func (n *testNode) BeginDeletion(context.Context, *logs.Log) (func(), error) {
 	return func() {}, n.unverified
 }
 
+func (n *testNode) RepairDamage(context.Context, *logs.Log, geo.Ranges) error { return nil }
+
 func (n *testNode) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
 	return nil, mirror.ErrNoSource
 }

@@ -43,11 +43,11 @@ func (svc *Service) digests(ctx context.Context, q api.DigestQuery, entries logs
 	if err != nil {
 		return err
 	}
-	deleted, err := deletedDigests(ctx, log, q.Range)
+	deleted, unverifiable, err := deletedDigests(ctx, log, q.Range)
 	if err != nil {
 		return err
 	}
-	d := digester{log: log, entries: entries, query: q, deleted: deleted, yield: yield}
+	d := digester{log: log, entries: entries, query: q, deleted: deleted, unverifiable: unverifiable, yield: yield}
 	if q.Quick && q.Step == geo.BlockSize {
 		if d.present, err = log.Present(ctx, q.Range); err != nil {
 			return err
@@ -76,6 +76,8 @@ type digester struct {
 	entries logs.EntrySource
 	query   api.DigestQuery
 	deleted map[geo.Offset]entry.Digest
+	// unverifiable are the blocks with a recorded loss. Their seals are ignored, and their holders compared with each other.
+	unverifiable []geo.Block
 	// present are the offsets that have an entry, and lost those that have none for no recorded reason. Both are empty
 	// unless the query is quick.
 	present, lost geo.Ranges
@@ -88,6 +90,9 @@ func (d *digester) digest(ctx context.Context, r geo.Range) error {
 	seals, err := sealsOf(ctx, d.log, r)
 	if err != nil {
 		return err
+	}
+	for _, block := range d.unverifiable {
+		delete(seals, block)
 	}
 	unread := r
 	for block := geo.BlockOf(r.First); len(d.present) > 0 && block <= geo.BlockOf(r.Last); block++ {
@@ -139,16 +144,19 @@ func sealsOf(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Block]e
 	return digests, nil
 }
 
-// deletedDigests returns the digests of the entries in r that were deleted.
-func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Offset]entry.Digest, error) {
+// deletedDigests returns the digests of the entries in r that were deleted, and the blocks in which some were lost.
+func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (digests map[geo.Offset]entry.Digest, lost []geo.Block, err error) {
 	known, err := log.Store.Records.Provisional.WithNumbered(ctx, log.ID())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	digests := map[geo.Offset]entry.Digest{}
+	digests = map[geo.Offset]entry.Digest{}
 	for _, deletion := range known {
 		if deletion.Block.Range().Intersect(r).Len() == 0 {
 			continue
+		}
+		if deletion.Lost() {
+			lost = append(lost, deletion.Block)
 		}
 		for i, o := range deletion.Offsets {
 			if r.Contains(o) {
@@ -156,7 +164,7 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 			}
 		}
 	}
-	return digests, nil
+	return digests, lost, nil
 }
 
 // Entry implements api.ReadEntry.

@@ -25,7 +25,7 @@ const (
 	// compared, so it must not change.
 	setAsideReason = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
 	// lostReason is the stored reason of deletions for entries that no region has.
-	lostReason = "lost: a power cut took them at the origin, and no region has them"
+	lostReason = geo.LostPrefix + "a power cut took them at the origin, and no region has them"
 	// putBackBatch is how many entries are restored from the ledger at once.
 	putBackBatch = 64
 )

@@ -65,6 +65,8 @@ type Operation struct {
 	// Stream and Offsets are the entries that LogPurge and LogDelete remove.
 	Stream  *logs.Log
 	Offsets geo.Ranges
+	// Damage, for LogDelete, describes offsets that cannot be read or repaired. The operation records their loss.
+	Damage string
 
 	// Stored are the logs with entries on the region's disks, for LogRemove.
 	Stored []geo.LogName

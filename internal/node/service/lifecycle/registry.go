@@ -21,6 +21,9 @@ const (
 	lossGrace = 15 * time.Second
 )
 
+// damage is the name in --accept-loss for Operation.Damage.
+const damage = "damage"
+
 // Registry consults all features of a node on behalf of operations.
 type Registry struct {
 	Features []Feature
@@ -41,6 +44,9 @@ func (f finding) String() string {
 }
 
 func (r *Registry) assess(ctx context.Context, op Operation) (all []finding) {
+	if op.Damage != "" {
+		all = append(all, finding{Consequence{Severity: Loss, Text: op.Damage}, damage})
+	}
 	for _, f := range r.Features {
 		found, err := f.Assess(ctx, op)
 		if err != nil {
@@ -88,6 +94,9 @@ func (r *Registry) Check(ctx context.Context, op Operation) error {
 	var names []string
 	for _, f := range r.Features {
 		names = append(names, f.Name())
+	}
+	if op.Kind == LogDelete { // also if a repair has just made it unnecessary
+		names = append(names, damage)
 	}
 	for _, name := range op.accepted() {
 		if !slices.Contains(names, name) {

@@ -101,7 +101,7 @@ func (s Stored) CheckDeletion(ctx context.Context, d *geo.Deletion) (isNew bool,
 	span := geo.Range{First: d.Offsets[0], Last: d.Offsets[len(d.Offsets)-1]}
 	err = EachDigest(ctx, s, span, func(e *entry.Entry, digest entry.Digest) error {
 		at, named := slices.BinarySearch(d.Offsets, e.Offset)
-		if named && digest != entry.Digest(d.Digests[at]) {
+		if named && !d.Lost() && digest != entry.Digest(d.Digests[at]) {
 			return fmt.Errorf("%w: number %d removed a different entry at offset %d than the one stored here", ErrContradicts, d.Number, e.Offset)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"geomq/broker/log/part"
 	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -20,7 +21,8 @@ const (
 
 var ErrStalled = errors.New("the log changed while it was being read, or its broker has stalled: read it again")
 
-// Entries yields the entries of log in r. It does not wait for entries that have not been written yet.
+// Entries yields the entries of log in r. It does not wait for entries that have not been written yet. It passes
+// damage, unless log is that of Stored.Checked.
 func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
 	return func(yield func(*entry.Entry, error) bool) {
 		extent, err := log.Extent(ctx)
@@ -56,13 +58,16 @@ type entryScan struct {
 
 // read yields entries until the range ends or yield returns false.
 func (s *entryScan) read(ctx context.Context) error {
-	reader, err := s.log.CommitLog.Read(ctx, s.next, s.log.Store.Window)
+	reader, err := s.log.OpenReader(ctx, s.next, s.log.Store.Window)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
 	for s.next <= s.last {
 		batch, err := nextStored(ctx, reader)
+		if damage, is := errors.AsType[*part.DamageError](err); is && damage.Offset > s.last {
+			return nil
+		}
 		if err != nil || len(batch) == 0 {
 			return err
 		}

@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -49,6 +50,21 @@ func (s Stored) Reasons(ctx context.Context, epochs geo.Epochs) (geo.Reasons, er
 func (s Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, error) {
 	reasons, err := s.Reasons(ctx, epochs)
 	return reasons.Explained(), err
+}
+
+// holeReasons implements part.Reasons for one log.
+type holeReasons struct{ log Stored }
+
+func (h holeReasons) Explained(ctx context.Context, _ geo.CommitLog) (geo.Ranges, error) {
+	extent, err := h.log.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return h.log.Explained(ctx, extent.Epochs)
+}
+
+func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
+	h.log.Store.Broker.Blocks().Suspect(id.Stream(), offset)
 }
 
 // Unavailable is like Unexplained but omits patched blocks, which are served correctly.
@@ -116,6 +132,15 @@ func EmptyDeletions(at geo.Ranges) (planned []geo.Deletion) {
 		}
 		p := &planned[len(planned)-1]
 		p.Offsets, p.Digests = append(p.Offsets, offset), append(p.Digests, entry.Digest{})
+	}
+	return planned
+}
+
+// LostDeletions returns unnumbered deletions that record the loss of entries, with an operator's reason.
+func LostDeletions(at geo.Ranges, reason string) []geo.Deletion {
+	planned := EmptyDeletions(at)
+	for i := range planned {
+		planned[i].Reason = geo.LostPrefix + cmp.Or(reason, "damage that could not be repaired")
 	}
 	return planned
 }

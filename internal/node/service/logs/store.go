@@ -51,6 +51,19 @@ func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	return s.Overlays.serve(id, held), nil
 }
 
+// Checked returns a Holder like s whose logs are those of Stored.Checked.
+func (s *Store) Checked() mirror.Holder { return checkedHolder{s} }
+
+type checkedHolder struct{ store *Store }
+
+func (h checkedHolder) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
+	held, err := h.store.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return h.store.Overlays.serve(id, held.Checked()), nil
+}
+
 // Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
 func (s *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
 	log, err := s.Lookup(ctx, id)
@@ -71,7 +84,7 @@ func (s *Store) ProvisionalOf(ctx context.Context, id geo.CommitLog) ([]geo.Dele
 }
 
 // Of combines a stream with its records.
-func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{log, s} }
+func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{CommitLog: log, Store: s} }
 
 // Create implements mirror.Replicas.
 func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {

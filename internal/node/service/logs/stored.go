@@ -15,7 +15,8 @@ import (
 // Stored is a CommitLog together with the records that this cluster stores for it.
 type Stored struct {
 	*broker.CommitLog
-	Store *Store
+	Store   *Store
+	checked bool // see Checked
 }
 
 // Extent implements mirror.HeldLog. It also updates the log's Tail.
@@ -28,8 +29,25 @@ func (s Stored) Extent(ctx context.Context) (geo.Extent, error) {
 	return extent, err
 }
 
+// Checked returns the log for a reader that delivers or derives messages. Its Read, and Entries, return a *part.DamageError at an
+// entry that is missing or corrupt without a recorded reason, instead of passing it.
+func (s Stored) Checked() Stored {
+	s.checked = true
+	return s
+}
+
+// Read implements mirror.HeldLog.
 func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
-	return s.CommitLog.Read(ctx, from, s.Store.Window)
+	return s.OpenReader(ctx, from, s.Store.Window)
+}
+
+// OpenReader is like Read, but limits the reader's memory to window bytes.
+func (s Stored) OpenReader(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
+	reader, err := s.CommitLog.Read(ctx, from, window)
+	if err == nil && s.checked {
+		reader.StopAtDamage(holeReasons{s})
+	}
+	return reader, err
 }
 
 func (s Stored) Unsealed(ctx context.Context) (geo.Block, error) {

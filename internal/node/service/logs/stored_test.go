@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/part"
 	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
@@ -92,6 +93,25 @@ func TestEntriesSkipsHolesAndDoesNotWaitAtTheEnd(t *testing.T) {
 	wantEntries(t, held, everything, 2, 3, 5, 6, 7)
 	wantEntries(t, held, geo.Range{First: 3, Last: 4}, 3)
 	wantEntries(t, held, geo.Range{First: 8, Last: 100})
+}
+
+func TestCheckedEntriesStopAtHoleWithoutReason(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	held := openReplica(t).Checked()
+	must.NoError(t, held.Delete(ctx, deletionOf(1, 2, 4)))
+	must.NoError(t, held.DeleteEntries(ctx, []geo.Offset{5, 8}))
+	wantEntries(t, held, geo.Range{First: 1, Last: 4}, 1, 3)
+	for from, want := range map[geo.Offset]geo.Offset{1: 5, 6: 8} {
+		var failure error
+		for _, failure = range logs.Entries(ctx, held, geo.Range{First: from, Last: 8}) {
+		}
+		if damage, is := errors.AsType[*part.DamageError](failure); !is || damage.Offset != want {
+			t.Errorf("reading from %d ends with %v, want damage at %d", from, failure, want)
+		}
+	}
+	must.NoError(t, held.SetGaps(ctx, geo.RangesOf([]geo.Offset{5, 8})))
+	wantEntries(t, held, everything, 1, 3, 6, 7)
 }
 
 func TestOnlyHolesWithoutARecordedReasonAreUnexplained(t *testing.T) {

@@ -205,6 +205,8 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 			s.count(func(status *Status) { status.Repaired++ })
 		}
 		err = s.markIntact(ctx, seal.Block)
+	case err == nil: // it cannot be verified any more, as after the loss of its missing entries was recorded
+		err = s.markIntact(ctx, seal.Block)
 	}
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func countLetters(ctx context.Context, log *logs.Log) (count uint64, err error) 
 	if err != nil || extent.Entries == 0 {
 		return 0, err
 	}
-	for e, err := range logs.Entries(ctx, held, extent.Range()) {
+	for e, err := range logs.Entries(ctx, held.Checked(), extent.Range()) {
 		if err != nil {
 			return 0, err
 		}

@@ -234,7 +234,7 @@ func (st *Store) republishOne(ctx context.Context, held logs.Stored, l api.DeadL
 	if target == nil {
 		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", api.ErrRefused, st.Config.Region, l.Subject)
 	}
-	for e, err := range logs.Entries(ctx, held, geo.Range{First: l.Offset, Last: l.Offset}) {
+	for e, err := range logs.Entries(ctx, held.Checked(), geo.Range{First: l.Offset, Last: l.Offset}) {
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,266 @@
+package node_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/broker/server/datadir"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+)
+
+func enableView(c *configs.Config) { c.Logs[0].View = true }
+
+// lose removes an entry from the copies of some nodes without a recorded reason, as a repair does with a corrupt one.
+func (w *deployment) lose(id geo.CommitLog, offset geo.Offset, nodes ...geo.Region) {
+	w.t.Helper()
+	for _, name := range nodes {
+		files := must.Get(w.nodes[name].Broker().Blocks().Copy(id))(w.t)
+		testkit.Await(w.t, startTimeout, func(context.Context) error {
+			if last := files.Extent().Last; last < offset {
+				return fmt.Errorf("%s in %s ends at %d", id, name, last)
+			}
+			return nil
+		})
+	}
+	for _, name := range nodes {
+		files := must.Get(w.nodes[name].Broker().Blocks().Copy(id))(w.t)
+		if err := files.Erase(geo.Ranges{one(offset)}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+}
+
+// command runs geomq against a node.
+func (w *deployment) command(at geo.Region, args ...string) (out string, code int) {
+	return testkit.Run(w.t, append(args, "--admin", w.nodes[at].Admin())...)
+}
+
+var lossCommand = regexp.MustCompile(`record their loss: geomq (log delete \S+ [0-9,-]+)`)
+
+// awaitLossCommand waits until status reports waiting readers, and returns the arguments of the command that it names.
+func (w *deployment) awaitLossCommand(at geo.Region) (args []string) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		out, code := w.command(at, "status")
+		found := lossCommand.FindStringSubmatch(out)
+		if found == nil || code == 0 {
+			return fmt.Errorf("status exits with %d:\n%s", code, out)
+		}
+		args = append(strings.Fields(found[1]), "--yes")
+		return nil
+	})
+	return args
+}
+
+// recordLoss runs the command that status names.
+func (w *deployment) recordLoss(at geo.Region) {
+	w.t.Helper()
+	args := w.awaitLossCommand(at)
+	testkit.Await(w.t, startTimeout, func(context.Context) error { // a new log queries all regions first
+		if out, code := w.command(at, args...); code == 0 {
+			w.t.Fatalf("the loss was recorded without consent:\n%s", out)
+		} else if !strings.Contains(out, "add --accept-loss damage") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if out, code := w.command(at, append(args, "--accept-loss", "damage")...); code != 0 {
+		w.t.Fatal(out)
+	}
+}
+
+// The scheduler does not pass a missing message, and delivers it once it has been restored.
+func TestSchedulerWaitsForMissingMessage(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) {
+		enableDelayed(c)
+		c.Broker.OpenWait = time.Second
+	}, "us-east", "eu-west")
+	later := geo.CommitLog{Log: orders.Log.DelayedLog(), Queue: geo.SoleQueue, Origin: "us-east"}
+	js := w.client("us-east")
+	var positions []string
+	for i := range 3 {
+		positions = append(positions, w.schedule(js, fmt.Sprint(i), "Deliver-After", "8s"))
+	}
+	w.holds("eu-west", later.Stream(), 3)
+	w.stop("eu-west")
+	w.lose(later, 2, "us-east")
+	w.stop("us-east")
+	w.up("us-east")
+	w.awaitLossCommand("us-east")
+	w.up("eu-west")
+	for i, position := range positions {
+		w.awaitDelivered("us-east", strings.TrimPrefix(position, "ORDERS-LATER@"), fmt.Sprint(i))
+	}
+}
+
+// restartWithView restarts nodes with a merged view, which then reads its logs from their start.
+func (w *deployment) restartWithView(names ...geo.Region) {
+	for _, name := range names {
+		w.stop(name)
+		enableView(w.cfgs[name])
+	}
+	w.start(names...)
+	for _, name := range names {
+		w.await(name)
+	}
+}
+
+// corruptFile flips a bit of some text in the first block file of a log at a stopped node.
+func (w *deployment) corruptFile(name geo.Region, id geo.CommitLog, text string) {
+	w.t.Helper()
+	path := filepath.Join(datadir.Stream(w.cfgs[name].Data, id.Stream()), "msgs", "1.blk")
+	data := must.Get(os.ReadFile(path))(w.t)
+	data[bytes.Index(data, []byte(text))] ^= 1
+	must.NoError(w.t, os.WriteFile(path, data, 0o600))
+}
+
+// The view does not pass a missing or corrupt entry, and has it once it has been restored.
+func TestViewWaitsForDamagedEntry(t *testing.T) {
+	t.Run("missing", func(t *testing.T) {
+		viewWaitsForDamage(t, func(w *deployment) {
+			w.lose(orders, 3, "us-east")
+			w.stop("us-east")
+		})
+	})
+	t.Run("corrupt", func(t *testing.T) {
+		viewWaitsForDamage(t, func(w *deployment) {
+			w.stop("us-east")
+			w.corruptFile("us-east", orders, "message 2")
+		})
+	})
+}
+
+// viewWaitsForDamage calls stopAndDamage, which damages the third of five entries.
+func viewWaitsForDamage(t *testing.T, stopAndDamage func(*deployment)) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) { c.Broker.OpenWait = time.Second }, "us-east", "eu-west")
+	w.publish(w.client("us-east"), 5)
+	w.holds("eu-west", orders.Stream(), 5)
+	w.stop("eu-west")
+	stopAndDamage(w)
+	enableView(w.cfgs["us-east"])
+	w.up("us-east")
+	w.awaitLossCommand("us-east")
+	w.readView("us-east", 2)
+	enableView(w.cfgs["eu-west"])
+	w.up("eu-west")
+	w.awaitViewCount([]geo.Region{"us-east"}, "orders.>", 5)
+	for i, m := range w.readView("us-east", 5) {
+		if want := fmt.Sprintf("message %d", i); string(m.Data()) != want {
+			t.Errorf("the view has %q in place of %q", m.Data(), want)
+		}
+	}
+}
+
+// All holders lose an entry of a sealed block. After one command, their views continue, and they verify and report no problem.
+func TestOneCommandRecordsLoss(t *testing.T) {
+	topologies := map[string]func(*testing.T) (w *deployment, writer geo.Region){
+		"one broker": func(t *testing.T) (*deployment, geo.Region) { return newDeployment(t, nil, "us-east"), "us-east" },
+		"multi-master": func(t *testing.T) (*deployment, geo.Region) {
+			return newDeployment(t, nil, "us-east", "eu-west"), "us-east"
+		},
+		"master and slave": func(t *testing.T) (*deployment, geo.Region) {
+			w := newPairDeployment(t)
+			master, _ := w.master()
+			return w, master
+		},
+		"cluster": func(t *testing.T) (*deployment, geo.Region) {
+			w, brokers := newCluster(t)
+			return w, brokers[0]
+		},
+	}
+	for name, deploy := range topologies {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, writer := deploy(t)
+			nodes := slices.Sorted(maps.Keys(w.nodes))
+			w.publishRange(writer, "orders.created.1", 1, geo.BlockSize+10)
+			w.awaitSealed(nodes...)
+			w.lose(orders, 700, nodes...)
+			w.restartWithView(nodes...)
+			readers := []geo.Region{nodes[0]}
+			w.awaitLossCommand(writer)
+			w.awaitViewCount(readers, "orders.>", 699)
+
+			w.recordLoss(writer)
+			w.awaitViewCount(readers, "orders.>", geo.BlockSize+9)
+			testkit.Await(t, startTimeout, func(context.Context) error {
+				if out, _ := w.command(writer, "status"); strings.Contains(out, "\n! ") {
+					return errors.New(out)
+				}
+				if out, code := w.command(writer, "verify"); code != 0 {
+					return fmt.Errorf("verify exits with %d:\n%s", code, out)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// awaitSealed waits until nodes have the seal of the first block of us-east's log.
+func (w *deployment) awaitSealed(nodes ...geo.Region) {
+	w.t.Helper()
+	for _, name := range nodes {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+			log, err := w.nodes[name].Broker().Lookup(ctx, orders)
+			if err != nil {
+				return err
+			}
+			if _, sealed, err := log.SealedTo(ctx); !sealed {
+				return errors.Join(fmt.Errorf("%s has no seal", name), err)
+			}
+			return nil
+		})
+	}
+}
+
+// A replica that was down when the loss was recorded fetches the rest of the sealed block.
+func TestNewReplicaPassesRecordedLoss(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishRange("us-east", "orders.created.1", 1, 2)
+	testkit.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
+		_, err := w.delete(one(2))
+		return err
+	})
+	w.stop("eu-west")
+	w.publishRange("us-east", "orders.created.1", 3, geo.BlockSize+10)
+	w.awaitSealed("us-east")
+	w.lose(orders, 700, "us-east")
+	w.recordLoss("us-east")
+	w.up("eu-west")
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(geo.BlockSize+10, 2, 700))
+	w.awaitNoProblems("eu-west")
+}
+
+// The same command lets a replica's readers continue while its origin is unavailable.
+func TestLossIsRecordedWithoutTheOrigin(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) { c.Broker.OpenWait = time.Second }, "eu-west", "us-east")
+	w.publish(w.client("us-east"), 5)
+	w.holds("eu-west", orders.Stream(), 5)
+	w.stop("us-east")
+	w.lose(orders, 3, "eu-west")
+	w.restartWithView("eu-west")
+	w.awaitViewCount([]geo.Region{"eu-west"}, "orders.>", 2)
+	w.recordLoss("eu-west")
+	w.awaitViewCount([]geo.Region{"eu-west"}, "orders.>", 4)
+	enableView(w.cfgs["us-east"])
+	w.up("us-east")
+	w.awaitDeletions("eu-west", 1)
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(5, 3))
+}
