@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/geo"
@@ -166,7 +168,7 @@ func viewWaitsForDamage(t *testing.T, stopAndDamage func(*deployment)) {
 	}
 }
 
-// All holders lose an entry of a sealed block. After one command, their views continue, and they verify and report no problem.
+// All holders lose an entry of a sealed block. After one command, their views and groups continue, and they verify and report no problem.
 func TestOneCommandRecordsLoss(t *testing.T) {
 	topologies := map[string]func(*testing.T) (w *deployment, writer geo.Region){
 		"one broker": func(t *testing.T) (*deployment, geo.Region) { return newDeployment(t, nil, "us-east"), "us-east" },
@@ -192,12 +194,24 @@ func TestOneCommandRecordsLoss(t *testing.T) {
 			w.awaitSealed(nodes...)
 			w.lose(orders, 700, nodes...)
 			w.restartWithView(nodes...)
+			if name == "master and slave" {
+				writer, _ = w.master()
+			}
+			testkit.Await(t, startTimeout, func(context.Context) error {
+				if out, code := w.command(writer, "group", "create", "BILLING", "--topic", "orders.>", "--yes"); code != 0 {
+					return errors.New(out)
+				}
+				return nil
+			})
+			received := map[uint64]bool{}
 			readers := []geo.Region{nodes[0]}
 			w.awaitLossCommand(writer)
 			w.awaitViewCount(readers, "orders.>", 699)
+			w.consumeExactly(writer, received, 699)
 
 			w.recordLoss(writer)
 			w.awaitViewCount(readers, "orders.>", geo.BlockSize+9)
+			w.consumeExactly(writer, received, geo.BlockSize+9)
 			testkit.Await(t, startTimeout, func(context.Context) error {
 				if out, _ := w.command(writer, "status"); strings.Contains(out, "\n! ") {
 					return errors.New(out)
@@ -209,6 +223,31 @@ func TestOneCommandRecordsLoss(t *testing.T) {
 			})
 		})
 	}
+}
+
+// consumeExactly acknowledges the messages of BILLING in us-east's log, until a fetch leaves received with n offsets.
+func (w *deployment) consumeExactly(at geo.Region, received map[uint64]bool, n int) {
+	w.t.Helper()
+	js := w.client(at)
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		consumer, err := js.Consumer(ctx, orders.Stream(), "BILLING")
+		if err != nil {
+			return err
+		}
+		batch, err := consumer.Fetch(2*geo.BlockSize, jetstream.FetchMaxWait(time.Second))
+		if err != nil {
+			return err
+		}
+		for m := range batch.Messages() {
+			if meta, err := m.Metadata(); err == nil && m.Ack() == nil {
+				received[meta.Sequence.Stream] = true
+			}
+		}
+		if len(received) != n {
+			return fmt.Errorf("the group has received %d messages, not %d", len(received), n)
+		}
+		return nil
+	})
 }
 
 // awaitSealed waits until nodes have the seal of the first block of us-east's log.

@@ -6,7 +6,7 @@
 // A [Reader] returns entries in offset order and in canonical form, from origins and replicas, as soon as they are stored. It reads
 // this broker's copy in batches, and is woken by its writes. A follower's copy holds only committed entries, but may lag or be
 // corrupt. If it has a hole, or there is no current copy, the Reader requests batches from the leader's [ReadServer] until it has
-// reached the log's end. No reader creates a consumer. After an error, the caller opens a new Reader after the last entry
+// reached the log's end. It creates no consumer. After an error, the caller opens a new Reader after the last entry
 // received.
 //
 // Links, repairs and checks find holes by the offsets of the entries, and decide for themselves how to continue. All other readers
