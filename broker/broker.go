@@ -16,7 +16,6 @@ import (
 	"geomq/broker/access/tenants"
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
-	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/blocks"
@@ -63,7 +62,6 @@ type Broker struct {
 	joined      atomic.Bool           // it has been a member of its cluster with this data directory
 	localSecret []byte                // the secret for connections to this process's own server
 	logins      *access.Authenticator // nil if anyone may connect
-	members     *gate.HeldPulls       // holds back the requests of group members
 	consumers   *consumers.Manager
 	earlyAPI    gate.EarlyRequests // requests to jsapi.ConsumerEndpoints
 	serveAPI    nats.MsgHandler    // serves those; set when the first server starts
@@ -150,12 +148,22 @@ func (b *Broker) embedded() embedded.Config {
 		if !b.cfg.clustered() {
 			b.consumers.Cursors().Discover()
 		}
+		if !b.cfg.clustered() && b.hasNode() {
+			b.warnUnpaused(upgrade.PauseGroups(b.server()))
+		}
+	}
+	c.LeadingConsumer = func(s *server.Server, account, stream, consumer string) {
+		if id, err := geo.ParseCommitLog(stream); err == nil && account == datadir.AppAccount && b.hasNode() {
+			b.warnUnpaused(upgrade.PauseGroup(s, id, consumer))
+		}
 	}
 	c.Unloadable = b.blocks.Unloadable
 	c.Leading = func(s *server.Server, account, stream string) {
 		b.isolation.Elected(s, account, stream)
 		b.installTapAtLeader(s, account, stream)
-		b.consumers.Cursors().Elected(stream)
+		if id, err := geo.ParseCommitLog(stream); err == nil {
+			b.consumers.Cursors().Elected(id)
+		}
 	}
 	c.Before = func(opts *server.Options) error {
 		if err := b.stale.Remove(); err != nil {
@@ -185,6 +193,12 @@ func (b *Broker) embedded() embedded.Config {
 	return c
 }
 
+func (b *Broker) warnUnpaused(err error) {
+	if err != nil {
+		b.cfg.Log.Warn("a group may deliver messages of another region's share until its consumer is imported", "error", err)
+	}
+}
+
 func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Start(ctx); err != nil {
 		return err
@@ -206,10 +220,8 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.serveParts(); err != nil {
 		return fmt.Errorf("%w: serve the readers of logs: %w", embedded.ErrStart, err)
 	}
-	b.consumers.Start(ctx, b.api)
-	if b.hasNode() {
-		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.ImportConsumers(ctx, b.consumers, b.cfg.Log) })
-	}
+	imports := upgrade.NewConsumerImport(b.cfg.Name, b.api, b.consumers, b.cfg.Log)
+	b.consumers.Start(b.api, imports)
 	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
@@ -224,8 +236,6 @@ func (b *Broker) start(ctx context.Context) error {
 		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports), reads.Serve(b.api.Conn, b.cfg.Name)); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
-	} else if err := b.members.Serve(b.api.Conn, b.virtual.Serves); err != nil {
-		return fmt.Errorf("%w: serve group members: %w", embedded.ErrStart, err)
 	}
 	b.runUntilClose(ctx, b.virtual.Run) // last, because it releases the pull requests for all subscribers
 	if err := b.engine.Ready(ctx); err != nil {
@@ -233,6 +243,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
 		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
+	}
+	if b.hasNode() {
+		b.runUntilClose(ctx, imports.Run)
 	}
 	b.joined.Store(true)
 	again, err := b.isolation.Join(ctx, b.api, b.Inventory)
@@ -244,7 +257,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.applyTeamLimits()
 	if b.hasNode() {
-		b.runUntilClose(ctx, b.stopMirrorGets)
+		b.runUntilClose(ctx, b.takeOverDirectGets)
 	}
 	if b.cfg.clustered() && b.hasNode() {
 		b.runUntilClose(ctx, b.consumers.PrepareCluster)
@@ -256,7 +269,7 @@ func (b *Broker) start(ctx context.Context) error {
 
 // hasNode reports whether a node runs the broker. Without one, as during a restore, the broker leaves stored data as it is.
 func (b *Broker) hasNode() bool {
-	_, isNode := b.cfg.Catalog.(cursors.Reasons)
+	_, isNode := b.cfg.Catalog.(holeRecords)
 	return isNode
 }
 
@@ -409,7 +422,6 @@ func (b *Broker) Close() error {
 		}
 		b.tasks.Wait()
 		b.consumers.Close()
-		b.members.Close()
 		b.reports.Close()
 		b.blocks.Close()
 		b.engine.End()

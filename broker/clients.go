@@ -33,17 +33,11 @@ func (b *Broker) openGate(ctx context.Context) {
 		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
-	waiting := gate.HeldPullsConfig{Cluster: b.cfg.Cluster, Server: b.server, Dial: b.engine.Dial, IsGroup: b.cfg.IsGroup}
-	if !b.cfg.clustered() {
-		waiting.Groups = b.cfg.Groups
-	}
-	b.members = gate.NewHeldPulls(waiting)
-	if !b.cfg.clustered() {
-		cfg.Members = b.members
-	}
+	cfg.Clustered = b.cfg.clustered()
 	cfg.HeldReads = b.cfg.HeldReads
 	cfg.Background = context.WithoutCancel(ctx)
 	b.gate = gate.New(cfg)
+	b.gate.HoldMembers(b.cfg.Groups...)
 }
 
 // Block blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue.
@@ -118,9 +112,9 @@ func topicsOf(streams []tenants.ClientStream) map[string][]geo.Topic {
 	return topics
 }
 
-// LocalDurables lists the clients' durable consumers that this broker hosts on logs. It asks no other broker.
-func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
-	return consumers.LocalDurables(b.server())
+// LocalDurables lists the clients' durable consumers on the parts that this broker leads.
+func (b *Broker) LocalDurables(ctx context.Context) ([]consumers.DurableName, error) {
+	return b.consumers.LocalDurables(ctx)
 }
 
 // isGroup reports whether a consumer belongs to a protected group.

@@ -37,7 +37,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
 	})
 	l.metadataLog = streams.MetadataOf(id, stream)
-	l.groupConsumers = b.consumers.Log(id, b.members, stream.End)
+	l.groupConsumers = b.consumers.Log(id, b.gate.Admissions(), stream.End)
 	l.sealLog = storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{

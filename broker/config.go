@@ -73,7 +73,7 @@ type Config struct {
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error
-	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. Consumers then wait for that, and a start
+	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. A start then
 	// removes the corrupt entries of the newest file even if the server would not truncate it.
 	RepairsInPlace bool
 	// HasStandbys indicates that the region elects a master, so that other standalone brokers have copies of its logs.

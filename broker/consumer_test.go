@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -18,10 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/consume/consumers"
-	"geomq/broker/log/blocks"
-	"geomq/broker/log/gate"
 	"geomq/broker/log/storage"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -373,7 +367,7 @@ func TestPositionConsumerSetsExactPosition(t *testing.T) {
 		all, err := log.Consumers(deadline(t))
 		return err == nil && all[billing.Name].Waiting == 1
 	})
-	asked, err := b.api.Conn.SubscribeSync(gate.HeldPullSubject + ">")
+	asked, err := b.api.Conn.SubscribeSync(jsapi.Prefix + jsapi.NextEndpoint + ">")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -461,9 +455,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 		b := openBroker(t, cfg)
 		log := openOrigin(t, b)
 		if later {
-			if err := b.gate.HoldMembers(billing.Name); err != nil {
-				t.Fatal(err)
-			}
+			b.gate.HoldMembers(billing.Name)
 		}
 		if err := errOf(log.MakeConsumer(deadline(t), billing)); err != nil {
 			t.Fatal(err)
@@ -484,7 +476,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 				if err := c.PublishRequest(request, inbox, []byte(`{"batch":1,"expires":60000000000}`)); err != nil {
 					t.Fatal(err)
 				}
-				waiting := func() int { return b.members.Present(gate.Consumer{Stream: log.id.Stream(), Name: billing.Name}) }
+				waiting := func() int { return must.Get(log.Consumer(deadline(t), billing.Name))(t).Waiting }
 				await(t, func() bool { return waiting() == 1 })
 				if err := answers.Unsubscribe(); err != nil {
 					t.Fatal(err)
@@ -495,44 +487,6 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.gate.Admit([]geo.Topic{"orders.>"})
-		}
-	}
-}
-
-// A power failure may leave a JetStream consumer's state file empty, truncated or zeroed.
-func TestCorruptConsumerStateIsReset(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(t, "us-east")
-	b := openBroker(t, cfg)
-	origin := openOrigin(t, b)
-	producer := connect(t, b)
-	for range 10 {
-		if _, err := producer.Request("orders.a", nil, testkit.RequestTimeout); err != nil {
-			t.Fatal(err)
-		}
-	}
-	createJetStreamConsumer(t, b, billing, consumers.Marks{Life: 1})
-	for _, torn := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x02\x05"} {
-		for _, m := range member(t, b, origin.ID(), 5) {
-			if err := m.DoubleAck(deadline(t)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		b.Close()
-		state := filepath.Join(datadir.Stream(cfg.Data, origin.ID().Stream()), "obs", billing.Name, "o.dat")
-		if err := os.WriteFile(state, []byte(torn), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := blocks.RecoverIndexes(cfg.Data, "", slog.New(slog.DiscardHandler)); err != nil { // as a node does after a power cut
-			t.Fatal(err)
-		}
-		b = openBroker(t, cfg)
-		origin = openOrigin(t, b)
-		if state, err := b.consumers.JetStream(origin.ID()).Snapshot(deadline(t), billing.Name); err != nil || state.Last != 0 {
-			t.Errorf("with the file content %q the state is %+v, %v", torn, state, err)
-		}
-		if again := offsetsOf(t, member(t, b, origin.ID(), 1)); !slices.Equal(again, []geo.Offset{1}) {
-			t.Errorf("with the file content %q the consumer resumes at %v", torn, again)
 		}
 	}
 }

@@ -168,7 +168,7 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	r := openGroupRegion(t, true)
 	leader := r.brokers[1]
 	await(t, func() bool {
-		_, serves := leader.consumers.Cursors().Count(orders.Stream())
+		_, serves := leader.consumers.Cursors().Count(orders)
 		if !serves && !leader.api.Leads(orders.Stream()) {
 			_ = leader.TakeLead(deadline(t), orders) // it is retried
 		}
@@ -278,7 +278,7 @@ func TestCursorTakesWildcardsInStoredSubjectsLiterally(t *testing.T) {
 func TestSnapshotsBoundTheStateStream(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
-	const writes = 1000
+	const writes = 2000
 	for turn := range uint64(writes) {
 		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
@@ -377,37 +377,6 @@ func TestStartingBrokerHoldsConsumerRequests(t *testing.T) {
 	}
 }
 
-// A part that is loading its cursors also receives the requests for clients' own consumers.
-func TestLoadingPartDoesNotAnswerForAConsumerThatHasStopped(t *testing.T) {
-	t.Parallel()
-	r := &groupRegion{t: t}
-	b := openBroker(t, testConfig(t, "us-east"))
-	openOrigin(t, b)
-	nc := connect(t, b)
-	js, err := testkit.JetStream(nc)
-	must.NoError(r.t, err)
-	must.NoError(r.t, errOf(js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own"})))
-	loading := cursors.NewService(t.Context(), cursors.Config{
-		Token: "token", MaxPayload: 1 << 20, Server: b.server, CheckInbox: func(string) error { return nil }, Damage: b.blocks, Log: b.cfg.Log,
-	})
-	defer loading.Close()
-	loading.Discover()
-
-	replies, err := nc.SubscribeSync("inbox")
-	must.NoError(r.t, err)
-	must.NoError(r.t, nc.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+".own", "inbox", []byte(`{"no_wait":true}`)))
-	must.NoError(r.t, errOf(replies.NextMsg(testkit.RequestTimeout)))
-	must.NoError(r.t, js.DeleteConsumer(deadline(t), orders.Stream(), "own"))
-	loading.Start(b.api)
-	await(t, func() bool { return errOf(loading.Client(orders).Consumers(deadline(t))) == nil })
-	sender, err := virtualBroker{b}.Sender()
-	must.NoError(r.t, err)
-	sender.Send("inbox", "", "", nil, []byte("end"))
-	if m, err := replies.NextMsg(testkit.RequestTimeout); err != nil || string(m.Data) != "end" {
-		t.Errorf("the pull request was answered a second time: %v, %v", m, err)
-	}
-}
-
 func TestPipelinedChangesShareWrites(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
@@ -415,7 +384,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	for turn := range uint64(changes) {
 		must.NoError(r.t, r.log.MarkConsumer(cursors.BeginPipeline(t.Context()), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
 	}
-	must.NoError(r.t, r.brokers[0].consumers.Cursors().Client(orders).Commit(deadline(t)))
+	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name)) // it waits for the earlier changes
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
 	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)

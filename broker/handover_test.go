@@ -20,7 +20,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/sys"
 	"geomq/internal/testkit"
-
 	"geomq/internal/testkit/must"
 )
 
@@ -203,48 +202,32 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 // The other brokers know only when a pending message was stored, which for a backlog is longer ago than the ack wait.
 func TestHandOverKeepsAckTimers(t *testing.T) {
 	t.Parallel()
-	brokers := openClusterWithOrders(t)
-	js, err := testkit.JetStream(connect(t, brokers[0]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	brokers := openBrokers(t, clusterConfigs(t))
+	js := must.Get(testkit.JetStream(connect(t, brokers[0])))(t)
 	await(t, func() bool {
-		_, err := js.Publish(t.Context(), "orders.a", nil, jetstream.WithMsgID("only"))
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Replicas: len(brokers)})
+		if err == nil {
+			_, err = js.Publish(t.Context(), "jobs", nil, jetstream.WithMsgID("only"))
+		}
 		return err == nil
 	})
 	requested := time.Now()
 	await(t, func() bool {
-		consumer, err := js.CreateOrUpdateConsumer(t.Context(), orders.Stream(), jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour})
+		consumer, err := js.CreateOrUpdateConsumer(t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "worker", AckWait: time.Hour})
 		if err == nil {
 			_, err = consumer.Next(jetstream.FetchMaxWait(must.Bound(5 * time.Second)))
 		}
 		return err == nil
 	})
-	leader := func() (at *Broker, since time.Time) {
-		await(t, func() bool {
-			for _, at = range brokers {
-				stream, err := private.StreamOf(at.server(), datadir.AppAccount, orders.Stream())
-				if err != nil {
-					continue
-				}
-				if s, err := (private.GroupConsumer{Stream: stream, Name: "billing"}).Snapshot(); err == nil && len(s.Pending) == 1 {
-					since = s.Pending[0].Since
-					return true
-				}
-			}
-			return false
-		})
-		return at, since
-	}
 
-	first, _ := leader()
+	_, first := jetStreamState(t, brokers, "JOBS", "worker")
 	await(t, func() bool {
 		_ = first.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {}) // the others may have to catch up
-		next, _ := leader()
+		_, next := jetStreamState(t, brokers, "JOBS", "worker")
 		return next != first
 	})
-	if _, since := leader(); since.Before(requested) {
-		t.Errorf("the ack wait began %s before the delivery", requested.Sub(since))
+	if state, _ := jetStreamState(t, brokers, "JOBS", "worker"); len(state.Pending) != 1 || state.Pending[0].Since.Before(requested) {
+		t.Errorf("the state is %+v, want one message whose ack wait began after %s", state, requested)
 	}
 }
 

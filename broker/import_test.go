@@ -2,64 +2,131 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
+	"geomq/broker/log/blocks"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
 	"geomq/broker/upgrade"
 	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/group"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
+// A broker without a node imports nothing. These tests use one to create JetStream consumers on a part, as earlier releases did.
+
 var importedMarks = consumers.Marks{Life: 3, Turn: 4}
 
-// createJetStreamConsumer creates a running consumer of a group on ORDERS, as old data has it.
-func createJetStreamConsumer(t *testing.T, b *Broker, cfg consumers.Config, marks consumers.Marks) {
-	t.Helper()
-	request := server.CreateConsumerRequest{Stream: orders.Stream(), Config: cursors.WithConfig(cursors.WithMarks(server.ConsumerConfig{}, marks), cfg)}
-	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		return b.api.Call(ctx, "CONSUMER.CREATE."+orders.Stream()+"."+cfg.Name, request, nil)
+// groupConfig returns the configuration of BILLING's JetStream consumer.
+func groupConfig(marks consumers.Marks) server.ConsumerConfig {
+	cfg := billing
+	cfg.AckWait = time.Hour
+	return cursors.WithConfig(cursors.WithMarks(server.ConsumerConfig{}, marks), cfg)
+}
+
+func clientConfig(name string) server.ConsumerConfig {
+	return server.ConsumerConfig{Durable: name, AckPolicy: server.AckExplicit, AckWait: time.Hour}
+}
+
+// callJetStream sends a request about a consumer on ORDERS to JetStream itself.
+func (r *groupRegion) callJetStream(verb, name string, request, response any) {
+	r.t.Helper()
+	testkit.Await(r.t, time.Minute, func(ctx context.Context) error {
+		return r.brokers[0].api.Call(ctx, "CONSUMER."+verb+"."+orders.Stream()+"."+name, request, response)
 	})
 }
 
-// openUnimportedRegion returns a region in which BILLING is a running JetStream consumer. Its brokers have no node, and so import
-// nothing before startImport.
+func (r *groupRegion) createJetStream(cfg server.ConsumerConfig) {
+	r.t.Helper()
+	r.callJetStream("CREATE", cfg.Durable, server.CreateConsumerRequest{Stream: orders.Stream(), Config: cfg}, nil)
+}
+
+// openUnimportedRegion returns a region in which BILLING is a running JetStream consumer.
 func openUnimportedRegion(t *testing.T, clustered bool) *groupRegion {
 	r := openLogRegion(t, clustered, nil)
-	cfg := billing
-	cfg.AckWait = time.Hour
-	createJetStreamConsumer(t, r.brokers[0], cfg, importedMarks)
+	r.createJetStream(groupConfig(importedMarks))
 	return r
 }
 
+// startImport starts the import at brokers without a node.
 func (r *groupRegion) startImport() {
 	for _, b := range r.brokers {
-		b.runUntilClose(r.t.Context(), func(ctx context.Context) { upgrade.ImportConsumers(ctx, b.consumers, b.cfg.Log) })
+		b.runUntilClose(r.t.Context(), upgrade.NewConsumerImport(b.cfg.Name, b.api, b.consumers, b.cfg.Log).Run)
 	}
+}
+
+// reopen stops all brokers, and starts the first n of them, without a node if that is nil. It returns the settings of all.
+func (r *groupRegion) reopen(n int, node *testNode) (cfgs []Config) {
+	r.t.Helper()
+	for _, b := range r.brokers {
+		b.Close()
+		cfg := b.cfg
+		cfg.Catalog = nil
+		if node != nil {
+			cfg.Catalog = node
+		}
+		cfgs = append(cfgs, cfg)
+	}
+	r.brokers = openBrokers(r.t, cfgs[:n])
+	testkit.Await(r.t, time.Minute, func(ctx context.Context) (err error) {
+		r.log, err = r.brokers[0].Lookup(ctx, orders)
+		return err
+	})
+	return cfgs
+}
+
+func (r *groupRegion) awaitNoJetStreamConsumer() {
+	r.t.Helper()
+	testkit.Await(r.t, time.Minute, func(ctx context.Context) error {
+		var page server.JSApiConsumerNamesResponse
+		if err := r.brokers[0].api.Read(ctx, "CONSUMER.NAMES."+orders.Stream(), nil, &page); err != nil || len(page.Consumers) > 0 {
+			return fmt.Errorf("JetStream has the consumers %v: %v", page.Consumers, err)
+		}
+		return nil
+	})
 }
 
 // awaitImport waits until BILLING is a paused cursor, and its JetStream consumer is gone.
 func (r *groupRegion) awaitImport(marks consumers.Marks) {
 	r.t.Helper()
 	r.await(func(c consumers.Consumer) bool { return c.Paused && c.Marks == marks })
-	await(r.t, func() bool {
-		return errors.Is(errOf(r.brokers[0].consumers.JetStream(orders).Info(deadline(r.t), billing.Name)), consumers.ErrNoConsumer)
-	})
+	r.awaitNoJetStreamConsumer()
 }
 
-func (r *groupRegion) resume() {
-	r.t.Helper()
-	await(r.t, func() bool { return r.log.ResumeConsumer(deadline(r.t), billing.Name) == nil })
+// jetStreamState returns the state of a JetStream consumer, and the broker that leads it.
+func jetStreamState(t *testing.T, brokers []*Broker, stream, name string) (state group.Snapshot, at *Broker) {
+	t.Helper()
+	await(t, func() bool {
+		for _, at = range brokers {
+			s, err := private.StreamOf(at.server(), datadir.AppAccount, stream)
+			if err == nil {
+				state, err = private.StoredConsumer{Stream: s, Name: name}.Snapshot()
+			}
+			if err == nil {
+				return true
+			}
+		}
+		return false
+	})
+	return state, at
 }
 
 func (r *groupRegion) checkOpen(last geo.Offset, open ...geo.Offset) {
@@ -68,6 +135,67 @@ func (r *groupRegion) checkOpen(last geo.Offset, open ...geo.Offset) {
 	if state.Last != last || !slices.Equal(state.Pending.Offsets(), open) {
 		r.t.Errorf("the state is %+v, want the offsets %v of %d pending", state, open, last)
 	}
+}
+
+// rawMember reads a consumer on ORDERS without asking for its info, which waits for the import.
+type rawMember struct {
+	t    *testing.T
+	conn *nats.Conn
+	sub  *nats.Subscription
+	name string // empty for a push consumer
+}
+
+func newRawMember(t *testing.T, conn *nats.Conn, cfg server.ConsumerConfig) *rawMember {
+	m := &rawMember{t: t, conn: conn}
+	subject := cfg.DeliverSubject
+	if subject == "" {
+		subject = conn.NewInbox()
+		m.name = cfg.Durable
+	}
+	m.sub = must.Get(conn.SubscribeSync(subject))(t)
+	return m
+}
+
+func (r *groupRegion) rawMember(cfg server.ConsumerConfig) *rawMember {
+	return newRawMember(r.t, connect(r.t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)), cfg)
+}
+
+func (m *rawMember) pull() {
+	if m.name != "" {
+		must.NoError(m.t, m.conn.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+"."+m.name, m.sub.Subject, nil))
+	}
+}
+
+// expect pulls one message, and again after an election.
+func (m *rawMember) expect(offset, deliveries uint64) *nats.Msg {
+	m.t.Helper()
+	for ctx := deadline(m.t); ; time.Sleep(10 * time.Millisecond) {
+		m.pull()
+		next, err := m.sub.NextMsgWithContext(ctx)
+		if errors.Is(err, nats.ErrNoResponders) || (err == nil && next.Header.Get("Description") == "Leadership Change") {
+			continue
+		}
+		must.NoError(m.t, err)
+		if meta, err := next.Metadata(); err != nil || meta.Sequence.Stream != offset || meta.NumDelivered != deliveries {
+			m.t.Fatalf("received %+v with %v at %s, want delivery %d of offset %d", meta, next.Header, m.sub.Subject, deliveries, offset)
+		}
+		return next
+	}
+}
+
+// expectFirst returns the first deliveries of the offsets from 1 to last.
+func (m *rawMember) expectFirst(last uint64) (all []*nats.Msg) {
+	m.t.Helper()
+	for offset := uint64(1); offset <= last; offset++ {
+		all = append(all, m.expect(offset, 1))
+	}
+	return all
+}
+
+// reply answers a delivery, which another connection may have received, and waits for the confirmation.
+func (m *rawMember) reply(to *nats.Msg, body string) {
+	m.t.Helper()
+	await(m.t, func() bool { return errOf(m.conn.Request(to.Reply, []byte(body), must.Bound(2*time.Second))) == nil })
 }
 
 func forBothTopologies(t *testing.T, test func(t *testing.T, clustered bool)) {
@@ -83,49 +211,52 @@ func forBothTopologies(t *testing.T, test func(t *testing.T, clustered bool)) {
 func TestImportKeepsMembersAndPendingMessages(t *testing.T) {
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
 		r := openUnimportedRegion(t, clustered)
-		messages := r.consume()
+		member := r.rawMember(groupConfig(importedMarks))
 		r.publish(1)
-		must.NoError(t, r.expect(messages, 1, 1).Nak())
-		held := r.expect(messages, 1, 2)
+		member.reply(member.expect(1, 1), "-NAK")
+		held := member.expect(1, 2)
 		r.publish(2)
-		must.NoError(t, r.expect(messages, 2, 1).DoubleAck(deadline(t)))
-		before := must.Get(r.brokers[0].consumers.JetStream(orders).Snapshot(deadline(t), billing.Name))(t)
+		member.reply(member.expect(2, 1), "+ACK")
+		before, _ := jetStreamState(t, r.brokers, orders.Stream(), billing.Name)
+		member.pull()
+		await(t, func() bool {
+			var info server.JSApiConsumerInfoResponse
+			r.callJetStream("INFO", billing.Name, nil, &info)
+			return info.NumWaiting == 1
+		})
 
 		r.startImport()
 		r.awaitImport(importedMarks)
+		// After "Consumer Deleted", a client would stop for good.
+		if status := must.Get(member.sub.NextMsg(testkit.RequestTimeout))(t); status.Header.Get("Description") != "Leadership Change" {
+			t.Errorf("the waiting member has received %v", status.Header)
+		}
 		r.checkPending(before.Pending[0])
-		r.await(func(c consumers.Consumer) bool { return c.Inherited == 2 })
-		r.resume()
+		await(t, func() bool { return r.log.ResumeConsumer(deadline(t), billing.Name) == nil })
 		r.publish(3)
-		must.NoError(t, r.expect(messages, 3, 1).DoubleAck(deadline(t)))
-		must.NoError(t, held.Nak())
-		r.expect(messages, 1, 3)
+		member.reply(member.expect(3, 1), "+ACK")
+		member.reply(held, "-NAK")
+		member.expect(1, 3)
 	})
 }
 
-// The member acknowledges a message every few milliseconds, from before the import until after it.
+// The member acknowledges a message every millisecond, from before the import until after it.
 func TestImportKeepsConcurrentAcknowledgements(t *testing.T) {
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
-		const count = 300
+		const count = 500
 		r := openUnimportedRegion(t, clustered)
-		messages := r.consume()
-		var inFlight []jetstream.Msg
 		for offset := uint64(1); offset <= count; offset++ {
 			r.publish(offset)
-			inFlight = append(inFlight, r.expect(messages, offset, 1))
 		}
+		inFlight := r.rawMember(groupConfig(importedMarks)).expectFirst(count)
 		for _, b := range r.brokers { // so that the import takes less time than the acknowledgements
-			await(t, func() bool { return b.consumers.Cursors().Prepare(deadline(t)) == nil })
+			await(t, func() bool { return b.consumers.EnsureStateStream(deadline(t)) == nil })
 		}
-		var acking sync.WaitGroup
-		acking.Go(func() {
-			for _, m := range inFlight[1:] {
-				_ = m.Ack() // a lost one fails the test
-				time.Sleep(3 * time.Millisecond)
-			}
-		})
 		r.startImport()
-		acking.Wait()
+		for _, m := range inFlight[1:] {
+			must.NoError(t, m.Ack())
+			time.Sleep(time.Millisecond)
+		}
 		r.awaitImport(importedMarks)
 		r.await(func(c consumers.Consumer) bool { return c.Open <= 1 })
 		r.checkOpen(count, 1)
@@ -135,156 +266,344 @@ func TestImportKeepsConcurrentAcknowledgements(t *testing.T) {
 // After each step of an import, the member acknowledges another message. The server then stops without notice to the cursors.
 func TestInterruptedImportLosesNothing(t *testing.T) {
 	t.Parallel()
-	type step struct {
-		name string
-		run  func(context.Context, consumers.JetStream, cursors.Client) error
-	}
-	steps := []step{
-		{"pause", func(ctx context.Context, old consumers.JetStream, _ cursors.Client) error {
-			return old.Pause(ctx, billing.Name)
-		}},
-		{"suspend", func(ctx context.Context, _ consumers.JetStream, c cursors.Client) error {
-			return c.Suspend(ctx, billing.Name)
-		}},
-		{"store", func(ctx context.Context, old consumers.JetStream, c cursors.Client) error {
-			info, infoErr := old.Info(ctx, billing.Name)
-			state, stateErr := old.Snapshot(ctx, billing.Name)
-			if err := errors.Join(infoErr, stateErr); err != nil {
-				return err
-			}
-			return c.Import(ctx, info, state)
-		}},
-		{"delete", func(ctx context.Context, old consumers.JetStream, _ cursors.Client) error {
-			return old.RemoveReplaced(ctx, billing.Name)
-		}},
-	}
-	for last := range steps {
-		t.Run("after "+steps[last].name, func(t *testing.T) {
+	steps := []string{"pause", "read", "store", "delete"}
+	for last, step := range steps {
+		t.Run("after "+step, func(t *testing.T) {
 			t.Parallel()
 			r := openUnimportedRegion(t, false)
 			b := r.brokers[0]
 			r.publish(1, 2, 3, 4, 5, 6)
-			messages := r.consume()
-			var inFlight []jetstream.Msg
-			for offset := uint64(1); offset <= 6; offset++ {
-				inFlight = append(inFlight, r.expect(messages, offset, 1))
+			member := r.rawMember(groupConfig(importedMarks))
+			inFlight := member.expectFirst(6)
+			must.NoError(t, b.consumers.EnsureStateStream(deadline(t)))
+			var info server.JSApiConsumerInfoResponse
+			r.callJetStream("INFO", billing.Name, nil, &info)
+			var state group.Snapshot
+			read := func() { state, _ = jetStreamState(t, r.brokers, orders.Stream(), billing.Name) }
+			store := func() {
+				must.NoError(t, b.consumers.Cursors().Client(orders).Import(deadline(t), info.ConsumerInfo, state))
 			}
-			must.NoError(t, b.consumers.Cursors().EnsureStateStream(deadline(t)))
-			client := b.consumers.Cursors().Client(orders)
 			open := []geo.Offset{1, 2, 3, 4, 5, 6}
-			for i, s := range steps[:last+1] {
-				must.NoError(t, s.run(deadline(t), b.consumers.JetStream(orders), client))
-				if s.name != "delete" { // nothing confirms an acknowledgement between that and the activation
-					must.NoError(t, inFlight[i+1].DoubleAck(deadline(t)))
-					open = slices.Delete(open, 1, 2)
+			for i, step := range steps[:last+1] {
+				switch step {
+				case "pause":
+					r.callJetStream("PAUSE", billing.Name, server.JSApiConsumerPauseRequest{PauseUntil: time.Now().Add(time.Hour)}, nil)
+				case "read":
+					read()
+				case "store":
+					store()
+				case "delete":
+					read()
+					store()
+					r.callJetStream("DELETE", billing.Name, nil, nil)
 				}
+				member.reply(inFlight[i+1], "+ACK")
+				open = slices.Delete(open, 1, 2)
 			}
-			must.NoError(t, client.Commit(deadline(t))) // as within 100 ms
+			b.consumers.Cursors().Flush(deadline(t)) // as within 100 ms
 			b.server().Shutdown()
-			b.Close()
 
-			cfg := b.cfg
-			cfg.Catalog = &testNode{}
-			r.brokers[0] = openBroker(t, cfg)
-			r.log = openOrigin(t, r.brokers[0])
+			r.reopen(1, &testNode{})
 			r.awaitImport(importedMarks)
 			r.checkOpen(6, open...)
 		})
 	}
 }
 
-// A release that has no cursors may have run on the data in between.
+// An earlier release may have run on the data in between. The broker without a node shows the time before the import.
 func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	r.publish(1, 2, 3)
 	must.NoError(t, resetConsumer(deadline(t), r.log, billing.Name, 3))
-	cfg := r.brokers[0].cfg
-	r.brokers[0].Close()
+	must.Get(r.js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "own", DeliverPolicy: jetstream.DeliverNewPolicy}))(t)
 
-	bare := cfg
-	bare.Catalog = nil
-	b := openBroker(t, bare)
-	createJetStreamConsumer(t, b, billing, consumers.Marks{Life: 9})
-	b.Close()
+	r.reopen(1, nil)
+	marks := consumers.Marks{Life: 9}
+	r.createJetStream(groupConfig(marks))
+	r.createJetStream(clientConfig("own"))
+	r.reopen(1, nil)
+	if c, err := r.log.Consumer(deadline(t), billing.Name); !errors.Is(err, consumers.ErrImporting) {
+		t.Errorf("the stale cursor is in use: %+v, %v", c, err)
+	}
 
-	r.log = openOrigin(t, openBroker(t, cfg))
-	r.await(func(c consumers.Consumer) bool {
-		if c.Delivered > 0 {
-			t.Errorf("the stale cursor is in use: %+v", c)
-		}
-		return c.Marks.Life == 9
-	})
+	r.reopen(1, &testNode{})
+	r.awaitImport(marks)
+	r.checkOpen(0)
+	r.rawMember(clientConfig("own")).expect(1, 1)
 }
 
 // If the group's worker took the consumer for absent, it would create a second one, or consider a deletion complete.
-func TestUnimportedConsumerCanOnlyBePausedAndDescribed(t *testing.T) {
+func TestOperationsWaitForTheImport(t *testing.T) {
 	t.Parallel()
 	r := openUnimportedRegion(t, false)
 	ctx := deadline(t)
-	var calls sync.WaitGroup // each waits for the import
+	var calls sync.WaitGroup
 	for name, call := range map[string]func() error{
 		"look up": func() error { return errOf(r.log.Consumer(ctx, billing.Name)) },
+		"info":    func() error { return errOf(r.brokers[0].consumers.Info(ctx, orders, billing.Name)) },
 		"list":    func() error { return errOf(r.log.Consumers(ctx)) },
 		"create":  func() error { return errOf(r.log.MakeConsumer(ctx, billing)) },
+		"pause":   func() error { return r.log.PauseConsumer(ctx, billing.Name) },
 		"resume":  func() error { return r.log.ResumeConsumer(ctx, billing.Name) },
 		"reset":   func() error { return resetConsumer(ctx, r.log, billing.Name, 0) },
 		"remove":  func() error { return r.log.RemoveConsumer(ctx, billing.Name) },
 	} {
 		calls.Go(func() {
-			if err := call(); !errors.Is(err, cursors.ErrImporting) {
+			if err := call(); !errors.Is(err, consumers.ErrImporting) {
 				t.Errorf("%s: %v, want ErrImporting", name, err)
 			}
 		})
 	}
 	calls.Wait()
-	must.NoError(t, r.log.PauseConsumer(ctx, billing.Name))
-	if info, err := r.brokers[0].consumers.Info(ctx, orders, billing.Name); err != nil || !info.Paused {
-		t.Errorf("the info is %+v, %v", info, err)
-	}
+}
+
+// Another region may have taken over the group's work. The member pulls without a pause, from before the brokers start.
+func TestUnimportedGroupDeliversNothingAfterAStart(t *testing.T) {
+	forBothTopologies(t, func(t *testing.T, clustered bool) {
+		r := openUnimportedRegion(t, clustered)
+		r.publish(1)
+		old := r.brokers[0]
+		conn := connect(t, old, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0), nats.IgnoreDiscoveredServers())
+		inbox := conn.NewInbox()
+		must.Get(conn.Subscribe(inbox, func(*nats.Msg) {}))(t)
+		for _, b := range r.brokers {
+			b.Close()
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var pulling sync.WaitGroup
+		defer pulling.Wait()
+		defer stop()
+		pulling.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+				_ = conn.PublishRequest(jsapi.Prefix+jsapi.NextEndpoint+orders.Stream()+"."+billing.Name, inbox, nil) // it is repeated
+			}
+		})
+		r.reopen(len(r.brokers), &testNode{})
+		r.awaitImport(importedMarks)
+		r.checkOpen(0)
+	})
 }
 
 // The stream that stores cursors cannot be created before the cluster has seen all three brokers since its start.
 func TestGroupsWaitForTheStreamOfCursors(t *testing.T) {
 	t.Parallel()
 	r := openUnimportedRegion(t, true)
-	messages := r.consume()
 	r.publish(1, 2)
-	r.expect(messages, 1, 1)
-	second := r.expect(messages, 2, 1)
-	var cfgs []Config
-	for _, b := range r.brokers {
-		b.Close()
-		cfg := b.cfg
-		cfg.Catalog = &testNode{}
-		cfgs = append(cfgs, cfg)
-	}
+	inFlight := r.rawMember(groupConfig(importedMarks)).expectFirst(2)
 
-	r.brokers = openBrokers(t, cfgs[:2])
-	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
-		r.log, err = r.brokers[0].Lookup(ctx, orders)
-		return err
-	})
-	old := r.brokers[0].consumers.JetStream(orders)
-	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		if info, err := old.Info(ctx, billing.Name); err != nil || !info.Paused {
-			return fmt.Errorf("the JetStream consumer is %+v, %v", info, err)
-		}
-		return errOf(r.brokers[0].Conn().Request(second.Reply(), nil, time.Second))
-	})
+	cfgs := r.reopen(2, &testNode{})
+	r.rawMember(groupConfig(importedMarks)).reply(inFlight[1], "+ACK")
 	other := consumers.Config{Name: "OTHER", Topic: "orders.>"}
 	if c, err := r.log.MakeConsumer(deadline(t), other); err == nil {
 		t.Fatalf("%+v was created without the stream %s", c, jsapi.CursorsStream)
 	}
-	testkit.Await(t, time.Minute, func(ctx context.Context) error {
-		if info, err := old.Info(ctx, other.Name); !errors.Is(err, consumers.ErrNoConsumer) {
-			return fmt.Errorf("the new group has the JetStream consumer %+v, %v", info, err)
-		}
-		return nil
-	})
 
 	openBroker(t, cfgs[2])
 	r.awaitImport(importedMarks)
 	r.checkOpen(2, 1)
 	await(t, func() bool { return errOf(r.log.MakeConsumer(deadline(t), other)) == nil })
+}
+
+// A power failure may leave a JetStream consumer's state file empty, truncated or zeroed.
+func TestCorruptConsumerStateIsReset(t *testing.T) {
+	t.Parallel()
+	for _, torn := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x02\x05"} {
+		r := openUnimportedRegion(t, false)
+		r.publish(1, 2)
+		r.rawMember(groupConfig(importedMarks)).expectFirst(2)
+		r.brokers[0].Close()
+		data := r.brokers[0].cfg.Data
+		must.NoError(t, os.WriteFile(filepath.Join(datadir.Stream(data, orders.Stream()), "obs", billing.Name, "o.dat"), []byte(torn), 0o600))
+		must.Get(blocks.RecoverIndexes(data, "", slog.New(slog.DiscardHandler)))(t) // as a node does after a power failure
+		r.reopen(1, &testNode{})
+		r.awaitImport(importedMarks)
+		r.checkOpen(0)
+	}
+}
+
+// Each consumer has received the offsets 1 to 3, and has acknowledged 2. All brokers then stop, as for an upgrade.
+func TestImportKeepsClientsConsumers(t *testing.T) {
+	forBothTopologies(t, func(t *testing.T, clustered bool) {
+		cases := map[string]struct {
+			edit    func(*server.ConsumerConfig)
+			pending int
+		}{
+			"pull":     {func(*server.ConsumerConfig) {}, 2},
+			"push":     {func(c *server.ConsumerConfig) { c.DeliverSubject = "deliver.push" }, 2},
+			"all":      {func(c *server.ConsumerConfig) { c.AckPolicy = server.AckAll }, 1},
+			"none":     {func(c *server.ConsumerConfig) { c.AckPolicy = server.AckNone }, 0},
+			"single":   {func(c *server.ConsumerConfig) { c.Replicas = 1 }, 2},
+			"metadata": {func(c *server.ConsumerConfig) { c.Metadata = map[string]string{"owner": "shop"} }, 2},
+		}
+		r := openLogRegion(t, clustered, nil)
+		r.publish(1, 2, 3)
+		before := map[string]*server.ConsumerInfo{}
+		third := map[string]*nats.Msg{}
+		for name, c := range cases {
+			cfg := clientConfig(name)
+			c.edit(&cfg)
+			r.createJetStream(cfg)
+			member := r.rawMember(cfg)
+			received := member.expectFirst(3)
+			if c.pending > 0 {
+				member.reply(received[1], "+ACK")
+				member.reply(received[2], "-NAK")
+				third[name] = member.expect(3, 2)
+			}
+			member.conn.Close()
+			var info server.JSApiConsumerInfoResponse
+			r.callJetStream("INFO", name, nil, &info)
+			before[name] = info.ConsumerInfo
+		}
+		paused := clientConfig("paused")
+		paused.PauseUntil = new(time.Now().Add(time.Hour))
+		r.createJetStream(paused)
+
+		r.reopen(len(r.brokers), &testNode{})
+		r.awaitNoJetStreamConsumer()
+		if info := must.Get(r.brokers[0].consumers.Info(deadline(t), orders, "paused"))(t); !info.Paused || !info.Config.PauseUntil.Equal(*paused.PauseUntil) {
+			t.Errorf("the pause ends at %v, want %v", info.Config.PauseUntil, paused.PauseUntil)
+		}
+		r.publish(4)
+		for name, c := range cases {
+			want := before[name]
+			info := must.Get(r.brokers[0].consumers.Info(deadline(t), orders, name))(t)
+			if info.Delivered.Stream != 3 || info.Delivered.Consumer != want.Delivered.Consumer || info.NumAckPending != c.pending || !info.Created.Equal(want.Created) {
+				t.Errorf("%s is %+v, and was %+v", name, info, want)
+			}
+			cfg := clientConfig(name)
+			c.edit(&cfg)
+			again, _ := json.Marshal(server.CreateConsumerRequest{Stream: orders.Stream(), Config: cfg, Action: server.ActionCreate})
+			member := r.rawMember(cfg)
+			var created server.JSApiConsumerCreateResponse // applications repeat this at every start
+			answer := must.Get(member.conn.Request(jsapi.Prefix+"CONSUMER.CREATE."+orders.Stream()+"."+name, again, testkit.RequestTimeout))(t)
+			if err := json.Unmarshal(answer.Data, &created); err != nil || created.Error != nil {
+				t.Errorf("creating %s again: %s", name, answer.Data)
+			}
+			member.expect(4, 1)
+			if c.pending > 0 {
+				member.reply(third[name], "-NAK")
+				member.expect(3, 3)
+			}
+		}
+	})
+}
+
+// The consumer is younger than the messages that it has yet to deliver if it was restored from a backup. Its deliver policy must not be
+// applied again, because that would skip offset 3.
+func TestImportDoesNotRepeatTheDeliverPolicy(t *testing.T) {
+	t.Parallel()
+	from := openLogRegion(t, false, &testNode{})
+	from.publish(1, 2)
+	cfg := jetstream.ConsumerConfig{Durable: "latest", DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "orders.>", AckWait: time.Hour}
+	must.Get(from.js.CreateConsumer(deadline(t), orders.Stream(), cfg))(t)
+	from.rawMember(clientConfig("latest")).expect(2, 1)
+	from.publish(3, 4)
+
+	member := from.restore(false).rawMember(clientConfig("latest"))
+	member.expect(3, 1)
+	member.expect(4, 1)
+}
+
+// restore copies ORDERS into a new region, as a backup and a restore do, and starts its nodes.
+func (r *groupRegion) restore(clustered bool) *groupRegion {
+	t := r.t
+	cfgs := []Config{testConfig(t, "us-east")}
+	if clustered {
+		cfgs = clusterConfigs(t)
+	}
+	to := &groupRegion{t: t, brokers: openBrokers(t, cfgs)}
+	from := r.brokers[0].Archives()
+	stream := must.Get(from.Stream(deadline(t), "", orders.Stream()))(t)
+	messages := func(yield func(*entry.Entry, error) bool) {
+		err := from.Messages(deadline(t), "", stream.Name, stream.Range(), func(e *entry.Entry) error {
+			if !yield(e, nil) {
+				t.Error("the restore has not read all messages")
+			}
+			return nil
+		})
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+	must.NoError(t, to.brokers[0].Archives().Restore(deadline(t), stream, messages))
+	to.reopen(len(cfgs), &testNode{})
+	to.awaitNoJetStreamConsumer()
+	return to
+}
+
+func TestRestoreKeepsClientsCursors(t *testing.T) {
+	forBothTopologies(t, func(t *testing.T, clustered bool) {
+		r := openLogRegion(t, clustered, &testNode{})
+		r.publish(1, 2, 3, 4)
+		cfg := jetstream.ConsumerConfig{Durable: "own", AckWait: time.Hour}
+		await(t, func() bool { return errOf(r.js.CreateConsumer(deadline(t), orders.Stream(), cfg)) == nil })
+		member := r.rawMember(clientConfig("own"))
+		received := member.expectFirst(3)
+		member.reply(received[1], "+ACK")
+		member.reply(received[2], "-NAK")
+		third := member.expect(3, 2)
+
+		restored := r.restore(clustered)
+		if info := must.Get(restored.brokers[0].consumers.Info(deadline(t), orders, "own"))(t); info.NumAckPending != 2 || info.AckFloor.Stream != 0 {
+			t.Errorf("the consumer is %+v", info)
+		}
+		member = restored.rawMember(clientConfig("own"))
+		member.expect(4, 1)
+		member.reply(third, "-NAK")
+		member.expect(3, 3)
+	})
+}
+
+// 0.5.0 paused the consumer while the team could not read the log. The team has regained that right.
+func TestImportKeepsConsumerOfTeam(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "us-east")
+	cfg.Users = teamed(t, shop)
+	b := openBroker(t, cfg)
+	r := &groupRegion{t: t, brokers: []*Broker{b}, log: openOrigin(t, b)}
+	must.Get(b.Conn().Request("orders.a", nil, testkit.RequestTimeout))(t)
+	stored := clientConfig("shop@own")
+	stored.PauseUntil = new(time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC))
+	r.createJetStream(stored)
+
+	r.reopen(1, &testNode{})
+	r.awaitNoJetStreamConsumer()
+	must.NoError(t, r.brokers[0].teams.Expose(map[string][]string{"ORDERS": {orders.Stream()}}))
+	_, js := inTeam(t, r.brokers[0], "shop")
+	consumer := must.Get(js.Consumer(deadline(t), orders.Stream(), "own"))(t)
+	must.NoError(t, must.Get(consumer.Next())(t).DoubleAck(deadline(t)))
+}
+
+// A source stores the identity of the part that it reads, and would start over if that changed.
+func TestSourceOfPartContinuesAfterRestart(t *testing.T) {
+	forBothTopologies(t, func(t *testing.T, clustered bool) {
+		r := openLogRegion(t, clustered, &testNode{})
+		cfg := jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: orders.Stream()}}}
+		stream := must.Get(r.js.CreateStream(deadline(t), cfg))(t)
+		// JetStream reveals the real identity to a consumer such as that of a source.
+		probe := server.ConsumerConfig{Name: "probe", Direct: true, DeliverSubject: "probe", AckPolicy: server.AckNone}
+		request := must.Get(json.Marshal(server.CreateConsumerRequest{Stream: orders.Stream(), Config: probe}))(t)
+		subject := jsapi.EndpointSubject("CONSUMER.CREATE." + orders.Stream() + ".probe")
+		identity := must.Get(r.brokers[0].Conn().Request(subject, request, testkit.RequestTimeout))(t).Header.Get(server.JSStreamIdentity)
+		check := func(offset uint64) {
+			t.Helper()
+			var m *jetstream.RawStreamMsg
+			testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				m, err = stream.GetMsg(ctx, offset)
+				return err
+			})
+			if got, want := m.Header.Get(server.JSStreamSource), fmt.Sprintf("%s %d > > orders.a %s", orders.Stream(), offset, identity); got != want {
+				t.Errorf("the source of message %d is %q, want %q", offset, got, want)
+			}
+		}
+		r.publish(1, 2, 3)
+		check(3)
+		r.reopen(len(r.brokers), &testNode{})
+		r.publish(4, 5)
+		check(5)
+	})
 }

@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -23,13 +25,13 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
-	"geomq/geo"
+	"geomq/internal/sys/membudget"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 )
 
-// directGet returns the responses to a direct get on ORDERS@us-east, each as its headers and its body.
+// directGet returns the responses to a direct get on ORDERS@us-east.
 func directGet(t testing.TB, nc *nats.Conn, suffix, body string) (responses []*nats.Msg) {
 	t.Helper()
 	var request server.JSApiMsgGetRequest
@@ -78,9 +80,7 @@ type partOracle struct {
 var oracleFilters = []string{"orders.a.0", "orders.b.1", "orders.rare", "orders.none", "orders.*.2", "orders.a.*", "orders.>", "*.*"}
 
 func newPartOracle(t *testing.T, replica bool) *partOracle {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	o := &partOracle{T: t, random: rand.New(rand.NewPCG(seed, 0)), broker: openBroker(t, testConfig(t, "us-east"))}
+	o := &partOracle{T: t, random: rand.New(rand.NewPCG(testkit.Seed(t), 0)), broker: openBroker(t, testConfig(t, "us-east"))}
 	entries := makeEntries(1, 900)
 	for i := range entries {
 		e := &entries[i]
@@ -256,6 +256,7 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 	entries := unkeyed(1, 3000)
 	entries[1498].Subject = []byte("orders.old")
 	entries[1499].Subject = []byte("orders.lone")
+	entries[1499].Body = []byte("the lone body")
 	produce(t, openOrigin(t, b), entries)
 	if damage == nil {
 		must.Get(must.Get(b.api.LocalStore(orders.Stream()))(t).RemoveMsg(1500))(t)
@@ -275,7 +276,7 @@ func TestGetsDoNotPassDamage(t *testing.T) {
 		return func(block []byte) []byte { return bytes.Replace(block, []byte(old), []byte(damaged), 1) }
 	}
 	for name, damage := range map[string]func([]byte) []byte{
-		"missing": nil, "corrupt body": replace("body of 1500", "bodx of 1500"), "corrupt subject": replace("orders.lone", "orders.lonx"),
+		"missing": nil, "corrupt body": replace("the lone body", "the lone bodx"), "corrupt subject": replace("orders.lone", "orders.lonx"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -345,20 +346,24 @@ func TestPartAnswersOmitFillers(t *testing.T) {
 	}
 }
 
-func TestOpenTakesOverDirectGets(t *testing.T) {
+// Earlier releases let JetStream serve direct gets, also at a mirror. An existing replica is looked up, and not opened again.
+func TestBrokerTakesOverDirectGets(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
-	cfg.Catalog = &testNode{}
 	b := openBroker(t, cfg)
-	old := streams.OfOrigin(streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}, secret)
+	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 1))
+	old := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t).Config
 	old.AllowDirect = true
-	must.NoError(t, b.api.CreateStream(deadline(t), old))
+	must.NoError(t, b.api.UpdateStream(deadline(t), old))
 	mirror := server.StreamConfig{Name: "COPY", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: orders.Stream()}, MirrorDirect: true}
 	must.NoError(t, b.api.CreateStream(deadline(t), mirror))
-	produce(t, openOrigin(t, b), unkeyed(1, 1))
-	if must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t).Config.AllowDirect {
-		t.Error("JetStream still serves the direct gets")
-	}
+	b.Close()
+	cfg.Catalog = &testNode{}
+	b = openBroker(t, cfg)
+	await(t, func() bool {
+		part := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t)
+		return !part.Config.AllowDirect && !must.Get(b.api.StreamInfo(deadline(t), mirror.Name))(t).Config.MirrorDirect
+	})
 
 	// A restarted broker answers before the log is opened, and from the moment at which it accepts connections.
 	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0))
@@ -372,9 +377,8 @@ func TestOpenTakesOverDirectGets(t *testing.T) {
 		}
 		answered <- err
 	}()
-	b = openBroker(t, cfg)
+	openBroker(t, cfg)
 	must.NoError(t, <-answered)
-	await(t, func() bool { return !must.Get(b.api.StreamInfo(deadline(t), mirror.Name))(t).Config.MirrorDirect })
 }
 
 func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
@@ -423,5 +427,69 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 	defer cancel()
 	if extent, err := leader.reader.Extent(short, orders); err == nil {
 		t.Errorf("a broker without a quorum reports the extent %s", extent)
+	}
+}
+
+// JetStream corrects its index when it does not find a subject in the block where the index expects it.
+func TestRepeatedGetDoesNotPassACorruptSubject(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "us-east")
+	cfg.Catalog = &testNode{}
+	b := openBroker(t, cfg)
+	entries := unkeyed(1, 12)
+	for i := range entries {
+		entries[i].Body = make([]byte, 900_000)
+	}
+	entries[0].Subject = []byte("orders.twice")
+	entries[10].Subject = []byte("orders.twice")
+	produce(t, openOrigin(t, b), entries)
+	b.Close()
+	path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "2.blk")
+	must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("twice"), []byte("twicx"), 1), 0o600))
+	nc := connect(t, openBroker(t, cfg))
+	for range 20 {
+		if got := directGet(t, nc, ".orders.twice", "")[0].Header; got.Get("Status") != "500" {
+			t.Fatalf("the response has %v", got)
+		}
+	}
+}
+
+func TestDirectGetWaitsForAClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
+	const messages, size = 400, 100_000
+	cfg := testConfig(t, "us-east")
+	cfg.Memory = membudget.New(64 << 20) // it disconnects clients whose backlogs exceed a quarter of that
+	go cfg.Memory.Run(t.Context())
+	b := openBroker(t, cfg)
+	entries := unkeyed(1, messages)
+	for i := range entries {
+		entries[i].Body = make([]byte, size)
+	}
+	produce(t, openOrigin(t, b), entries)
+
+	conn := must.Get(net.Dial("tcp", cfg.Listen))(t)
+	defer conn.Close()
+	const request = `{"seq":1,"batch":1000}`
+	const commands = "CONNECT {\"headers\":true,\"verbose\":false,\"name\":\"slow\"}\r\nSUB inbox 1\r\nPUB $JS.API.DIRECT.GET.%s inbox %d\r\n%s\r\n"
+	must.Get(fmt.Fprintf(conn, commands, orders.Stream(), len(request), request))(t)
+	sent := func() int64 {
+		for _, c := range must.Get(b.server().Connz(nil))(t).Conns {
+			if c.Name == "slow" {
+				return c.OutMsgs
+			}
+		}
+		return 0
+	}
+	await(t, func() bool { return sent() > 0 })
+	time.Sleep(300 * time.Millisecond) // sending all of them takes a tenth of that
+	if n := sent(); n > messages/2 {
+		t.Errorf("%d of %d messages were sent before the client read any", n, messages)
+	}
+
+	must.NoError(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
+	for lines := bufio.NewReader(conn); !strings.Contains(must.Get(lines.ReadString('\n'))(t), "204 EOB"); {
+	}
+	if n := sent(); n != messages+1 {
+		t.Errorf("the client has received %d responses, want %d", n, messages+1)
 	}
 }

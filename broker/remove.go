@@ -61,7 +61,7 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
 	}
-	b.consumers.Cursors().Forget(ctx, id)
+	b.consumers.Forget(ctx, id)
 	return nil
 }
 

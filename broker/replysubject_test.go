@@ -66,8 +66,7 @@ func TestAPIReplySubjectsHaveNoEffect(t *testing.T) {
 	if _, err := b.api.StreamInfo(deadline(t), "EVIL"); !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		t.Errorf("a stream was created: %v", err)
 	}
-	var mine server.JSApiConsumerInfoResponse
-	if err := b.api.Call(deadline(t), "CONSUMER.INFO.ORDERS@us-east.mine", nil, &mine); err != nil || mine.Paused {
+	if mine, err := b.consumers.Info(deadline(t), orders, "mine"); err != nil || mine.Paused {
 		t.Errorf("the consumer is paused: %v", err)
 	}
 }

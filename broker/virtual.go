@@ -17,29 +17,49 @@ import (
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
+	"geomq/geo"
 	"geomq/geo/group"
 )
 
 func newVirtual(b *Broker) *virtual.Server {
 	return virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
-		Consumers: b.consumers, Memory: b.memory, Stores: b.parts, Reasons: holeReasons{b},
+		Consumers: b.consumers, Memory: b.memory,
 		Parts: b.reader, DirectGets: b.directGets,
 	})
 }
 
 func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
-	cfg := consumers.ManagerConfig{Cluster: b.reports, Config: cursors.Config{
-		Name: b.cfg.Name, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload), Server: b.server, Damage: b.blocks, Log: b.cfg.Log,
-		Memory:     b.memory,
-		Token:      access.Token(b.cfg.Secret, jsapi.CursorsStream),
-		CheckInbox: func(subject string) error { return b.virtual.CheckInbox(subject) },
-	}}
-	cfg.Reasons, _ = b.cfg.Catalog.(cursors.Reasons)
+	cfg := consumers.ManagerConfig{
+		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload),
+		Stores: b.parts, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
+		Server: b.server, Token: access.Token(b.cfg.Secret, jsapi.CursorsStream), Cluster: b.reports,
+	}
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)
 	b.reports.AnnounceCursors(manager.Cursors().Counts)
 	return manager
+}
+
+// cursorClients implements cursors.Clients.
+type cursorClients struct{ b *Broker }
+
+func (c cursorClients) CheckInbox(subject string) error { return c.b.virtual.CheckInbox(subject) }
+
+func (c cursorClients) Held(id geo.CommitLog, name string) bool {
+	return c.b.gate.Admissions().Holds(gate.Consumer{Stream: id.Stream(), Name: name})
+}
+
+func (c cursorClients) Expected(id geo.CommitLog, name string) bool {
+	return c.Held(id, name) && (c.b.cfg.IsGroup == nil || c.b.cfg.IsGroup(id.Stream(), name))
+}
+
+func (c cursorClients) Revoked(id geo.CommitLog, name string) bool {
+	return c.b.teams.Revoked(id, name)
+}
+
+func (c cursorClients) PullLog(id geo.CommitLog, name, namespace, inbox string, body []byte) bool {
+	return c.b.virtual.PullLog(id, name, namespace, inbox, body)
 }
 
 // shortcutAcks speeds up the acknowledgements of clients at a server that is about to start.
@@ -64,26 +84,25 @@ func (v virtualBroker) Sender() (virtual.Sender, error) {
 	return c, nil
 }
 
-func (v virtualBroker) Intercept(name string) (pullPrefixes []string, err error) {
+func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
 	if v.b.cfg.clustered() {
-		return []string{v.b.gate.PullPrefix()}, v.b.gate.Intercept(name)
+		return v.b.gate.PullPrefix(), v.b.gate.Intercept(name)
 	}
-	return []string{jsapi.Prefix + jsapi.NextEndpoint, gate.HeldPullSubject}, v.b.gate.Intercept(name)
+	return jsapi.Prefix + jsapi.NextEndpoint, v.b.gate.Intercept(name)
 }
 
 // holdPulls makes a server that is about to start hold the pull and API requests that geomq serves.
 func (v virtualBroker) holdPulls(s *server.Server) error {
 	var subjects []string
 	if !v.b.cfg.clustered() {
-		subjects = append(subjects, gate.HeldPullSubject+"*.*")
-		subjects = append(subjects, v.b.directGetSubjects()...)
+		subjects = v.b.directGetSubjects()
 	}
 	for _, stream := range v.b.cfg.Catalog.Streams() {
-		prefixes, err := v.Intercept(stream.Name)
+		prefix, err := v.Intercept(stream.Name)
 		if err != nil {
 			return err
 		}
-		subjects = append(subjects, prefixes[0]+stream.Name+".*")
+		subjects = append(subjects, prefix+stream.Name+".*")
 	}
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
@@ -113,8 +132,8 @@ func release(held *gate.EarlyRequests, conn *nats.Conn, serve nats.MsgHandler) e
 	return nil
 }
 
-func (v virtualBroker) Holds(stream, consumer string) bool {
-	return v.b.members.Holds(gate.Consumer{Stream: stream, Name: consumer})
+func (v virtualBroker) Holds(part geo.CommitLog, consumer string) bool {
+	return cursorClients(v).Held(part, consumer)
 }
 
 func (v virtualBroker) ReadsHeld(stream string) bool           { return v.b.gate.ReadsHeld(stream) }

@@ -82,6 +82,16 @@ func (c CommitLog) Control() bool { return c.Log == controlLog }
 // String returns the stream name.
 func (c CommitLog) String() string { return c.Stream() }
 
+// ParseLogOrView is like ParseCommitLog, but also accepts the stream of a merged view, whose origin is "all".
+func ParseLogOrView(stream string) (CommitLog, error) {
+	name, isView := strings.CutSuffix(stream, "@all")
+	if !isView {
+		return ParseCommitLog(stream)
+	}
+	log, err := ParseLogName(name)
+	return CommitLog{Log: log, Queue: SoleQueue, Origin: "all"}, err
+}
+
 // ParseCommitLog parses a stream name. The error wraps ErrCommitLog if the stream is not a CommitLog.
 func ParseCommitLog(stream string) (CommitLog, error) {
 	name, region, ok := strings.Cut(stream, "@")

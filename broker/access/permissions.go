@@ -47,5 +47,5 @@ func clientNeverPublishes() []string {
 
 // clientNeverSubscribes does not cover other JetStream domains, because leaf nodes receive their API requests there.
 func clientNeverSubscribes(domain string) []string {
-	return []string{ownSubjects, publicAPI + ">", gate.HeldPullSubject + ">", gate.BlockedSubject + ">", gate.QueueSubject + ">", "$JS.API.>", "$JS." + domain + ".API.>", "$JS.EVENT.ADVISORY.API", "$JS.SNAPSHOT.>"}
+	return []string{ownSubjects, publicAPI + ">", gate.BlockedSubject + ">", gate.QueueSubject + ">", "$JS.API.>", "$JS." + domain + ".API.>", "$JS.EVENT.ADVISORY.API", "$JS.SNAPSHOT.>"}
 }

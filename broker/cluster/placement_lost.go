@@ -10,7 +10,7 @@ import (
 	"geomq/broker/server/jsapi"
 )
 
-// dropLost deletes the log's unresponsive consumers, such as a client's single-copy consumer on a broker that is down.
+// dropLost deletes the log's JetStream consumers that cannot be imported, because their only copy is on a broker that is down.
 // The cluster waits for them before it removes a copy, and the log would stay closed meanwhile.
 func (l *Placement) dropLost(ctx context.Context) error {
 	var list server.JSApiConsumerListResponse

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,22 +16,22 @@ import (
 
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
+	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// An import replaces the JetStream consumer of a group with a cursor. The order matters:
+// An import replaces a JetStream consumer on a part with a cursor. The order matters:
 //
 //  1. Pause the consumer. It delivers nothing more, but still records acknowledgements. Because this does not need the cursors'
-//     stream, a consumer that no worker controls stops even if the rest has to wait.
-//  2. Suspend the cursor. It now receives the members' acknowledgements too, but answers no request.
-//  3. Store the consumer's state in the cursor, with the acknowledgements since step 2. After a crash here, the next leader finds
-//     both, suspends the cursor, and begins again.
-//  4. Delete the consumer. After a crash here, the next leader finds an ordinary cursor.
-//  5. Activate the cursor. It is paused until the group's worker has checked the assignment and resumes it.
+//     stream, the rest may wait for that. The consumer of a group is paused from the start; see PauseGroup.
+//  2. Store its state in a cursor, which serves its clients from then on. Both now receive the acknowledgements.
+//  3. Read the state again, and store the acknowledgements that arrived before the cursor existed.
+//  4. Delete the consumer.
 //
-// A cursor thus never delivers while the consumer exists, and begins with all of its unacknowledged messages.
+// After a crash, the next leader begins again. If the cursor exists, step 2 then acts like step 3.
+// The cursor of a group is paused until its worker has checked the assignment.
 
 const (
 	// importInterval is the time between two searches for JetStream consumers, unless an operation waits for one.
@@ -41,13 +43,99 @@ const (
 	settleDelay = 50 * time.Millisecond
 )
 
-// ImportConsumers replaces the JetStream consumers of groups with cursors, on the parts that the broker leads, until ctx is
-// cancelled. It reports lasting failures through ctx.
-func ImportConsumers(ctx context.Context, manager *consumers.Manager, log *slog.Logger) {
+// importPause is the end of the pause of step 1, and distinguishes it from one that a client has requested. Releases up to 0.5.0 gave
+// revokedPause to the consumers of a team that had lost its right to read.
+var (
+	importPause  = time.Date(2201, time.January, 1, 0, 0, 0, 0, time.UTC)
+	revokedPause = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
+)
+
+// ConsumerImport replaces the JetStream consumers on parts with cursors. It implements consumers.Imports.
+type ConsumerImport struct {
+	broker  string
+	api     *jsapi.Client
+	manager *consumers.Manager
+	log     *slog.Logger
+	senders embedded.Senders
+
+	needed sys.Signal // an operation waits
+	// finished has the parts that were seen to have no JetStream consumer. Only a restore creates one, while no node runs.
+	finished sync.Map
+}
+
+// NewConsumerImport returns the import of the named broker.
+func NewConsumerImport(broker string, api *jsapi.Client, manager *consumers.Manager, log *slog.Logger) *ConsumerImport {
+	return &ConsumerImport{broker: broker, api: api, manager: manager, log: log, needed: sys.NewSignal()}
+}
+
+// Pending implements consumers.Imports.
+func (c *ConsumerImport) Pending(ctx context.Context, id geo.CommitLog) ([]string, error) {
+	names, err := c.list(ctx, id)
+	if len(names) > 0 {
+		c.needed.Notify()
+	}
+	return names, err
+}
+
+// GroupsPending implements consumers.Imports.
+func (c *ConsumerImport) GroupsPending(id geo.CommitLog) bool {
+	pending := slices.ContainsFunc(c.stored(id), cursors.OfGroup)
+	if pending {
+		c.needed.Notify()
+	}
+	return pending
+}
+
+// PendingHere implements consumers.Imports.
+func (c *ConsumerImport) PendingHere(id geo.CommitLog, name string) bool {
+	if _, finished := c.finished.Load(id); finished {
+		return false
+	}
+	pending := slices.Contains(namesOf(c.stored(id)), name)
+	if pending {
+		c.needed.Notify()
+	}
+	return pending
+}
+
+// stored returns the JetStream consumers in this broker's copy of a part.
+func (c *ConsumerImport) stored(id geo.CommitLog) []*server.ConsumerConfig {
+	store, err := c.api.LocalStore(id.Stream())
+	if err != nil {
+		return nil
+	}
+	return configsIn(store)
+}
+
+// list returns the names of a part's JetStream consumers. In a cluster, one with a single copy may be at any broker.
+func (c *ConsumerImport) list(ctx context.Context, id geo.CommitLog) (names []string, err error) {
+	if _, finished := c.finished.Load(id); finished || c.api.Standalone {
+		return namesOf(c.stored(id)), nil
+	}
+	for more := true; more; {
+		var page server.JSApiConsumerNamesResponse
+		if err := c.api.Read(ctx, "CONSUMER.NAMES."+id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
+			return nil, err
+		}
+		names = append(names, page.Consumers...)
+		more = len(page.Consumers) > 0 && len(names) < page.Total
+	}
+	if len(names) == 0 {
+		c.finished.Store(id, nil)
+	}
+	return names, nil
+}
+
+// Run imports the consumers of the parts that the broker leads, until ctx is cancelled. It reports lasting failures through ctx.
+func (c *ConsumerImport) Run(ctx context.Context) {
+	task := sys.Task{Name: "import the stored consumers of logs"}
+	if !task.Retry(ctx, importInterval, func() error { return c.serveReleases(ctx) }) {
+		return
+	}
 	for ctx.Err() == nil {
-		err := importAll(ctx, manager, log)
-		sys.Task{Name: "import the consumers of groups"}.Report(ctx, err)
-		needed := manager.ImportNeeded()
+		err := c.importAll(ctx)
+		task.Report(ctx, err)
+		needed := c.needed
 		if err != nil {
 			needed = nil // the waiting operations would cause retries without a pause
 		}
@@ -60,130 +148,115 @@ func ImportConsumers(ctx context.Context, manager *consumers.Manager, log *slog.
 }
 
 // importAll continues after a failure, and returns the first one.
-func importAll(ctx context.Context, manager *consumers.Manager, log *slog.Logger) (failed error) {
-	service := manager.Cursors()
-	var parts []*partImport
-	for _, id := range service.Parts() {
-		part := &partImport{id: id, cursors: service.Client(id), jetStream: manager.JetStream(id)}
-		failed = cmp.Or(failed, part.stopAll(ctx))
-		if len(part.stopped) > 0 {
-			parts = append(parts, part)
+func (c *ConsumerImport) importAll(ctx context.Context) (failed error) {
+	pending := map[geo.CommitLog][]string{}
+	for _, id := range c.manager.Cursors().Parts() {
+		names, err := c.list(ctx, id)
+		if len(names) > 0 {
+			pending[id] = names
+			_, err = c.forEach(ctx, id, names, c.pause)
+		} else if err == nil {
+			c.finished.Store(id, nil)
 		}
+		failed = cmp.Or(failed, jsapi.IgnoreNoStream(err))
 	}
-	if len(parts) == 0 {
+	if len(pending) == 0 {
 		return failed
 	}
-	if err := service.EnsureStateStream(ctx); err != nil {
+	if err := c.manager.EnsureStateStream(ctx); err != nil {
 		return err
 	}
+	for id, names := range pending {
+		stored, err := c.forEach(ctx, id, names, c.store)
+		pending[id] = stored
+		failed = cmp.Or(failed, err)
+	}
 	sys.Sleep(ctx, settleDelay)
-	for _, part := range parts {
-		err := part.replaceAll(ctx)
-		if err == nil {
-			log.Info("imported the consumers of groups", "log", part.id.String(), "groups", len(part.stopped))
+	for id, names := range pending {
+		replaced, err := c.forEach(ctx, id, names, c.replace)
+		if len(replaced) > 0 {
+			c.log.Info("imported the stored consumers of a log", "log", id.String(), "consumers", len(replaced))
 		}
 		failed = cmp.Or(failed, err)
 	}
 	return failed
 }
 
-// partImport is one attempt to import the consumers of a part.
-type partImport struct {
-	id        geo.CommitLog
-	cursors   cursors.Client
-	jetStream consumers.JetStream
-
-	mu      sync.Mutex // guards stopped during stopAll
-	stopped []string   // the groups that have completed step 2
-}
-
-// stopAll takes steps 1 and 2 for all groups. It also ends the suspensions that an earlier attempt has left behind.
-func (p *partImport) stopAll(ctx context.Context) error {
-	names, _ := p.jetStream.Groups()
-	names = append(names, p.cursors.Suspended(ctx)...)
-	slices.Sort(names)
-	return p.forEach(ctx, slices.Compact(names), p.stop)
-}
-
-func (p *partImport) stop(ctx context.Context, name string) error {
-	info, err := p.lookUp(ctx, name)
-	if info == nil {
-		return err
+// pause takes step 1.
+func (c *ConsumerImport) pause(ctx context.Context, id geo.CommitLog, info *server.ConsumerInfo) error {
+	if info.PauseRemaining > jsapi.Timeout {
+		return nil
 	}
+	request := server.JSApiConsumerPauseRequest{PauseUntil: importPause}
+	return c.api.Call(ctx, "CONSUMER.PAUSE."+id.Stream()+"."+info.Name, request, nil)
+}
+
+// store takes step 2 or 3. An ephemeral consumer that was only in memory has lost its position with its broker, and gets no cursor.
+func (c *ConsumerImport) store(ctx context.Context, id geo.CommitLog, info *server.ConsumerInfo) error {
 	if !info.Paused {
-		if err := p.jetStream.Pause(ctx, name); err != nil {
-			return err
-		}
+		return errors.New("it has not been paused")
 	}
-	if err := p.cursors.Suspend(ctx, name); err != nil {
-		return err
+	if !cursors.MustStore(info.Config) {
+		return nil
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stopped = append(p.stopped, name)
-	return nil
-}
-
-// replaceAll takes steps 3 to 5 for the stopped groups.
-func (p *partImport) replaceAll(ctx context.Context) error {
-	// If nothing can be stored, as on a full disk, this fails once instead of once for each batch.
-	if err := p.cursors.Commit(ctx); err != nil {
-		return fmt.Errorf("%s: %w", p.id, err)
-	}
-	return p.forEach(ctx, p.stopped, p.replace)
-}
-
-func (p *partImport) replace(ctx context.Context, name string) error {
-	info, err := p.lookUp(ctx, name)
-	if info == nil {
-		return err
-	}
-	state, err := p.jetStream.Snapshot(ctx, name)
+	state, err := c.release(ctx, info)
 	if err != nil {
 		return err
 	}
-	if err := p.cursors.Import(ctx, info, state); err != nil {
-		return err
+	if until := info.Config.PauseUntil; until.Equal(importPause) || until.Equal(revokedPause) {
+		info.Config.PauseUntil = nil
 	}
-	if err := p.jetStream.RemoveReplaced(ctx, name); err != nil {
-		return err
-	}
-	return p.cursors.Activate(ctx, name)
+	maps.DeleteFunc(info.Config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") })
+	return c.manager.Cursors().Client(id).Import(ctx, info, state)
 }
 
-// lookUp returns the JetStream consumer of a group. If there is none, it ends the cursor's suspension, and returns nil.
-func (p *partImport) lookUp(ctx context.Context, name string) (*server.ConsumerInfo, error) {
-	info, err := p.jetStream.Info(ctx, name)
-	switch {
-	case errors.Is(err, consumers.ErrNoConsumer): // an earlier attempt has deleted it
-		return nil, p.cursors.Activate(ctx, name)
-	case err != nil:
-		return nil, err
-	case !consumers.OfGroup(info.Config): // a client has since created a consumer of that name
-		return nil, p.cursors.Discard(ctx, name)
+// replace takes steps 3 and 4.
+func (c *ConsumerImport) replace(ctx context.Context, id geo.CommitLog, info *server.ConsumerInfo) error {
+	if err := c.store(ctx, id, info); err != nil {
+		return err
 	}
-	return info, nil
+	return c.api.Call(ctx, "CONSUMER.DELETE."+id.Stream()+"."+info.Name, nil, nil)
 }
 
-// forEach runs a step for each group, in concurrent batches. It continues after a failure, and returns the first one.
-func (p *partImport) forEach(ctx context.Context, names []string, step func(context.Context, string) error) (failed error) {
+// importStep is a step for one consumer.
+type importStep func(context.Context, geo.CommitLog, *server.ConsumerInfo) error
+
+// forEach runs a step for each consumer that still exists, in concurrent batches. It continues after a failure, and returns the
+// other names and the first error.
+func (c *ConsumerImport) forEach(ctx context.Context, id geo.CommitLog, names []string, step importStep) (done []string, failed error) {
 	for batch := range slices.Chunk(names, importBatch) {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			return done, context.Cause(ctx)
 		}
 		errs := make([]error, len(batch))
 		var steps sync.WaitGroup
 		for i, name := range batch {
-			steps.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, 2*jsapi.Timeout)
-				defer cancel()
-				if err := step(ctx, name); err != nil {
-					errs[i] = fmt.Errorf("group %s on %s: %w", name, p.id, err)
-				}
-			})
+			steps.Go(func() { errs[i] = c.take(ctx, id, name, step) })
 		}
 		steps.Wait()
-		failed = cmp.Or(failed, cmp.Or(errs...))
+		for i, err := range errs {
+			if err == nil {
+				done = append(done, batch[i])
+			}
+			failed = cmp.Or(failed, err)
+		}
 	}
-	return failed
+	return done, failed
+}
+
+func (c *ConsumerImport) take(ctx context.Context, id geo.CommitLog, name string, step importStep) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*jsapi.Timeout)
+	defer cancel()
+	var response server.JSApiConsumerInfoResponse
+	err := c.api.Read(ctx, "CONSUMER.INFO."+id.Stream()+"."+name, nil, &response)
+	if err == nil && (response.ConsumerInfo == nil || response.Config == nil) {
+		err = errors.New("JetStream returned no info")
+	}
+	if err == nil {
+		err = step(ctx, id, response.ConsumerInfo)
+	}
+	if err == nil || jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
+		return nil
+	}
+	return fmt.Errorf("consumer %s on %s: %w", name, id, err)
 }

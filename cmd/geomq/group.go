@@ -114,10 +114,10 @@ func newGroupAcceptLoss(a *app) *cobra.Command {
 	var f operationFlags
 	cmd := &cobra.Command{
 		Use:   "accept-loss NAME",
-		Short: "Clear the report of messages that expired or may have been skipped",
+		Short: "Clear the report of messages that expired",
 		Long: `accept-loss clears the report that retention removed messages before the group
-NAME acknowledged them, or that the group may have skipped messages in a damaged
-block file. The group keeps its position, and a later loss is reported again.` + operationHelp,
+NAME acknowledged them. The group keeps its position, and a later loss is
+reported again.` + operationHelp,
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -310,9 +310,6 @@ func groupLines(out term.Output, g *api.Group) []string {
 		}
 		if p.Expired > 0 {
 			lines = append(lines, out.Paint(term.Bad, term.Clean(fmt.Sprintf("! %s: retention removed at least %s before the group acknowledged them; to clear this: geomq group accept-loss %s", p.Log, geo.Entries(p.Expired), g.Name))))
-		}
-		if p.Skipped != "" {
-			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Skipped)))
 		}
 		if p.Stuck != "" {
 			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Stuck)))

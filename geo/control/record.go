@@ -61,7 +61,7 @@ const (
 	GroupRepeats       Kind = "group.repeats"    // a consumer group skipped duplicates from other origins
 	GroupTwice         Kind = "group.twice"      // a consumer group processed messages in two regions, one of them declared down
 	GroupExpired       Kind = "group.expired"    // retention removed messages before a consumer group acknowledged them
-	GroupSkipped       Kind = "group.skipped"    // a group may have skipped entries of a damaged block file
+	GroupSkipped       Kind = "group.skipped"    // no longer recorded, but control logs may have it
 	GroupStuck         Kind = "group.stuck"      // a consumer group is blocked or cannot store a dead letter, or has recovered
 	RegionState        Kind = "region.state"     // the state decided for a region
 	RegionChanged      Kind = "region.changed"   // a region was added or removed

@@ -20,6 +20,8 @@ type Client struct {
 	Config json.RawMessage `json:"config"`
 	// Created is the creation time in nanoseconds since 1970.
 	Created int64 `json:"created"`
+	// Latest has, by stream, the offset up to which only the last message of each subject is delivered.
+	Latest map[string]geo.Offset `json:"latest,omitempty"`
 	// Managed is set once an operator has configured the group. Applications can no longer change or delete it.
 	Managed bool `json:"managed,omitempty"`
 }

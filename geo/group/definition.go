@@ -89,8 +89,6 @@ type Start struct {
 	Again geo.Offset `json:"again,omitempty"`
 	// AcceptedLoss is how much of Expiry.Lost an operator has accepted.
 	AcceptedLoss uint64 `json:"accepted_loss,omitempty"`
-	// AcceptedSkips is the part of Progress.Skipped that an operator has accepted, or nil. The pointer keeps Start comparable.
-	AcceptedSkips *geo.Ranges `json:"accepted_skips,omitempty"`
 }
 
 // Part is the unit that one Progress tracks: a CommitLog's stream name, followed by a slash and the region if the scope

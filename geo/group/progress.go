@@ -46,8 +46,6 @@ type Progress struct {
 	// Expiry is that of the latest assignment: a region that missed a failover may have counted messages that were
 	// processed elsewhere.
 	Expiry Expiry `json:"expiry,omitzero"`
-	// Skipped holds the offsets that the group had passed when they were found damaged in a copy that it may have read.
-	Skipped geo.Ranges `json:"skipped,omitempty"`
 }
 
 // Begin returns the initial Progress of a part, assigned to first.
@@ -82,9 +80,6 @@ func (p Progress) Merge(q Progress) Progress {
 			p.Expiry = q.Expiry
 		}
 	}
-	if len(geo.Minus(q.Skipped, p.Skipped)) > 0 {
-		p.Skipped = geo.Union(p.Skipped, q.Skipped)
-	}
 	p.Fingerprints = p.Fingerprints.Merge(q.Fingerprints)
 	p.Seek = p.Seek.merge(q.Seek)
 	p.Failovers = p.Failovers.merge(q.Failovers)
@@ -112,5 +107,5 @@ func (p Progress) Knows(q Progress) bool {
 			return false
 		}
 	}
-	return p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done) && len(geo.Minus(q.Skipped, p.Skipped)) == 0
+	return p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
 }

@@ -101,6 +101,9 @@ func (c *catalog) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, 
 	if !c.components.ready.Load() {
 		return nil, api.ErrNotReady
 	}
+	if id.Origin == logs.ViewRegion {
+		return c.components.views.Explained(ctx, id)
+	}
 	held, err := c.shared.Store.Lookup(ctx, id)
 	if err != nil {
 		return nil, err

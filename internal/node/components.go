@@ -136,7 +136,7 @@ func (n *Node) newReplicas(tuning *replication.Tuning) *replication.Manager {
 	c := n.components
 	return replication.New(replication.Deps{
 		Shared: &n.shared, Workers: n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: c.logAdmin,
-		Master: c.master, Groups: c.groups,
+		Master: c.master,
 	})
 }
 

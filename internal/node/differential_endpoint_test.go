@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ import (
 type endpoint struct {
 	t  *testing.T
 	js jetstream.JetStream
+	// stream replaces ORDERS in the requests about consumers.
+	stream string
 	// hidesSequences is set if the log has several origins.
 	hidesSequences bool
 	lastSequence   int                   // of the last publish
@@ -33,7 +36,7 @@ type endpoint struct {
 type delivery struct{ id, reply string }
 
 func newEndpoint(t *testing.T, js jetstream.JetStream, hidesSequences bool) *endpoint {
-	return &endpoint{t: t, js: js, hidesSequences: hidesSequences, received: map[string][]delivery{}}
+	return &endpoint{t: t, js: js, stream: "ORDERS", hidesSequences: hidesSequences, received: map[string][]delivery{}}
 }
 
 // descriptionMark precedes the text of an error. Only its code must be the same on both sides.
@@ -78,8 +81,12 @@ func withoutServerMetadata(value any) any {
 }
 
 func (e *endpoint) api(subject string, body []byte, fields ...string) string {
+	if strings.HasPrefix(subject, "CONSUMER.") {
+		subject = strings.Replace(subject, "ORDERS", e.stream, 1)
+		body = bytes.Replace(body, []byte("ORDERS"), []byte(e.stream), 1)
+	}
 	reply := must.Get(e.js.Conn().Request("$JS.API."+subject, e.toOwnSequences(body), startTimeout))(e.t)
-	return e.describe(e.fromOwnSequences(reply.Data), fields...)
+	return strings.ReplaceAll(e.describe(e.fromOwnSequences(reply.Data), fields...), e.stream, "ORDERS")
 }
 
 // A log with several origins numbers its messages consecutively too, but not from 1. The test translates the numbers.
@@ -139,7 +146,7 @@ func (e *endpoint) pull(consumer string, batch int, wait time.Duration) (message
 	}
 	sub := must.Get(e.js.Conn().SubscribeSync(nats.NewInbox()))(e.t)
 	defer sub.Unsubscribe()
-	must.Get(0, e.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+consumer, sub.Subject, must.Get(json.Marshal(request))(e.t)))(e.t)
+	must.Get(0, e.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+e.stream+"."+consumer, sub.Subject, must.Get(json.Marshal(request))(e.t)))(e.t)
 	for len(messages) < batch {
 		m, err := sub.NextMsg(startTimeout)
 		if errors.Is(err, nats.ErrNoResponders) {

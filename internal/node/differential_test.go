@@ -44,8 +44,8 @@ var differences = []difference{
 	{"A consumer none of whose filters matches the log", "matches none of the subjects"},
 	{"Updating or resetting a local consumer", "ephemeral consumer .* cannot be updated|is local to a broker"},
 	{"Adding or removing the durable name of a consumer", "durable name .* cannot be updated"},
-	{"`last_per_subject` for a consumer that is durable or acknowledges", "does not support last_per_subject"},
-	{"`replay_policy: original`, `sample_freq`, priority groups", "does not support (replay_policy original|sample_freq|priority groups)"},
+	{"`last_per_subject` for a consumer that is durable or acknowledges", "does not support last_per_subject.* merges several"},
+	{"`replay_policy: original`, `sample_freq`, priority groups", "does not support (replay_policy original|sample_freq|priority groups), because it merges several"},
 }
 
 func isPermittedRefusal(result string) bool {
@@ -76,19 +76,23 @@ func TestLogBehavesLikeJetStream(t *testing.T) {
 	t.Parallel()
 	t.Run("one origin", func(t *testing.T) {
 		t.Parallel()
-		runDifferential(t, 400, "us-east")
+		runDifferential(t, 400, "ORDERS", "us-east")
+	})
+	t.Run("a part", func(t *testing.T) {
+		t.Parallel()
+		runDifferential(t, 200, "ORDERS@us-east", "us-east")
 	})
 	t.Run("two origins", func(t *testing.T) {
 		t.Parallel()
-		runDifferential(t, 150, "us-east", "eu-west")
+		runDifferential(t, 150, "ORDERS", "us-east", "eu-west")
 	})
 }
 
 // resetInterval is the number of steps between two resets, each of which takes a log about a second.
 const resetInterval = 25
 
-// runDifferential compares a new log with a new stream for a number of steps.
-func runDifferential(t *testing.T, steps int, regions ...geo.Region) {
+// runDifferential compares a new log with a new stream for a number of steps. The consumers are on stream.
+func runDifferential(t *testing.T, steps int, stream string, regions ...geo.Region) {
 	w := newDeployment(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, DedupeWindow: time.Hour}}
 	}, regions...)
@@ -97,6 +101,7 @@ func runDifferential(t *testing.T, steps int, regions ...geo.Region) {
 	c := &comparison{t: t, rng: rand.New(rand.NewPCG(testkit.Seed(t), 0)), several: len(regions) > 1, pulled: map[string]bool{}, returned: map[string]bool{}}
 	c.reference = newEndpoint(t, dial(t, plain.URL()), c.several)
 	c.log = newEndpoint(t, w.client(regions[0]), c.several)
+	c.log.stream = stream
 	for _, region := range regions {
 		c.producers = append(c.producers, newEndpoint(t, w.client(region), c.several))
 	}
@@ -105,12 +110,15 @@ func runDifferential(t *testing.T, steps int, regions ...geo.Region) {
 	}
 	actions := []func(){
 		c.publish, c.publish, c.publish, c.createConsumer, c.createConsumer, c.createConsumer, c.pull, c.pull, c.pull, c.pull,
-		c.acknowledge, c.acknowledge, c.acknowledge, c.consumerInfo, c.consumerInfo, c.deleteConsumer, c.pause, c.get, c.get, c.streamInfo,
-		c.updateConsumer,
+		c.acknowledge, c.acknowledge, c.acknowledge, c.consumerInfo, c.consumerInfo, c.deleteConsumer, c.updateConsumer,
+	}
+	wholeLog := stream == "ORDERS" // clients cannot pause or reset a consumer on a part
+	if wholeLog {
+		actions = append(actions, c.pause, c.get, c.get, c.streamInfo)
 	}
 	for step := range steps {
 		oneOf(c.rng, actions...)()
-		if step%resetInterval == resetInterval-1 {
+		if wholeLog && step%resetInterval == resetInterval-1 {
 			c.reset()
 		}
 	}
@@ -233,12 +241,15 @@ func (c *comparison) consumerConfig(name string) object {
 	rare := []object{
 		{"opt_start_seq": 1}, {"max_waiting": oneOf(c.rng, -1, 7)}, {"max_deliver": oneOf(c.rng, -5, 1000)}, {"max_expires": oneOf(c.rng, time.Microsecond, time.Hour)},
 		{"backoff": slices.Repeat([]time.Duration{48 * time.Hour}, oneOf(c.rng, 1, 20))}, {"ack_wait": oneOf(c.rng, -time.Second, 72*time.Hour)},
-		{"idle_heartbeat": time.Second}, {"flow_control": true}, {"rate_limit_bps": 1 << 20}, {"mem_storage": true}, {"num_replicas": -1}, {"no_such_field": 1},
+		{"idle_heartbeat": time.Second}, {"flow_control": true}, {"rate_limit_bps": 1 << 20}, {"mem_storage": true}, {"num_replicas": oneOf(c.rng, -1, 1, 3)}, {"no_such_field": 1},
 		{"deliver_subject": oneOf(c.rng, "push.a", "push.*", "orders.x")}, {"pause_until": time.Now().Add(time.Hour).UTC()}, {"filter_subject": "a..b"},
-		{"replay_policy": "original"}, {"sample_freq": "50%"}, {"priority_policy": "overflow", "priority_groups": []string{"x"}},
+		{"max_bytes": oneOf(c.rng, -1, 1<<20)}, {"deliver_group": "q"}, {"priority_timeout": time.Hour}, {"inactive_threshold": -time.Second},
+		{"sample_freq": "50%"}, {"priority_policy": "overflow", "priority_groups": []string{"x"}},
 	}
 	if !c.several {
 		common = append(common, object{"max_ack_pending": 3})
+	} else { // it is refused; otherwise the result of a pull would depend on timing
+		rare = append(rare, object{"replay_policy": "original"})
 	}
 	for range c.rng.IntN(3) {
 		maps.Copy(cfg, oneOf(c.rng, common...))
@@ -366,9 +377,12 @@ func (c *comparison) compareInfo(name string) {
 }
 
 func (c *comparison) streamInfo() {
+	fields := []string{"state.messages", "state.subjects", "state.first_seq", "state.last_seq", "config.subjects", "config.allow_direct", "config.deny_purge", "config.metadata"}
+	if c.log.stream == "ORDERS" {
+		fields = append(fields, "state.consumer_count")
+	}
 	c.read("stream info", func(e *endpoint) string {
-		return e.api("STREAM.INFO.ORDERS", []byte(`{"subjects_filter":">"}`), "state.messages", "state.subjects", "state.first_seq", "state.last_seq", "state.consumer_count",
-			"config.subjects", "config.allow_direct", "config.deny_purge", "config.metadata")
+		return e.api("STREAM.INFO.ORDERS", []byte(`{"subjects_filter":">"}`), fields...)
 	})
 }
 

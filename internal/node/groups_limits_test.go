@@ -39,10 +39,10 @@ func TestConsumerSettingsAreHonouredOrRefused(t *testing.T) {
 		}
 	}
 	for want, cfg := range map[string]jetstream.ConsumerConfig{
-		"1 to 1000000 messages": {MaxAckPending: group.MaxAckPending + 1},
-		"1ms to 365 days":       {AckWait: time.Microsecond},
-		"256 filter subjects":   {FilterSubjects: filters(257, 3)},
-		"the limit is 61440":    {FilterSubjects: filters(256, 200)},
+		"limit of 1000000":    {MaxAckPending: group.MaxAckPending + 1},
+		"1ms to 365 days":     {AckWait: time.Microsecond},
+		"256 filter subjects": {FilterSubjects: filters(257, 3)},
+		"the limit is 61440":  {FilterSubjects: filters(256, 200)},
 	} {
 		cfg.Durable = "refused"
 		if _, err := js.CreateConsumer(t.Context(), "ORDERS", cfg); err == nil || !strings.Contains(err.Error(), want) {

@@ -200,7 +200,7 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 	c.recovery = n.newRecovery(unloaded, tuning)
 	c.replicas = n.newReplicas(tuning)
 	c.retired = n.newRetired(blocked)
-	c.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.planner.newLog})
+	c.views = view.New(view.Deps{Shared: &n.shared, ScrubLimiter: n.scrubLimiter, NewLog: n.planner.newLog})
 	c.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{n.workers, n.planner}})
 	c.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()

@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
@@ -157,7 +156,8 @@ func TestRocketMQReaderSkipsMessageDeletedSinceItsLastPull(t *testing.T) {
 	q.next -= 5 // the last response was lost
 	read(want[95:200])
 
-	log := must.Get(w.nodes["us-east"].Broker().Lookup(t.Context(), orders))(t)
-	must.Get(0, log.DeleteEntries(t.Context(), []geo.Offset{201}))(t)
+	if out, code := w.command("us-east", "log", "delete", orders.Stream(), "201", "--yes"); code != 0 {
+		t.Fatal(out)
+	}
 	read(want[201:])
 }

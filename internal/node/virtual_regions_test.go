@@ -135,13 +135,7 @@ func TestApplicationsConsumeInCluster(t *testing.T) {
 	w.publishRange(brokers[0], "orders.late", 100, 100)
 	js := w.client(brokers[1])
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		// No broker answers a request that arrives while the new consumer elects its leader.
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		c, err := js.Consumer(ctx, "ORDERS@us-east", "geomq-start-"+family)
-		if err == nil && len(c.CachedInfo().Cluster.Replicas) == 0 {
-			return errors.New("the start is stored on only one broker")
-		}
+		_, err := js.Consumer(ctx, "ORDERS@us-east", "geomq-start-"+family)
 		return err
 	})
 	cfg.Name = family + "_2"
@@ -199,27 +193,4 @@ func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 		}
 	}
 	awaitMessages(t, w.client("us-east"), "KEPT", 1)
-}
-
-// A consumer that waits for messages must not make the broker exchange any in short intervals.
-func TestIdleConsumerDoesNotPoll(t *testing.T) {
-	t.Parallel()
-	w := newDeployment(t, nil, "us-east")
-	js := w.client("us-east")
-	c := must.Get(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "idle"}))(t)
-	in := new(inbox)
-	defer must.Get(c.Consume(in.ack))(t).Stop()
-	w.publishRange("us-east", "orders.1", 1, 1)
-	in.expect(t, 1)
-	pulls := w.nodes["us-east"].Broker().Conn()
-	sub := must.Get(pulls.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.idle"))(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	probes := 0
-	for _, err := sub.NextMsgWithContext(ctx); err == nil; _, err = sub.NextMsgWithContext(ctx) {
-		probes++
-	}
-	if probes == 0 || probes > 3 { // they expire after 1 s, 2 s, 4 s and so on
-		t.Errorf("%d probes in 2 s", probes)
-	}
 }

@@ -517,7 +517,7 @@ func virtualRequestLimits(t *testing.T, _ *deployment, js jetstream.JetStream) {
 		t.Errorf("nats.js would take this refusal for a normal end: %v", refusal.Header)
 	}
 	must.Get(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
-	_, err = drain(c.Fetch(1))
+	_, err = drain(c.Fetch(1, jetstream.FetchMaxWait(9*time.Second))) // a longer one has a heartbeat, and gets no status
 	wantError(t, err, "Exceeded MaxWaiting")
 }
 

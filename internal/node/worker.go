@@ -184,7 +184,6 @@ func (w *worker) work(ctx context.Context) {
 	}
 	wg.Go(func() { w.components.logAdmin.ApplyPurges(ctx, w.Log) })
 	wg.Go(func() {
-		w.copy.AwaitBlocks(ctx)
 		w.shared.Role.WhileLeader(ctx, func(ctx context.Context) { w.components.groups.Work(ctx, w.Log) })
 	})
 	wg.Go(func() {

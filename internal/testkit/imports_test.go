@@ -48,9 +48,10 @@ var privateUsers = []string{
 	"geomq/broker/server/backpressure", // the buffers of connections and queues
 	"geomq/broker/log/blocks",          // block files
 	"geomq/broker/cluster",             // Raft groups
-	"geomq/broker/consume/consumers",   // consumers
-	"geomq/broker/consume/cursors",     // the store from which cursors read
+	"geomq/broker/consume/consumers",   // the names and Raft groups of parts
+	"geomq/broker/consume/cursors",     // the checks of a consumer's settings
 	"geomq/broker/log/jsstore",         // the store from which parts are read
+	"geomq/broker/upgrade",             // the state of old consumers
 	"geomq/broker/server/embedded",     // the server and its accounts
 	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
 	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API

@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -12,24 +11,16 @@ import (
 
 	"geomq/configs"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/must"
 )
 
 // A cursor finds an entry whose checksum is wrong, and waits for its repair.
 func TestGroupWaitsForCorruptEntry(t *testing.T) {
 	t.Parallel()
-	groupReadsCorruptEntry(t, "us-east", 1, false, true)
-}
-
-// A client's consumer skips an entry whose checksum is wrong, and a group then adopts it. After the repair, status reports that
-// group, and the command that it prints delivers the entry. A group that has not reached the entry is not reported.
-func TestGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
-	t.Parallel()
-	groupReadsCorruptEntry(t, "us-east", 1, false, false)
+	groupReadsCorruptEntry(t, "us-east", 1, false)
 }
 
 // groupReadsCorruptEntry damages us-east's log in the region in which a group then consumes it.
-func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed, cursors bool) {
+func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed bool) {
 	const entries = 200
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
 		c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
@@ -51,14 +42,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	}
 	js, received := connect(t, site.Region), map[uint64]bool{}
 	const ackWait = 5 * time.Second // a fetch may end before its large messages arrive
-	var withheld uint64             // an offset that is not acknowledged
-	if cursors {
-		run("group", "create", "PASSED", "--topic", "orders.>", "--ack-wait", ackWait.String())
-	} else {
-		withheld = 1 // a group is not responsible for the offsets before its start
-		must.Get(js.CreateConsumer(t.Context(), stream("us-east"), jetstream.ConsumerConfig{Durable: "PASSED", AckWait: ackWait}))(t)
-	}
-	run("group", "create", "IDLE", "--topic", "orders.>")
+	run("group", "create", "PASSED", "--topic", "orders.>", "--ack-wait", ackWait.String())
 
 	consumeUntil := func(done func() bool) {
 		t.Helper()
@@ -72,7 +56,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 				return err
 			}
 			for m := range batch.Messages() {
-				if meta, err := m.Metadata(); err == nil && meta.Sequence.Stream != withheld && m.DoubleAck(ctx) == nil {
+				if meta, err := m.Metadata(); err == nil && m.DoubleAck(ctx) == nil {
 					received[meta.Sequence.Stream] = true
 				}
 			}
@@ -82,37 +66,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 			return nil
 		})
 	}
-	if cursors {
-		consumeUntil(func() bool { return len(received) == entries })
-		awaitCommandText(t, r, node, "may have skipped", false, "status")
-		return
-	}
-	consumeUntil(func() bool { return received[entries] })
-	run("group", "adopt", "PASSED")
-	withheld = 0
-	consumeUntil(func() bool { return received[1] })
-	out, _ := testkit.Run(t, "verify", "--admin", site.Admin) // finds the damage
-	t.Logf("the group has received %d of %d entries; verify:\n%s", len(received), entries, out)
-	for _, node := range r.Nodes(region) { // the consumer may read any broker's copy
-		awaitLogged(t, r, node, "damaged block files were repaired")
-	}
-	if len(received) == entries {
-		t.Fatal("the client's consumer has skipped nothing")
-	}
-
-	awaitCommandText(t, r, node, "may have skipped", true, "group", "show", "PASSED")
-	out, code := testkit.Run(t, "status", "--admin", site.Admin)
-	replay := regexp.MustCompile(`geomq (group reset PASSED [^;]+);`).FindStringSubmatch(out)
-	if code == 0 || replay == nil || strings.Contains(out, "IDLE") {
-		t.Fatalf("status exits with %d:\n%s", code, out)
-	}
-	if brokers > 1 { // either command clears the report
-		run("group", "accept-loss", "PASSED")
-		awaitCommandText(t, r, node, "may have skipped", false, "status")
-	}
-	run(strings.Fields(replay[1])...)
 	consumeUntil(func() bool { return len(received) == entries })
-	awaitCommandText(t, r, node, "may have skipped", false, "status")
 }
 
 func awaitLogged(t *testing.T, r *Regions, node, text string) {

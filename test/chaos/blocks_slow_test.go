@@ -193,9 +193,9 @@ func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
 
 func TestSlowGroupWaitsForCorruptEntry(t *testing.T) {
 	t.Parallel()
-	t.Run("replica", func(t *testing.T) { groupReadsCorruptEntry(t, "eu-west", 1, false, true) })
-	t.Run("compressed", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 1, true, true) })
-	t.Run("cluster", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 3, false, true) })
+	t.Run("replica", func(t *testing.T) { groupReadsCorruptEntry(t, "eu-west", 1, false) })
+	t.Run("compressed", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 1, true) })
+	t.Run("cluster", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 3, false) })
 }
 
 // A start after a kill reads only the newest block files, unless the node may be in a crash loop. A start after a

@@ -5,7 +5,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -195,23 +194,15 @@ func (l *damageLab) useAndCheck() {
 	}
 }
 
-// checkStatus runs geomq status. The repair of a log's block file marks each group that has passed the entries, because the
-// time of the damage is unknown. consume has shown that the group skipped nothing, so the lab clears that report.
+// checkStatus runs geomq status.
 func (l *damageLab) checkStatus(at *site) error {
 	out, code := testkit.Run(l.t, "status", "--admin", at.Admin)
 	if code == 0 {
 		return nil
 	}
-	if logBlocks.MatchString(l.kind) && strings.Contains(out, "group "+damageGroup+" may have skipped") {
-		l.operate(at.Name, "group accept-loss "+damageGroup+" --yes")
-		l.result.Faults["cleared report of a skip"] = 1
-	}
 	acceptReportedLoss(l.t, out, at.Admin) // checkCopies has shown what is left
 	return fmt.Errorf("exit code %d:\n%s", code, out)
 }
-
-// logBlocks matches the kinds of a log's block files, and of their links in a checkpoint.
-var logBlocks = regexp.MustCompile(`^log@.*\.blk$`)
 
 func (l *damageLab) backUp() {
 	if l.plan.uses("backup") {

@@ -127,8 +127,8 @@
 //   - `geomq status` succeeds on every node, and at the end a backup does too;
 //   - no other node reports the repair of a file.
 //
-// The lab runs no command that repairs anything. It only clears the reports that a group may have skipped repaired
-// entries, or that a new epoch may have lost some, after it has seen the group receive them.
+// The lab runs no command that repairs anything. It only clears the report that a new epoch may have lost
+// entries, after it has seen the group receive them.
 //
 // # The volume mix
 //

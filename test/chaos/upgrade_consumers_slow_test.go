@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,12 +20,16 @@ const (
 	// Each of the partConsumers receives firstDeliveries messages before the upgrade, and leaves every third one pending.
 	firstDeliveries = 30
 	pushSubject     = "deliver.audit"
+	sourcingStream  = "COPY"
 )
 
-// partConsumers are a durable pull consumer and a durable push consumer that a client has created on us-east's part.
+// partConsumers are a durable pull consumer and a durable push consumer that a client has created on us-east's part, and a
+// stream that sources the part.
 type partConsumers struct {
 	// acked has the offsets that each consumer has acknowledged, by its name.
 	acked map[string]map[uint64]bool
+	// sourced is false for a master and a slave, which refuse clients' streams.
+	sourced bool
 }
 
 // startPartConsumers creates the consumers, and leaves them with acknowledged and pending messages, and without a client.
@@ -48,7 +53,29 @@ func startPartConsumers(t *testing.T, r *Regions) *partConsumers {
 		}
 		stop()
 	}
+	c.sourced = len(r.Nodes("us-east")) != 2
+	if !c.sourced {
+		return c
+	}
+	must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: sourcingStream, Sources: []*jetstream.StreamSource{{Name: stream("us-east")}}}))(t)
+	awaitSourced(t, js, firstDeliveries)
 	return c
+}
+
+// awaitSourced waits until sourcingStream has at least that many messages. The last of them must have the same offset in the part.
+func awaitSourced(t *testing.T, js jetstream.JetStream, count uint64) {
+	t.Helper()
+	var last *jetstream.RawStreamMsg
+	testkit.Await(t, 2*time.Minute, func(ctx context.Context) error {
+		s, err := js.Stream(ctx, sourcingStream)
+		if err == nil {
+			last, err = s.GetMsg(ctx, count)
+		}
+		return err
+	})
+	if source := last.Header.Get("Nats-Stream-Source"); !strings.HasPrefix(source, fmt.Sprintf("%s %d ", stream("us-east"), count)) {
+		t.Errorf("message %d of %s has the source %q", count, sourcingStream, source)
+	}
 }
 
 // connectToLeader connects to the broker that leads us-east's part.
@@ -96,6 +123,9 @@ func (c *partConsumers) check(t *testing.T, r *Regions) {
 	js := connectToLeader(t, r)
 	part := must.Get(js.Stream(t.Context(), stream("us-east")))(t)
 	stored := part.CachedInfo().State.Msgs
+	if c.sourced {
+		awaitSourced(t, js, stored)
+	}
 	for name, acked := range c.acked {
 		next, stop := receiveFrom(t, js, name)
 		received := map[uint64]bool{}

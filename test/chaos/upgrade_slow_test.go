@@ -83,6 +83,7 @@ func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
 	work.checkNotRedelivered(t, before)
 	if clients != nil {
 		clients.check(t, r)
+		r.awaitCursors(t, "*")
 	}
 	if brokers > 2 {
 		r.awaitSharedSeals(t, "us-east")
@@ -146,14 +147,14 @@ func (r *Regions) awaitSequenceNumbers(t *testing.T) {
 	}
 }
 
-// awaitCursors waits until no broker stores a JetStream consumer of a group.
-func (r *Regions) awaitCursors(t *testing.T, group string) {
+// awaitCursors waits until no broker stores a JetStream consumer on a part whose name matches a pattern.
+func (r *Regions) awaitCursors(t *testing.T, pattern string) {
 	t.Helper()
 	for _, s := range r.sites {
 		streams := filepath.Join(s.data, "jetstream", "*", "streams")
 		testkit.Await(t, convergeTimeout, func(context.Context) error {
 			state, _ := filepath.Glob(filepath.Join(streams, "GEOMQ-CURSORS")) // fails only for a malformed pattern
-			consumers, _ := filepath.Glob(filepath.Join(streams, "*", "obs", group))
+			consumers, _ := filepath.Glob(filepath.Join(streams, "*@*", "obs", pattern))
 			isSlave := s.direct != nil && r.Master(t, s.region) != s.Name // it may never have served a group
 			if (len(state) == 0 && !isSlave) || len(consumers) > 0 {
 				return fmt.Errorf("%s has the state stream %v, and the JetStream consumers %v", s.Name, state, consumers)

@@ -243,12 +243,12 @@ func (s *ClientStreams) Answer(m *nats.Msg, endpoint string, caller server.Clien
 
 // forward passes a request to JetStream and relays the response.
 func (s *ClientStreams) forward(m *nats.Msg, endpoint string) {
-	answer, err := s.Request(m.Header, endpoint, m.Data)
+	answer, err := s.request(m.Header, endpoint, m.Data)
 	if err != nil {
 		s.refuse(m, Unavailable)
 		return
 	}
-	_ = m.Respond(answer) // the client may be gone
+	_ = m.RespondMsg(&nats.Msg{Header: answer.Header, Data: answer.Data}) // the client may be gone
 }
 
 // Unavailable is the error for a request that JetStream did not answer.
@@ -256,8 +256,17 @@ var Unavailable = &server.ApiError{Code: 503, ErrCode: 10008, Description: "JetS
 
 // Request sends a JetStream request on behalf of the client identified in header.
 func (s *ClientStreams) Request(header nats.Header, endpoint string, body []byte) ([]byte, error) {
+	answer, err := s.request(header, endpoint, body)
+	if err != nil {
+		return nil, err
+	}
+	return answer.Data, nil
+}
+
+// request is like Request, but also returns the header, in which a stream that sources another one learns that stream's identity.
+func (s *ClientStreams) request(header nats.Header, endpoint string, body []byte) (*nats.Msg, error) {
 	if refusal, err := s.checkDetails(header, endpoint, body); refusal != nil || err != nil {
-		return refusal, err
+		return &nats.Msg{Data: refusal}, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
@@ -268,9 +277,9 @@ func (s *ClientStreams) Request(header nats.Header, endpoint string, body []byte
 		return nil, err
 	}
 	if access.IsInfoEndpoint(endpoint) {
-		return access.Redact(answer.Data), nil
+		answer.Data = access.Redact(answer.Data)
 	}
-	return answer.Data, nil
+	return answer, nil
 }
 
 // checkDetails returns the refusal of a request to list more deleted sequences than the server can allocate.

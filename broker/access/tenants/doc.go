@@ -3,6 +3,8 @@
 //
 // # Client streams
 //
+// Package partapi answers the infos and gets of logs, and [ClientStreams] passes them to it.
+//
 // Requests from account APP that change a stream are redirected to [ClientStreams]. A request for a client's own stream
 // is forwarded to JetStream. Any other is rejected with an error that names the alternative. Only requests from client
 // connections are accepted, because JetStream publishes stored messages and responses to any reply subject.

@@ -3,7 +3,6 @@ package tenants
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -16,7 +15,7 @@ import (
 
 // ServeGroups answers the requests below prefix, which concern a virtual stream or a consumer. A client that creates
 // or updates a consumer for which isGroup is true gets the existing one
-// unchanged: applications send this request whenever they start. Other requests go to JetStream.
+// unchanged: applications send this request whenever they start. Requests about clients' own streams go to JetStream.
 //
 // The result serves a request that arrived earlier. It cannot be published again, because its reply subject is reserved.
 func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, isGroup func(stream, name string) bool) (nats.MsgHandler, error) {
@@ -27,20 +26,19 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		if s.answerGet(m, endpoint, caller) {
 			return
 		}
-		if caller.Account == datadir.AppAccount {
-			if answer, ok := groups.Answer(endpoint, m.Data); ok {
-				_ = m.Respond(answer) // the client may be gone
+		r := consumers.ParseRequest(endpoint, m.Header, m.Data)
+		switch {
+		case caller.Account != datadir.AppAccount:
+			s.forward(m, endpoint)
+		case r.Creates() && caller.User != access.Agent && isGroup(r.Stream, r.Name):
+			s.bind(m, groups, r.Stream, r.Name)
+		default:
+			if answer, ok := groups.Answer(r); ok {
+				_ = m.RespondMsg(answer) // the client may be gone
 				return
 			}
-		}
-		_, names, _ := strings.Cut(endpoint, ".CREATE.")
-		stream, names, _ := strings.Cut(names, ".")
-		name, _, _ := strings.Cut(names, ".")
-		if caller.Account != datadir.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
 			s.forward(m, endpoint)
-			return
 		}
-		s.bind(m, groups, stream, name)
 	})
 	sub, err := s.api.System.Subscribe(prefix+">", handle)
 	if err != nil {
@@ -55,8 +53,8 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 // bind answers with the group's consumer if it delivers messages the way the request expects.
 func (s *ClientStreams) bind(m *nats.Msg, groups *consumers.Manager, stream, name string) {
 	var have server.JSApiConsumerInfoResponse
-	answer, ok := groups.Answer("CONSUMER.INFO."+stream+"."+name, nil)
-	if !ok || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
+	answer, ok := groups.Answer(consumers.Request{Verb: "CONSUMER.INFO", Stream: stream, Name: name})
+	if !ok || json.Unmarshal(answer.Data, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
 		s.refuse(m, &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: "the consumer of group " + name + " on " + stream + " is not available yet: try again"})
 		return
 	}
@@ -68,5 +66,5 @@ func (s *ClientStreams) bind(m *nats.Msg, groups *consumers.Manager, stream, nam
 		s.refuse(m, Refuse("%s is a consumer group: a pull consumer for %s with explicit acknowledgements; request that, or use another name", name, topics))
 		return
 	}
-	_ = m.Respond(answer) // the client may be gone
+	_ = m.RespondMsg(answer) // the client may be gone
 }

@@ -49,6 +49,19 @@ func (t *Teams) Reads(inbox, stream string) bool {
 	return team == nil || rights{*team}.reads(stream)
 }
 
+// Revoked reports whether a consumer on a part belongs to a team that may not read the part.
+//
+// Rights are checked when a request arrives, but a push consumer and a waiting pull request need no further request. Such a consumer
+// therefore stops delivering. Deleting it would lose its position to a mistake in the users file.
+func (t *Teams) Revoked(id geo.CommitLog, consumer string) bool {
+	name, _, ofTeam := strings.Cut(consumer, "@")
+	if !ofTeam {
+		return false
+	}
+	team, known := t.of(name)
+	return known && !team.reads(id.Stream()) // a removed team has no connections
+}
+
 // localSubjects returns the subjects of a log's pull requests and acks. If any broker's agent relayed them, a request
 // could reach the consumer before the interest in its inbox and be dropped. They are therefore mapped below Teams.here,
 // to which only the client's own broker subscribes, which preserves their order.

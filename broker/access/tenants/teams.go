@@ -87,10 +87,9 @@ func (t *Teams) Accounts() []string {
 // Set replaces the teams. Members of a removed team lose all access, but its streams stay on disk.
 func (t *Teams) Set(teams []users.Team) error {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.setKnown(teams)
-	err := errors.Join(t.apply(t.server()), t.listen())
-	t.mu.Unlock()
-	return errors.Join(err, t.pauseRevoked())
+	return errors.Join(t.apply(t.server()), t.listen())
 }
 
 // Shut replaces the blocked topics of teams' own streams. Publishes to them get "no responders".
@@ -101,12 +100,11 @@ func (t *Teams) Shut(topics map[string][]geo.Topic) error {
 	return t.apply(t.server())
 }
 
-// ApplyLimits applies the teams' storage limits, and their rights to existing consumers, after a server has started.
+// ApplyLimits applies the teams' storage limits after a server has started.
 func (t *Teams) ApplyLimits() error {
 	t.mu.Lock()
-	err := t.apply(t.server())
-	t.mu.Unlock()
-	return errors.Join(err, t.pauseRevoked())
+	defer t.mu.Unlock()
+	return t.apply(t.server())
 }
 
 // Install creates the accounts of all teams on s before it starts.

@@ -1,9 +1,12 @@
 package consumers
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -11,127 +14,132 @@ import (
 	"geomq/geo"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 )
 
-// Answer serves a client's request to a JetStream endpoint, such as CONSUMER.INFO.ORDERS@us-east.billing. It returns false if
-// the request cannot concern a cursor, and JetStream should answer it.
-func (m *Manager) Answer(endpoint string, body []byte) (response []byte, ok bool) {
-	tokens := append(strings.Split(endpoint, "."), "")
-	if len(tokens) < 4 || tokens[0] != "CONSUMER" {
-		return nil, false
+// Request is a client's request about the consumers of a stream.
+type Request struct {
+	// Verb is the beginning of the endpoint, such as CONSUMER.INFO. Name and Filter may be empty.
+	Verb, Stream, Name, Filter string
+	Header                     nats.Header
+	Body                       []byte
+}
+
+// ParseRequest splits an endpoint, such as CONSUMER.INFO.ORDERS@us-east.billing.
+func ParseRequest(endpoint string, header nats.Header, body []byte) Request {
+	verbTokens := 2
+	if strings.HasPrefix(endpoint, verbCreateDurable+".") {
+		verbTokens = 3
 	}
-	id, err := geo.ParseCommitLog(tokens[2])
-	if err != nil || id.Log.Internal() {
+	tokens := make([]string, verbTokens+3)
+	copy(tokens, strings.SplitN(endpoint, ".", len(tokens)))
+	names := tokens[verbTokens:]
+	return Request{Verb: strings.Join(tokens[:verbTokens], "."), Stream: names[0], Name: names[1], Filter: names[2], Header: header, Body: body}
+}
+
+const (
+	verbCreate        = "CONSUMER.CREATE"
+	verbCreateDurable = "CONSUMER.DURABLE.CREATE"
+)
+
+// Creates reports whether the request creates or updates a consumer.
+func (r *Request) Creates() bool { return r.Verb == verbCreate || r.Verb == verbCreateDurable }
+
+// Decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
+func Decode(body []byte, into any) error {
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields()
+	for {
+		err := decoder.Decode(into)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return server.NewJSInvalidJSONError(err)
+		}
+	}
+}
+
+// Answer serves a request. It returns false if the request is not about the consumers of a part.
+func (m *Manager) Answer(r Request) (response *nats.Msg, ok bool) {
+	id, err := geo.ParseLogOrView(r.Stream)
+	if err != nil {
 		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
-	p := m.partOf(id)
-	var page server.ApiPagedRequest
-	_ = json.Unmarshal(body, &page) // the body is optional
+	response = nats.NewMsg("")
 	var result any
-	switch name := tokens[3]; tokens[1] {
-	case "INFO":
-		info, err := m.Info(ctx, id, name)
-		result = server.JSApiConsumerInfoResponse{ApiResponse: outcome(server.JSApiConsumerInfoResponseType, err), ConsumerInfo: info}
-	case "DELETE":
-		err := p.remove(ctx, name)
-		result = server.JSApiConsumerDeleteResponse{ApiResponse: outcome(server.JSApiConsumerDeleteResponseType, err), Success: err == nil}
-	case "LIST":
-		result = p.listInfos(ctx, page.Offset)
-	case "NAMES":
-		result = p.listNames(ctx, page.Offset)
+	switch r.Verb {
+	case verbCreate, verbCreateDurable:
+		info, err := m.create(ctx, id, &r, response.Header)
+		result = server.JSApiConsumerCreateResponse{ApiResponse: outcome(server.JSApiConsumerCreateResponseType, id, err), ConsumerInfo: info}
+	case "CONSUMER.INFO":
+		info, err := m.Info(ctx, id, r.Name)
+		result = server.JSApiConsumerInfoResponse{ApiResponse: outcome(server.JSApiConsumerInfoResponseType, id, err), ConsumerInfo: info}
+	case "CONSUMER.DELETE":
+		err := m.Remove(ctx, id, r.Name)
+		result = server.JSApiConsumerDeleteResponse{ApiResponse: outcome(server.JSApiConsumerDeleteResponseType, id, err), Success: err == nil}
+	case "CONSUMER.UNPIN":
+		group, err := UnpinGroup(r.Body)
+		if err == nil {
+			err = m.Unpin(ctx, id, r.Name, group)
+		}
+		result = outcome(server.JSApiConsumerUnpinResponseType, id, err)
+	case "CONSUMER.LIST":
+		infos, page, err := m.page(ctx, id, r.Body, server.JSApiListLimit)
+		result = server.JSApiConsumerListResponse{ApiResponse: outcome(server.JSApiConsumerListResponseType, id, err), ApiPaged: page, Consumers: infos}
+	case "CONSUMER.NAMES":
+		infos, page, err := m.page(ctx, id, r.Body, server.JSApiNamesLimit)
+		names := make([]string, len(infos))
+		for i, info := range infos {
+			names[i] = info.Name
+		}
+		result = server.JSApiConsumerNamesResponse{ApiResponse: outcome(server.JSApiConsumerNamesResponseType, id, err), ApiPaged: page, Consumers: names}
 	default:
 		return nil, false
 	}
-	response, _ = json.Marshal(result) // cannot fail: plain data
+	response.Data, _ = json.Marshal(result) // cannot fail: plain data
 	return response, true
 }
 
-func outcome(responseType string, err error) server.ApiResponse {
+// outcome reports any error that is not JetStream's as temporary.
+func outcome(responseType string, id geo.CommitLog, err error) server.ApiResponse {
 	response := server.ApiResponse{Type: responseType}
 	if err != nil && !errors.As(err, &response.Error) {
-		response.Error = server.NewJSClusterNotAvailError()
+		response.Error = new(*server.NewJSClusterNotAvailError())
+		response.Error.Description = fmt.Sprintf("%s is temporarily unavailable: %v; retry", id, err)
 	}
 	return response
 }
 
-func (p *part) cursorInfos(ctx context.Context) (infos []*server.ConsumerInfo, err error) {
-	err = whileUndecided(ctx, func() (err error) {
-		infos, err = p.cursors.Infos(ctx)
-		return err
-	})
-	return infos, err
+// UnpinGroup returns the priority group in the body of a request to unpin.
+func UnpinGroup(body []byte) (string, error) {
+	var request server.JSApiConsumerUnpinRequest
+	err := json.Unmarshal(body, &request)
+	if err == nil && request.Group == "" {
+		err = errors.New("consumer group not specified")
+	}
+	if err != nil {
+		return "", server.NewJSInvalidJSONError(err)
+	}
+	return request.Group, nil
 }
 
-// listInfos lists the part's cursors together with its JetStream consumers.
-func (p *part) listInfos(ctx context.Context, offset int) (response server.JSApiConsumerListResponse) {
-	infos, missing, err := p.jetStream.infos(ctx)
+// page returns the consumers that a request for a list selects. It waits for imports, because the list would be incomplete.
+func (m *Manager) page(ctx context.Context, id geo.CommitLog, body []byte, limit int) ([]*server.ConsumerInfo, server.ApiPaged, error) {
+	var request server.JSApiConsumersRequest
+	var all []*server.ConsumerInfo
+	err := Decode(body, &request)
 	if err == nil {
-		var more []*server.ConsumerInfo
-		more, err = p.cursorInfos(ctx)
-		infos = append(infos, more...)
+		p := m.partOf(id)
+		err = p.retry(ctx, func() error { return p.checkImported(ctx, anyName) })
 	}
-	slices.SortFunc(infos, func(a, b *server.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
-	response.ApiResponse = outcome(server.JSApiConsumerListResponseType, err)
-	response.Consumers, response.ApiPaged = paginate(infos, offset, server.JSApiListLimit)
-	response.Missing = missing
-	return response
-}
-
-func (p *part) listNames(ctx context.Context, offset int) (response server.JSApiConsumerNamesResponse) {
-	names, err := p.allNames(ctx)
-	slices.Sort(names)
-	response.ApiResponse = outcome(server.JSApiConsumerNamesResponseType, err)
-	response.Consumers, response.ApiPaged = paginate(slices.Compact(names), offset, server.JSApiNamesLimit)
-	return response
-}
-
-func (p *part) allNames(ctx context.Context) (names []string, err error) {
-	for more := true; more; {
-		var page server.JSApiConsumerNamesResponse
-		if err := p.manager.api.Read(ctx, "CONSUMER.NAMES."+p.id.Stream(), server.ApiPagedRequest{Offset: len(names)}, &page); err != nil {
-			return nil, err
-		}
-		names = append(names, page.Consumers...)
-		more = len(page.Consumers) > 0 && len(names) < page.Total
+	if err == nil {
+		all, err = m.Infos(ctx, id)
 	}
-	infos, err := p.cursorInfos(ctx)
-	for _, info := range infos {
-		names = append(names, info.Name)
-	}
-	return names, err
-}
-
-func paginate[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
-	offset = min(max(offset, 0), len(all))
-	page := append([]T{}, all[offset:min(offset+limit, len(all))]...)
-	return page, server.ApiPaged{Total: len(all), Offset: offset, Limit: limit}
-}
-
-// Count returns the number of cursors on a stream, without a request. That of another broker may be slightly stale.
-func (m *Manager) Count(stream string) int {
-	if n, leads := m.service.Count(stream); leads {
-		return n
-	}
-	return m.cfg.Cluster.Cursors(stream)
-}
-
-// CursorInfos returns the infos of a stream's cursors.
-func (m *Manager) CursorInfos(ctx context.Context, stream string) ([]*server.ConsumerInfo, error) {
-	id, err := geo.ParseCommitLog(stream)
-	if err != nil || m.Count(stream) == 0 {
-		return nil, nil
-	}
-	p := m.partOf(id)
-	return p.cursorInfos(ctx)
-}
-
-// Export returns the cursors of a stream that this broker leads, for a backup.
-func (m *Manager) Export(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error) {
-	id, err := geo.ParseCommitLog(stream)
-	if err != nil || id.Log.Internal() {
-		return nil, nil
-	}
-	return m.service.Client(id).Export(ctx)
+	slices.SortFunc(all, func(a, b *server.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
+	offset := min(max(request.Offset, 0), len(all))
+	page := append([]*server.ConsumerInfo{}, all[offset:min(offset+limit, len(all))]...)
+	return page, server.ApiPaged{Total: len(all), Offset: offset, Limit: limit}, err
 }

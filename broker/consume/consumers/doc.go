@@ -1,17 +1,17 @@
-// Package consumers manages the consumers of groups on the parts of logs. It creates, pauses, positions and removes them, and
-// shows them to clients through the JetStream API, beside the clients' own consumers.
+// Package consumers manages the consumers on the parts of logs, all of which are cursors (package cursors). It serves the JetStream API
+// through which clients create their own, and lets the workers of groups create, pause, position and remove theirs.
 //
-//	l := manager.Log(id, members, end)
+//	response, ok := manager.Answer(consumers.ParseRequest(endpoint, header, body))
+//
+//	l := manager.Log(id, admissions, end)
 //	c, err := l.MakeConsumer(ctx, consumers.Config{Name: "billing", Topic: "orders.>"})
-//	acked, err := l.Acked("billing")
 //
-// The consumer of a group is a cursor (package cursors). Old data, a restore or an adoption can leave a JetStream consumer in its
-// place. Until package upgrade has imported that, it can only be paused and described. Other operations wait for a few seconds,
-// and then return cursors.ErrImporting.
+// Old data or a restore can leave JetStream consumers on a part. Until package upgrade has imported one, an operation on its name
+// waits for a few seconds, and then returns ErrImporting.
 //
 // # Rules
 //
-// A consumer is paused, and its members wait (gate.HeldPulls), while its group is assigned to another region. Only a
+// A group's consumer is paused, and not admitted (gate.Admissions), while the group is assigned to another region. Only a
 // paused consumer may be repositioned (PositionConsumer), because its first entries would otherwise go to a
 // member. Clients' own consumers are left unchanged until ConvertDurable.
 //
@@ -19,6 +19,6 @@
 //
 // # Failure
 //
-// A change is stored before its method returns. Every step can be interrupted and repeated. No cursor can be created before the
+// A change is stored before its method returns. Every step can be interrupted and repeated. No stored cursor can be created before the
 // stream that stores cursors exists.
 package consumers

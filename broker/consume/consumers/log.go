@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/consume/cursors"
 	"geomq/broker/log/gate"
 	"geomq/broker/server/jsapi"
@@ -19,24 +17,22 @@ type (
 	Consumer = cursors.Consumer
 	Marks    = cursors.Marks
 	Stamp    = cursors.Stamp
+	Acked    = cursors.Acked
 )
 
 // ErrNoConsumer is returned if a consumer does not exist or does not belong to a group.
 var ErrNoConsumer = cursors.ErrNoConsumer
 
-// OfGroup reports whether a consumer belongs to a consumer group.
-func OfGroup(cfg *server.ConsumerConfig) bool { return cursors.OfGroup(cfg) }
-
 // Log manages the group consumers of a CommitLog.
 type Log struct {
-	part
-	members *gate.HeldPulls
-	end     func(context.Context) (geo.Offset, error)
+	partClient
+	admissions *gate.Admissions
+	end        func(context.Context) (geo.Offset, error)
 }
 
-// Log returns the Log for id. members holds back group members, and end returns the log's newest offset.
-func (m *Manager) Log(id geo.CommitLog, members *gate.HeldPulls, end func(context.Context) (geo.Offset, error)) Log {
-	return Log{m.partOf(id), members, end}
+// Log returns the Log for id. end returns the log's newest offset.
+func (m *Manager) Log(id geo.CommitLog, admissions *gate.Admissions, end func(context.Context) (geo.Offset, error)) Log {
+	return Log{m.partOf(id), admissions, end}
 }
 
 // wrap adds the operation and its consumer to an error, which may be nil.
@@ -51,23 +47,22 @@ func (l *Log) consumer(name string) gate.Consumer {
 	return gate.Consumer{Stream: l.id.Stream(), Name: name}
 }
 
-// withHeldPulls adds the requests that wait for their admission.
-func (l *Log) withHeldPulls(c Consumer) Consumer {
-	key := l.consumer(c.Name)
-	c.Shut = l.members.Holds(key)
-	c.Waiting = c.Inside + l.members.Present(key)
-	return c
-}
-
-// Consumers returns the log's group consumers by name. It does not wait for an import.
+// Consumers returns the log's group consumers by name. It returns ErrImporting at once if that list would be incomplete.
 func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
-	all, err := l.list(ctx)
+	var all []Consumer
+	err := ErrImporting
+	if !l.manager.imports.GroupsPending(l.id) {
+		err = l.retry(ctx, func() (err error) {
+			all, err = l.cursors.Consumers(ctx)
+			return err
+		})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the consumers of %s: %w", l.id, err)
 	}
 	found := make(map[string]Consumer, len(all))
 	for _, c := range all {
-		found[c.Name] = l.withHeldPulls(c)
+		found[c.Name] = c
 	}
 	return found, nil
 }
@@ -78,27 +73,28 @@ func (l *Log) Consumer(ctx context.Context, name string) (c Consumer, err error)
 		c, err = l.cursors.Consumer(ctx, name)
 		return err
 	})
-	if err != nil {
-		return Consumer{}, l.wrap("look up", name, err)
-	}
-	return l.withHeldPulls(c), nil
+	return c, l.wrap("look up", name, err)
 }
 
-// MakeConsumer creates a paused consumer without marks, or updates the existing one to cfg. It returns ErrConflict if a
+// MakeConsumer creates a paused consumer without marks, or updates the existing one to cfg. It returns jsapi.ErrConflict if a
 // consumer of that name does not belong to a group.
-func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
-	c, err := l.update(ctx, cfg)
-	switch {
-	case errors.Is(err, ErrNoConsumer):
-		l.members.Shut(l.consumer(cfg.Name))
-		c, err = l.create(ctx, cfg)
-	case errors.Is(err, jsapi.ErrConflict):
-		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's assignment
+func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (c Consumer, err error) {
+	err = l.retry(ctx, func() (err error) {
+		if c, err = l.cursors.Update(ctx, cfg); !errors.Is(err, ErrNoConsumer) {
+			return err
+		}
+		if err := l.prepare(ctx, cfg.Name); err != nil {
+			return err
+		}
+		l.admissions.Shut(l.consumer(cfg.Name))
+		c, err = l.cursors.Create(ctx, cfg)
+		return err
+	})
+	if errors.Is(err, cursors.ErrClient) {
+		err = fmt.Errorf("%w: %s has a consumer %s that a client has created; convert it with: geomq group adopt %[3]s --log %s",
+			jsapi.ErrConflict, l.id, cfg.Name, l.id.Log)
 	}
-	if err != nil {
-		return Consumer{}, l.wrap("create", cfg.Name, err)
-	}
-	return l.withHeldPulls(c), nil
+	return c, l.wrap("create", cfg.Name, err)
 }
 
 // RemoveConsumer deletes the consumer of a group or a client, if it exists, and notifies waiting members.
@@ -107,24 +103,23 @@ func (l *Log) RemoveConsumer(ctx context.Context, name string) error {
 	if err != nil && !errors.Is(err, ErrNoConsumer) {
 		return l.wrap("remove", name, err)
 	}
-	l.members.Admit(l.consumer(name)) // their requests now find no responders
+	l.admissions.Admit(l.consumer(name)) // their requests now find no responders
 	return nil
 }
 
-// PauseConsumer stops deliveries and holds back the members until ResumeConsumer. Acknowledgements are still accepted.
-// It also pauses a JetStream consumer, which cannot be resumed before its import.
+// PauseConsumer stops the deliveries of a group's or a client's consumer. Acknowledgements are still accepted.
 func (l *Log) PauseConsumer(ctx context.Context, name string) error {
-	l.members.Shut(l.consumer(name))
-	pauseCursor := func() error { return l.cursors.SetPaused(ctx, name, true) }
-	err := cursorOr(ctx, pauseCursor, func() error { return l.jetStream.Pause(ctx, name) })
+	l.admissions.Shut(l.consumer(name))
+	err := l.onCursor(ctx, name, func() error { return l.cursors.Pause(ctx, name) })
 	return l.wrap("pause", name, absentWithStream(err))
 }
 
-// ResumeConsumer resumes deliveries and admits the members.
+// ResumeConsumer resumes the deliveries of a group.
 func (l *Log) ResumeConsumer(ctx context.Context, name string) error {
-	err := l.onCursor(ctx, name, func() error { return l.cursors.SetPaused(ctx, name, false) })
-	if err == nil {
-		l.members.Admit(l.consumer(name))
+	l.admissions.Admit(l.consumer(name)) // first, because only the next step wakes the cursor
+	err := l.onCursor(ctx, name, func() error { return l.cursors.Resume(ctx, name) })
+	if err != nil {
+		l.admissions.Shut(l.consumer(name))
 	}
 	return l.wrap("resume", name, absentWithStream(err))
 }

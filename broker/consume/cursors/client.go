@@ -11,43 +11,34 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/jsapi"
-	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/geo/group"
-)
-
-var (
-	// ErrNoLeader means that no broker serves the cursors of a part now. A change may or may not have been applied.
-	ErrNoLeader = fmt.Errorf("no broker serves the log's consumer groups: %w", jsapi.ErrNotYet)
-	// ErrImporting means that a group has a JetStream consumer that has yet to be replaced with a cursor.
-	ErrImporting = fmt.Errorf("a group's stored consumer has not been imported yet (if this lasts, geomq status shows why): %w", jsapi.ErrNotYet)
 )
 
 // requestTimeout limits the wait for a part's leader, which may have failed.
 const requestTimeout = time.Second
 
 // Client operates on the cursors of one part. It forwards operations to the part's leader. An operation on a cursor that does not
-// exist returns ErrNoConsumer.
+// exist returns ErrNoConsumer. So does one for groups on a client's consumer.
 //
 // At the leader, a change that is part of a [Pipeline] returns before it is stored, so that the changes to many cursors
 // share one write. On a replicated part, the cursor's deliveries and its next query wait for that write.
 type Client struct {
 	service *Service
-	stream  string
+	id      geo.CommitLog
 }
 
 // Client returns the Client for a part.
-func (s *Service) Client(id geo.CommitLog) Client { return Client{s, id.Stream()} }
+func (s *Service) Client(id geo.CommitLog) Client { return Client{s, id} }
 
 func (c Client) call(ctx context.Context, req request) (result response, err error) {
-	p := c.service.lead(c.stream)
+	p := c.service.lead(c.id)
 	req.pipeline = pipelineOf(ctx)
 	if err := req.pipeline.Check(p); err != nil {
 		return response{}, err
 	}
 	if p != nil {
-		err = p.do(ctx, func(p *part) error { return p.execute(&req, &result) })
+		err = p.do(ctx, func() error { return p.execute(&req, &result) })
 		return result, err
 	}
 	if !c.service.clustered() {
@@ -57,26 +48,31 @@ func (c Client) call(ctx context.Context, req request) (result response, err err
 }
 
 func (c Client) forward(ctx context.Context, req request) (result response, err error) {
-	reply, err := rpc.Call[[]byte](ctx, c.service.api.Conn, requestPrefix+c.stream, req, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	reply, err := c.service.cfg.Host.Call(ctx, requestPrefix+c.id.Stream(), req)
 	if err != nil {
 		return result, fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}
 	if err := json.Unmarshal(reply, &result); err != nil || result.Error == "" {
 		return result, err
 	}
+	if result.Refusal != nil {
+		return result, result.Refusal
+	}
 	return result, cmp.Or(sentinels[result.Error], errors.New(result.Error))
 }
 
-// Create creates a paused cursor, or updates the existing one.
+// Create creates a paused cursor for a group, or updates the existing one.
 func (c Client) Create(ctx context.Context, cfg ConsumerConfig) (Consumer, error) {
 	result, err := c.call(ctx, request{Verb: verbCreate, Name: cfg.Name, Config: &cfg})
-	return result.State.Consumer, err
+	return result.State, err
 }
 
 // Update changes a cursor's settings.
 func (c Client) Update(ctx context.Context, cfg ConsumerConfig) (Consumer, error) {
 	result, err := c.call(ctx, request{Verb: verbUpdate, Name: cfg.Name, Config: &cfg})
-	return result.State.Consumer, err
+	return result.State, err
 }
 
 // Remove removes a cursor, and notifies its waiting members.
@@ -88,17 +84,13 @@ func (c Client) Remove(ctx context.Context, name string) error {
 // Consumer returns a cursor's state.
 func (c Client) Consumer(ctx context.Context, name string) (Consumer, error) {
 	result, err := c.call(ctx, request{Verb: verbState, Name: name})
-	return result.State.Consumer, err
+	return result.State, err
 }
 
-// Consumers is like Consumer for all cursors.
+// Consumers is like Consumer for all groups.
 func (c Client) Consumers(ctx context.Context) ([]Consumer, error) {
 	result, err := c.call(ctx, request{Verb: verbStates})
-	all := make([]Consumer, len(result.States))
-	for i, state := range result.States {
-		all[i] = state.Consumer
-	}
-	return all, err
+	return result.States, err
 }
 
 // Info describes a cursor in JetStream's format.
@@ -107,7 +99,7 @@ func (c Client) Info(ctx context.Context, name string) (*server.ConsumerInfo, er
 	return result.Info, err
 }
 
-// Infos is like Info for all cursors that are not suspended.
+// Infos is like Info for all cursors.
 func (c Client) Infos(ctx context.Context) ([]*server.ConsumerInfo, error) {
 	result, err := c.call(ctx, request{Verb: verbInfos})
 	return result.Infos, err
@@ -131,9 +123,15 @@ func (c Client) Stamp(ctx context.Context, name string) (Stamp, error) {
 	return result.Stamp, err
 }
 
-// SetPaused pauses or resumes a cursor.
-func (c Client) SetPaused(ctx context.Context, name string, paused bool) error {
-	_, err := c.call(ctx, request{Verb: verbPause, Name: name, Paused: paused})
+// Pause stops the deliveries of a cursor, which may be a client's.
+func (c Client) Pause(ctx context.Context, name string) error {
+	_, err := c.call(ctx, request{Verb: verbPause, Name: name})
+	return err
+}
+
+// Resume undoes Pause for a group.
+func (c Client) Resume(ctx context.Context, name string) error {
+	_, err := c.call(ctx, request{Verb: verbResume, Name: name})
 	return err
 }
 
@@ -161,14 +159,57 @@ func (c Client) Acknowledge(ctx context.Context, name string, acks []group.Ack) 
 	return result.Last, err
 }
 
+// Return takes back deliveries that no application has received. The kind of each ack must be group.AckReturn.
+func (c Client) Return(ctx context.Context, name string, acks []group.Ack) error {
+	_, err := c.call(ctx, request{Verb: verbReturn, Name: name, Acks: acks})
+	return err
+}
+
+// Define creates or updates a client's consumer. It also returns the Latest of its Resume. The error is ErrGroup if a group has the name.
+func (c Client) Define(ctx context.Context, d Definition) (info *server.ConsumerInfo, latest geo.Offset, err error) {
+	result, err := c.call(ctx, request{Verb: verbDefine, Name: d.Config.Name, Definition: &d})
+	return result.Info, result.Latest, err
+}
+
+// Inspect returns the info and the acknowledgements of a client's consumer.
+func (c Client) Inspect(ctx context.Context, name string) (*server.ConsumerInfo, Acked, error) {
+	result, err := c.call(ctx, request{Verb: verbInspect, Name: name})
+	return result.Info, result.Acked, err
+}
+
+// Convert turns a client's pull consumer into a paused cursor of a group. Its clients stay bound to it.
+func (c Client) Convert(ctx context.Context, cfg ConsumerConfig, marks Marks) error {
+	_, err := c.call(ctx, request{Verb: verbConvert, Name: cfg.Name, Config: &cfg, Marks: marks})
+	return err
+}
+
+// Unpin lets another client of a priority group receive messages.
+func (c Client) Unpin(ctx context.Context, name, group string) error {
+	_, err := c.call(ctx, request{Verb: verbUnpin, Name: name, Group: group})
+	return err
+}
+
+// Import stores the state of a JetStream consumer in a cursor. That of a group is paused. A further call adds only acknowledgements.
+func (c Client) Import(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot) error {
+	_, err := c.call(ctx, request{Verb: verbImport, Name: info.Name, Info: info, Snapshot: state})
+	return err
+}
+
+// Export returns the stored cursors in the form in which a backup has JetStream consumers, sorted by name.
+func (c Client) Export(ctx context.Context) ([]server.SnapshotConsumerState, error) {
+	result, err := c.call(ctx, request{Verb: verbExport})
+	slices.SortFunc(result.Exported, func(a, b server.SnapshotConsumerState) int { return cmp.Compare(a.Name, b.Name) })
+	return result.Exported, err
+}
+
 // Matching returns the offsets in a range whose subjects match topics. It returns false unless a cursor at this broker has that
 // filter, and has them in memory.
 func (c Client) Matching(topics geo.Topics, offsets geo.Range) (found geo.Ranges, known bool) {
-	p := c.service.find(c.stream)
+	p := c.service.find(c.id)
 	if p == nil || !p.serving() {
 		return nil, false
 	}
-	err := p.do(p.ctx, func(p *part) error {
+	err := p.do(p.ctx, func() error {
 		if r := p.source.byFilter[topics.String()]; r != nil && slices.Equal(r.topics, topics) {
 			found, known = r.matchesIn(offsets)
 		}

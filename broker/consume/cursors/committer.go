@@ -9,7 +9,7 @@ import (
 
 	"geomq/broker/consume/cursors/machine"
 	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/server/embedded"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -23,14 +23,18 @@ const (
 	maxHeldBytes = 4 << 20
 	// stallTimeout is the duration of a write after which no more messages are leased, because their requests may end first.
 	stallTimeout = 100 * time.Millisecond
+	// maxRecord limits a record of the state log, and headerReserve leaves space for its headers in a message.
+	maxRecord     = 256 << 10
+	headerReserve = 512
 )
 
-// output is a message for a member.
+// output is a message for a client, or a reply to a relay.
 type output struct {
 	inbox, subject, reply string
 	header, body          []byte
+	fetched               *fetchReply // replaces the fields above
 
-	// These are set for a delivery.
+	// consumer is set if the output has leased messages. offset and deliveries describe the one for a client.
 	consumer   *consumer
 	offset     geo.Offset
 	deliveries uint64
@@ -40,6 +44,7 @@ type output struct {
 type batch struct {
 	outputs  []output
 	buffer   []byte // backs the headers and bodies of outputs
+	bytes    int    // of outputs
 	acks     []input
 	leasedAt time.Time // of the first delivery in outputs, or zero
 	// urgent is set if a member or an operation waits for the write.
@@ -53,14 +58,14 @@ var batchPool = sync.Pool{New: func() any { return new(batch) }}
 // committer stores the changes of a part's cursors. On a replicated part, it holds deliveries and confirmations back until
 // they are stored. Except for run, its methods require the part's lock.
 type committer struct {
-	part    *part
+	part    *leader
 	log     *statelog.Log // used by run only
-	records *records
+	records StateLog
 	// identity begins each snapshot. It distinguishes the stream from an earlier one of the same name.
 	identity []byte
 	wake     sys.Signal
 
-	sender     *embedded.Sender
+	sender     Sender
 	replicated bool
 
 	changed   []*consumer
@@ -74,24 +79,23 @@ type committer struct {
 }
 
 // openCommitter takes over the state log of a part, and returns the cursors in it.
-func openCommitter(p *part) (*committer, map[string]*machine.Cursor, error) {
-	s := p.service
+func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, jsapi.Timeout)
 	defer cancel()
-	info, err := s.api.StoredInfo(ctx, p.name)
+	created, err := p.cfg.Host.Created(ctx, p.id)
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &committer{part: p, records: s.state.of(p.id), wake: sys.NewSignal(), next: new(batch)}
-	c.identity = binary.BigEndian.AppendUint64(nil, uint64(info.Created.UnixNano()))
-	if c.sender, err = p.sender(); err != nil {
+	c := &committer{part: p, records: p.cfg.Host.StateLog(p.id), wake: sys.NewSignal(), next: new(batch)}
+	c.identity = binary.BigEndian.AppendUint64(nil, uint64(created.UnixNano()))
+	if c.sender, err = p.cfg.Host.Sender(); err != nil {
 		return nil, nil, err
 	}
 	c.refresh()
-	task := p.task("store the cursors of consumer groups")
+	task := p.task("store the cursors of consumers")
 	var batches [][]byte
 	c.log, batches, err = statelog.Open(ctx, statelog.Config{
-		Stream: c.records, MaxRecord: min(s.cfg.MaxPayload-headerReserve, maxRecord), Exclusive: !s.clustered(),
+		Stream: c.records, MaxRecord: min(p.cfg.MaxPayload-headerReserve, maxRecord), Exclusive: !p.service.clustered(),
 		Report: func(err error) { task.Report(p.ctx, err) },
 	})
 	if err != nil {
@@ -108,7 +112,7 @@ func (c *committer) decode(batches [][]byte) map[string]*machine.Cursor {
 	cursors := map[string]*machine.Cursor{}
 	for _, data := range batches {
 		if err := machine.Apply(cursors, data); err != nil {
-			c.part.service.cfg.Log.Error("consumer groups continue at their last known positions, and their delivery counts restart",
+			c.part.cfg.Log.Error("consumer groups continue at their last known positions, and clients must create their own consumers on this log again",
 				"log", c.part.name, "error", err)
 			return nil
 		}
@@ -118,9 +122,8 @@ func (c *committer) decode(batches [][]byte) map[string]*machine.Cursor {
 
 // refresh follows changes of the stream's copies, and of the broker's Sender.
 func (c *committer) refresh() {
-	raft, _ := c.part.stream.Raft() // newPart has checked the server's layout
-	c.replicated = raft != nil
-	if sender, err := c.part.sender(); err == nil {
+	c.replicated = c.part.cfg.Host.Replicated(c.part.id)
+	if sender, err := c.part.cfg.Host.Sender(); err == nil {
 		c.sender = sender
 	}
 }
@@ -133,14 +136,27 @@ func (c *committer) holds() bool {
 // send sends a message once the changes before it are stored. It copies the message.
 func (c *committer) send(o output) {
 	if !c.holds() {
-		c.sender.Send(o.inbox, o.subject, o.reply, o.header, o.body)
+		c.emit(&o)
 		return
 	}
 	b := c.next
 	o.header = b.keep(o.header)
 	o.body = b.keep(o.body)
+	b.bytes += len(o.header) + len(o.body)
+	if o.fetched != nil {
+		b.bytes += len(o.fetched.Data)
+	}
 	b.outputs = append(b.outputs, o)
 	b.urgent = true
+}
+
+// emit sends a message now.
+func (c *committer) emit(o *output) {
+	if o.fetched != nil {
+		c.part.reply(o.fetched)
+		return
+	}
+	c.sender.Send(o.inbox, o.subject, o.reply, o.header, o.body)
 }
 
 // deliver is send for a message that was leased at that time.
@@ -155,9 +171,9 @@ func (c *committer) deliver(now time.Time, o output) {
 // otherwise use up its deliveries during an election, without ever being sent.
 func (c *committer) leaseClock(now time.Time) time.Time {
 	if c.writing != nil {
-		now = earlier(now, c.writing.leasedAt)
+		now = demand.Earlier(now, c.writing.leasedAt)
 	}
-	return earlier(now, c.next.leasedAt)
+	return demand.Earlier(now, c.next.leasedAt)
 }
 
 func (b *batch) keep(data []byte) []byte {
@@ -169,22 +185,22 @@ func (b *batch) keep(data []byte) []byte {
 }
 
 // sendStatus sends a status, which needs no write. If ordered is set, it follows the messages that are held back.
-func (c *committer) sendStatus(inbox, status string, ordered bool) {
-	o := output{inbox: inbox, header: statusHeader(status)}
+func (c *committer) sendStatus(inbox string, header []byte, ordered bool) {
+	o := output{inbox: inbox, header: header}
 	switch {
 	case ordered && len(c.next.outputs) > 0:
 		c.next.outputs = append(c.next.outputs, o)
 	case ordered && c.writing != nil && len(c.writing.outputs) > 0:
 		c.writing.outputs = append(c.writing.outputs, o)
 	default:
-		c.sender.Send(o.inbox, "", "", o.header, nil)
+		c.emit(&o)
 	}
 }
 
 // admits reports whether a consumer may lease another message. If not, it is scheduled after the next write.
 func (c *committer) admits(consumer *consumer, now time.Time) bool {
 	stalled := c.replicated && c.writing != nil && now.Sub(c.began) > stallTimeout
-	if !stalled && len(c.next.buffer) < maxHeldBytes {
+	if !consumer.awaitsCommits() || (!stalled && c.next.bytes < maxHeldBytes) {
 		return true
 	}
 	if !consumer.throttled {
@@ -256,6 +272,7 @@ func (c *committer) run(ctx context.Context) error {
 		})
 		switch {
 		case finished:
+			c.writeSpare(ctx)
 			return nil
 		case !due:
 			select {
@@ -272,6 +289,28 @@ func (c *committer) run(ctx context.Context) error {
 			trimming.Go(func() { _ = c.records.Trim(c.part.ctx, before) }) // otherwise the next snapshot trims them
 		}
 	}
+}
+
+// writeSpare stores the final state a second time, if the log asks for that.
+func (c *committer) writeSpare(ctx context.Context) {
+	if !c.log.NeedsSpare() {
+		return
+	}
+	var data []byte
+	c.part.locked(func() { data = c.snapshot() })
+	_ = c.log.Write(ctx, data, true) // the state is stored already
+}
+
+// snapshot encodes all stored cursors.
+func (c *committer) snapshot() []byte {
+	data := bytes.Clone(c.identity)
+	for name, consumer := range c.part.consumers {
+		if consumer.stored {
+			data = consumer.cursor.AppendState(data, name)
+			consumer.written = true
+		}
+	}
+	return data
 }
 
 // isDue reports whether the next batch must be written now. If it is due later, it sets the timer.
@@ -292,17 +331,17 @@ func (c *committer) isDue(timer *time.Timer) bool {
 func (c *committer) collect(isSnapshot bool) (data []byte) {
 	data = c.removals
 	if isSnapshot {
-		data = bytes.Clone(c.identity)
-		for name, consumer := range c.part.consumers {
-			if consumer.cursor != nil {
-				data = consumer.cursor.AppendState(data, name)
-			}
-		}
+		data = c.snapshot()
 	}
 	for _, consumer := range c.changed {
 		consumer.unsaved = false
-		if c.part.consumers[consumer.name] == consumer {
+		switch {
+		case c.part.consumers[consumer.name] != consumer:
+		case consumer.written:
 			data = consumer.cursor.AppendChanges(data, consumer.name)
+		default: // a cursor that was handed over in memory reports only its later changes
+			data = consumer.cursor.AppendState(data, consumer.name)
+			consumer.written = true
 		}
 	}
 	c.changed = nil
@@ -325,20 +364,20 @@ func (c *committer) release() {
 	inbox, subscribed := "", false
 	for i := range b.outputs {
 		o := &b.outputs[i]
-		if o.consumer != nil && o.inbox != inbox {
+		toClient := o.consumer != nil && o.fetched == nil
+		if toClient && o.inbox != inbox {
 			inbox = o.inbox
 			subscribed = c.sender.HasInterest(inbox)
 		}
-		if o.consumer != nil && !subscribed { // the member has left during the write
+		if toClient && !subscribed { // the member has left during the write
 			o.consumer.cursor.Return(o.offset, o.deliveries)
 			o.consumer.schedule()
 			continue
 		}
 		if o.consumer != nil && late {
-			o.consumer.cursor.Extend(o.offset, now.UnixNano())
-			o.consumer.schedule()
+			o.extendLeases(now)
 		}
-		c.sender.Send(o.inbox, o.subject, o.reply, o.header, o.body)
+		c.emit(o)
 	}
 	if b.done != nil {
 		close(b.done)
@@ -358,6 +397,18 @@ func (c *committer) release() {
 	}
 }
 
+// extendLeases restarts the ack wait of the messages in an output.
+func (o *output) extendLeases(now time.Time) {
+	o.consumer.schedule()
+	if o.fetched == nil {
+		o.consumer.cursor.Extend(o.offset, now.UnixNano())
+		return
+	}
+	for m := range o.fetched.Messages() {
+		o.consumer.cursor.Extend(geo.Offset(m.Stream), now.UnixNano())
+	}
+}
+
 // uncommitted returns the requests whose results were neither stored nor sent. run must have returned.
 func (c *committer) uncommitted() (inputs []input) {
 	seen := map[string]bool{}
@@ -367,9 +418,9 @@ func (c *committer) uncommitted() (inputs []input) {
 		}
 		inputs = append(inputs, b.acks...)
 		for _, o := range b.outputs {
-			if o.consumer != nil && !seen[o.inbox] {
+			if o.consumer != nil && o.fetched == nil && !o.consumer.isPush() && !seen[o.inbox] {
 				seen[o.inbox] = true
-				inputs = append(inputs, input{consumer: o.consumer.name, reply: o.inbox})
+				inputs = append(inputs, input{kind: pullInput, consumer: o.consumer.name, reply: o.inbox})
 			}
 		}
 	}

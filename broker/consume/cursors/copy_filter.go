@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/server/private"
 	"geomq/dedupe"
 	"geomq/dedupe/copies"
 	"geomq/geo"
@@ -72,7 +71,7 @@ func (f *copyFilter) beginTurn(pulls *pullQueue) bool {
 	}
 	finished := f.running
 	f.running = false
-	awaited := finished && check.request == pulls.recipient()
+	awaited := finished && check.request == pulls.firstTaker()
 	if finished && !awaited {
 		check.abandoned++
 	}
@@ -86,9 +85,9 @@ func mayHaveID(header []byte) bool {
 }
 
 // examine decides on the next message of c.
-func (f *copyFilter) examine(c *consumer, m *private.Message, now time.Time) verdict {
+func (f *copyFilter) examine(c *consumer, m *entry.Entry, now time.Time) verdict {
 	s := c.part.service
-	if f.excluded || s.cfg.Groups == nil || !mayHaveID(m.Header) {
+	if f.excluded || s.cfg.Groups == nil || !c.ofGroup() || !mayHaveID(m.Header) {
 		return deliverMessage
 	}
 	if f.index == nil {
@@ -98,9 +97,9 @@ func (f *copyFilter) examine(c *consumer, m *private.Message, now time.Time) ver
 		}
 		f.index = s.indexOf(c.part.id.Log)
 	}
-	offset := geo.Offset(m.Sequence)
+	offset := m.Offset
 	next := nextDelivery{life: c.cursor.Settings().Life, sequence: c.cursor.Sequence(), offset: offset}
-	e := entryOf(m)
+	e := unescaped(m)
 	query, hasID := copies.NewQuery(c.part.id.Origin, &e)
 	if !hasID {
 		return deliverMessage
@@ -126,7 +125,7 @@ func (f *copyFilter) examine(c *consumer, m *private.Message, now time.Time) ver
 }
 
 func (f *copyFilter) startCheck(c *consumer, next nextDelivery, query copies.Query) {
-	check := &copyCheck{nextDelivery: next, request: c.pulls.recipient()}
+	check := &copyCheck{nextDelivery: next, request: c.pulls.firstTaker()}
 	if f.check != nil && f.check.nextDelivery == next {
 		check.abandoned = f.check.abandoned
 	}
@@ -146,4 +145,15 @@ func (f *copyFilter) startCheck(c *consumer, next nextDelivery, query copies.Que
 		message := dedupe.Location{Part: p.id, Offset: check.offset}
 		check.skip = p.service.cfg.Groups.SkipCopy(ctx, c.name, check.life, message, candidates)
 	})
+}
+
+// unescaped returns an entry in either form as it was published. If a producer imitates a replica's headers, the result is wrong, so
+// it must only be used to find candidates.
+func unescaped(e *entry.Entry) entry.Entry {
+	if entry.MayBeStored(e.Header, e.Offset) {
+		if canonical, err := entry.FromStored(e.Offset, e.Subject, e.Header, e.Body); err == nil {
+			return canonical
+		}
+	}
+	return *e
 }

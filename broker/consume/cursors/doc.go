@@ -1,24 +1,33 @@
-// Package cursors serves consumer groups at the leader of each part. To clients, a cursor is a durable pull consumer with explicit
-// acknowledgements. docs/design/groups.md explains the design.
+// Package cursors is the engine of all consumers on a log: those of groups, and the durable, ephemeral, ordered and push consumers of
+// clients. Each is a cursor on one part, in the memory of that part's leader. docs/design/groups.md explains the design.
 //
-// A [Service] follows the leadership of the broker's streams, and runs a part for each log that it leads. A [Client] operates on
-// the cursors of a part from any broker. A part consists of these:
+// A [Service] runs the cursors of the parts that its broker leads. From any broker, a [Client] operates on them, and a [Feed] fetches
+// messages for a relay. JetStream's clients pull and acknowledge on their usual subjects. The package reaches its broker only through the
+// interfaces in [Config], which the scripts in testdata replace with fakes. The leader of a part consists of these:
 //
-//   - The intake queues the members' pull requests and acknowledgements.
-//   - The source reads the log, and notifies each cursor's reader of the new messages that match its filter.
-//   - A consumer matches the messages of one cursor (package machine) to its waiting requests.
-//   - The confirmation gate holds back the messages that other regions have yet to confirm.
-//   - A consumer's copy filter skips the messages that its group has processed elsewhere. It uses the log's index (package copies).
-//   - The committer writes the changes in batches (package statelog), and then sends what depends on them.
+//   - The intake queues pull requests, acknowledgements and fetches.
+//   - The source reads the part, and notifies each cursor's reader of the new messages that match its filter.
+//   - A consumer matches the messages of one cursor (package machine) to its waiting requests (package demand).
+//   - For groups, the confirmation gate holds back the messages that other regions have yet to confirm, and a copy filter skips those
+//     that the group has processed in another part.
+//   - The committer writes the changes in batches (package statelog).
+//
+// # Holes
+//
+// Every cursor has one rule for each offset: deliver the entry, pass a hole that has a recorded reason, or report the damage and wait.
+// It continues once the entry is repaired, or its loss is recorded. A damaged entry counts as pending, because its subject is unknown.
 //
 // # Concurrency
 //
-// One lock guards the state of a part. One goroutine takes it to serve members, and another to collect a batch, which it writes
-// without the lock. The server's goroutines only add to the intake, and never wait for that lock.
+// One lock guards the state of a part. One goroutine takes it to serve the consumers in turns, and another to collect a batch, which it
+// writes without the lock. A Client's operations take it too. The server's goroutines only add to the intake, and never wait for it.
 //
 // # Failure
 //
-// A part that is fenced or deposed discards its state. It passes the requests that it has not committed to the next leader.
-// Stored state that is damaged, or that belongs to an earlier stream of the same name, is ignored. The groups' workers then
-// create the cursors again at their positions.
+// On a replicated part, a stored cursor with acknowledgements sends a delivery or a confirmation only once that is in the state log.
+// Other cursors do not wait, so after a crash they may repeat their last deliveries. A cursor that exists only in memory ends with its broker.
+//
+// A leader that is deposed or fenced passes its cursors in memory and its uncommitted acknowledgements to the next one, and makes the
+// waiting clients pull again. Stored state that is corrupt, or that belongs to an earlier part of the same name, is ignored. The groups'
+// workers then create their cursors again at their positions, and clients must create their own.
 package cursors

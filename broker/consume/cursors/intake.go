@@ -2,13 +2,13 @@ package cursors
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
 
-	"github.com/nats-io/nats-server/v2/server"
-
-	"geomq/broker/server/embedded"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/rpc"
 	"geomq/internal/sys"
@@ -21,33 +21,33 @@ const (
 	// AckBatchPrefix is where a part that has cursors receives the ack subjects of several messages, one on each line.
 	AckBatchPrefix = "geomq.consumers.acks."
 	requestPrefix  = "geomq.consumers.cursors."
+	fetchPrefix    = "geomq.consumers.fetch."
 )
 
 const (
-	// maxQueued bounds the inputs that wait for a part, or for a suspended cursor. Members repeat further pull requests, and the
+	// maxQueued bounds the inputs that wait for a part. Members repeat further pull requests, and the
 	// messages of further acknowledgements are redelivered.
 	maxQueued = 1 << 17
 	// maxInputBody is the number of bytes of an input that are kept. Only the reason of a term can be longer.
 	maxInputBody = 4 << 10
 )
 
-// input is a pull request or an acknowledgement.
+type inputKind int
+
+const (
+	pullInput  inputKind = iota // a client's pull request
+	ackInput                    // its reply to a delivery
+	flowInput                   // a push subscriber's reply to flow control
+	fetchInput                  // a relay's request
+)
+
+// input is a message for a consumer.
 type input struct {
-	subject, reply, body string
+	kind                 inputKind
 	consumer             string
-	delivery             jsapi.Delivery // zero for a pull request
-	// shared is set if it arrived before the cursors were loaded, and has also reached a JetStream consumer or an observer.
-	shared bool
-}
-
-func (in *input) isPull() bool { return in.delivery.Stream == 0 }
-
-// completes reports whether the input acknowledges or terminates a message.
-func (in *input) completes() bool { return !in.isPull() && isFinal(in.body) }
-
-// isIdempotent reports whether a consumer may receive the input twice.
-func (in *input) isIdempotent() bool {
-	return !in.isPull() && in.body != replyNak && !strings.HasPrefix(in.body, replyNext)
+	subject, reply, body string
+	delivery             jsapi.Delivery // of an ackInput
+	fetch                *fetch         // of a fetchInput
 }
 
 // intake receives the messages for a part on the server's goroutines.
@@ -55,13 +55,11 @@ func (in *input) isIdempotent() bool {
 // It has one wildcard subscription for the pull requests to all cursors, and one for their acknowledgements. Those for each cursor
 // would have to be announced to all brokers at every change of leader.
 type intake struct {
-	app                   *server.Account
-	subscribers           *embedded.Subscribers
+	host                  Host
 	stream                string
 	pullPrefix, ackPrefix string
 	onRequest             func(reply string, body []byte)
 	onError               func(error)
-	loaded                <-chan struct{} // closed once the part has its cursors
 
 	wake sys.Signal
 	// id is the body of this part's announcement. superseded is signalled by that of another.
@@ -77,6 +75,13 @@ type intake struct {
 	timers []*consumer // those whose timers have fired
 }
 
+func (q *intake) init(host Host, stream string, onRequest func(reply string, body []byte), onError func(error)) {
+	*q = intake{
+		host: host, stream: stream, pullPrefix: jsapi.Prefix + jsapi.NextEndpoint + stream + ".", ackPrefix: "$JS.ACK." + stream + ".",
+		onRequest: onRequest, onError: onError, wake: sys.NewSignal(), id: rand.Text(), superseded: sys.NewSignal(),
+	}
+}
+
 // open subscribes to all subjects.
 func (q *intake) open() {
 	q.listen(true)
@@ -87,6 +92,12 @@ func (q *intake) open() {
 			go q.onRequest(string(reply), bytes.Clone(body))
 		}
 	})
+	q.subscribe(&q.brokers, fetchPrefix+q.stream, func(_, reply, _, body []byte) {
+		f := &fetch{inbox: string(reply)}
+		if rpc.FromBroker(f.inbox) && json.Unmarshal(body, f) == nil {
+			q.addFetch(f)
+		}
+	})
 	q.subscribe(&q.brokers, LeaderPrefix+q.stream, func(_, _, _, body []byte) {
 		if string(body) != q.id {
 			q.superseded.Notify()
@@ -94,7 +105,7 @@ func (q *intake) open() {
 	})
 }
 
-// listen starts or ends the subscriptions for members. A part without cursors needs none.
+// listen starts or ends the subscriptions for clients.
 func (q *intake) listen(on bool) {
 	q.subscribing.Lock()
 	defer q.subscribing.Unlock()
@@ -105,16 +116,28 @@ func (q *intake) listen(on bool) {
 		return
 	}
 	q.subscribe(&q.members, q.pullPrefix+"*", func(subject, reply, _, body []byte) {
-		in := newInput(string(subject), reply, body)
+		in := newInput(pullInput, subject, reply, body)
 		in.consumer = in.subject[len(q.pullPrefix):]
 		q.add(in)
 	})
 	q.subscribe(&q.members, q.ackPrefix+"*.*.*.*.*.*", func(subject, reply, _, body []byte) { q.addAck(subject, reply, body) })
+	q.subscribe(&q.members, demand.FlowPrefix(q.stream, "*")+"*", func(subject, _, _, _ []byte) {
+		in := newInput(flowInput, subject, nil, nil)
+		in.consumer = strings.Split(in.subject, ".")[3]
+		q.add(in)
+	})
 	q.subscribe(&q.members, AckBatchPrefix+q.stream, func(_, _, _, body []byte) {
 		for subject := range bytes.SplitSeq(body, []byte("\n")) {
 			q.addAck(subject, nil, nil)
 		}
 	})
+}
+
+// closeToBrokers ends the subscriptions for other brokers.
+func (q *intake) closeToBrokers() {
+	q.subscribing.Lock()
+	defer q.subscribing.Unlock()
+	unsubscribeAll(&q.brokers)
 }
 
 // close ends all subscriptions for good.
@@ -128,7 +151,7 @@ func (q *intake) close() {
 }
 
 func (q *intake) subscribe(list *[]func(), subject string, handler func(subject, reply, header, body []byte)) {
-	unsubscribe, err := embedded.Subscribe(q.app, subject, handler)
+	unsubscribe, err := q.host.Subscribe(subject, handler)
 	if err != nil {
 		q.onError(fmt.Errorf("subscribe to %s: %w", subject, err))
 		return
@@ -143,13 +166,13 @@ func unsubscribeAll(list *[]func()) {
 	*list = nil
 }
 
-func newInput(subject string, reply, body []byte) input {
-	return input{subject: subject, reply: string(reply), body: string(body[:min(len(body), maxInputBody)])}
+func newInput(kind inputKind, subject, reply, body []byte) input {
+	return input{kind: kind, subject: string(subject), reply: string(reply), body: string(body[:min(len(body), maxInputBody)])}
 }
 
 func (q *intake) addAck(subject, reply, body []byte) {
 	delivery, valid := jsapi.ParseDelivery(subject)
-	in := newInput(string(subject), reply, body)
+	in := newInput(ackInput, subject, reply, body)
 	rest, own := strings.CutPrefix(in.subject, q.ackPrefix)
 	if valid && own {
 		in.consumer, _, _ = strings.Cut(rest, ".")
@@ -158,10 +181,9 @@ func (q *intake) addAck(subject, reply, body []byte) {
 	}
 }
 
+func (q *intake) addFetch(f *fetch) { q.add(input{kind: fetchInput, consumer: f.Consumer, fetch: f}) }
+
 func (q *intake) add(in input) {
-	// Loading takes time, in which a client's own consumer may answer the request and then stop. A later check would take that
-	// for a missing consumer, and answer a second time.
-	in.shared = !sys.IsClosed(q.loaded) && q.hasConsumer(&in)
 	q.mu.Lock()
 	first := len(q.inputs) == 0
 	if len(q.inputs) < maxQueued {
@@ -190,8 +212,9 @@ func (q *intake) take(spare []input) ([]input, []*consumer) {
 	return inputs, timers
 }
 
-// hasConsumer reports whether an input has also reached a JetStream consumer. It discounts the subscriptions that match any name.
-func (q *intake) hasConsumer(in *input) bool {
+// hasOtherSubscriber reports whether an input has also reached an observer of acknowledgements, or a JetStream consumer that awaits
+// its import. It discounts the subscriptions that match any name.
+func (q *intake) hasOtherSubscriber(in *input) bool {
 	unnamed := strings.Replace(in.subject, q.stream+"."+in.consumer, q.stream+"."+q.id, 1)
-	return q.subscribers.Count(in.subject) > q.subscribers.Count(unnamed)
+	return q.host.Subscribers(in.subject) > q.host.Subscribers(unnamed)
 }

@@ -3,7 +3,6 @@ package cursors
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"strconv"
 	"time"
 
@@ -18,8 +17,8 @@ const (
 	metaTurn = "geomq.turn"
 )
 
-// IndefinitePause returns the end of a pause that begins at t and is not meant to expire.
-func IndefinitePause(t time.Time) *time.Time { return new(t.AddDate(100, 0, 0)) }
+// indefinitePause returns the end of a pause that begins at t and is not meant to expire.
+func indefinitePause(t time.Time) *time.Time { return new(t.AddDate(100, 0, 0)) }
 
 // OfGroup reports whether a consumer belongs to a consumer group.
 func OfGroup(cfg *server.ConsumerConfig) bool { return cfg.Metadata[metaLife] != "" }
@@ -75,14 +74,4 @@ func ConfigOf(c *server.ConsumerConfig) ConsumerConfig {
 func MarksOf(c *server.ConsumerConfig) Marks {
 	turn, _ := strconv.ParseUint(c.Metadata[metaTurn], 10, 64) // as in LifeOf
 	return Marks{Life: LifeOf(c), Turn: turn}
-}
-
-// JetStreamGroups returns the groups that have a JetStream consumer in a stream's store.
-func JetStreamGroups(store server.StreamStore) (names []string) {
-	for _, c := range slices.Collect(store.Consumers()) {
-		if cfg := c.GetConfig(); cfg != nil && OfGroup(cfg) {
-			names = append(names, cfg.Durable)
-		}
-	}
-	return names
 }

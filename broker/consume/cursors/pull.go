@@ -1,34 +1,14 @@
 package cursors
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/cursors/machine"
-	"geomq/broker/server/backpressure"
-	"geomq/broker/server/rpc"
+	"geomq/broker/consume/demand"
+	"geomq/broker/log/part"
 )
-
-// The statuses of a JetStream consumer.
-const (
-	statusNoMessages       = "404 No Messages"
-	statusTimeout          = "408 Request Timeout"
-	statusTooLarge         = "409 Message Size Exceeds MaxBytes"
-	statusBatchCompleted   = "409 Batch Completed"
-	statusConsumerDeleted  = "409 Consumer Deleted"
-	statusLeadershipChange = "409 Leadership Change"
-	statusMaxWaiting       = "409 Exceeded MaxWaiting"
-	statusNoResponders     = "503"
-)
-
-func statusHeader(status string) []byte { return []byte("NATS/1.0 " + status + "\r\n\r\n") }
 
 // A request from a leaf node can overtake the subscription to its inbox. It waits for that for interestTimeout.
 const (
@@ -36,106 +16,102 @@ const (
 	interestInterval = 20 * time.Millisecond
 )
 
-// relayGrace extends the request of a relay while it waits for its turn. Such a request expires within milliseconds, so with
-// many groups and large messages, most would be repeated without ever being served. A relay waits for a second.
-const relayGrace = 750 * time.Millisecond
-
-// pull is a waiting pull request.
+// pull is a waiting request: that of a client, or the fetch of a relay.
 type pull struct {
-	inbox string
-	// messages and bytes remain to be delivered. bytes is 0 without a limit.
-	messages, bytes int
-	noWait          bool
-	heartbeat       time.Duration
-
-	arrived time.Time
-	// expires and heartbeatAt are zero if the request has no such deadline.
-	expires, heartbeatAt time.Time
+	demand.Request
+	fetch *fetch // nil for a client
 	// subscribedAt is when the inbox was last seen to have a subscriber.
 	subscribedAt time.Time
-	served       bool                     // it has had a delivery
-	to           backpressure.Destination // set when it is first needed
 }
 
-// parsePull parses a pull request: empty, a batch size, or JSON.
-func parsePull(inbox, body string, now time.Time) (*pull, error) {
-	var options server.JSApiConsumerGetNextRequest
-	body = strings.TrimSpace(body)
-	if !strings.HasPrefix(body, "{") {
-		options.Batch, _ = strconv.Atoi(body) // anything else means 1, as in JetStream
-	} else if err := json.Unmarshal([]byte(body), &options); err != nil {
-		return nil, err
+func (r *pull) form() part.Form {
+	if r.fetch != nil {
+		return part.Canonical
 	}
-	switch {
-	case options.Heartbeat > 0 && options.Heartbeat > options.Expires/2:
-		return nil, errors.New("heartbeat value too large")
-	case options.MinPending != 0 || options.MinAckPending != 0 || options.Id != "":
-		return nil, errors.New("priority groups are not supported")
-	}
-	r := &pull{inbox: inbox, messages: max(options.Batch, 1), bytes: max(options.MaxBytes, 0), noWait: options.NoWait, arrived: now}
-	if options.Expires != 0 {
-		r.expires = now.Add(options.Expires)
-	}
-	if options.Heartbeat > 0 {
-		r.heartbeat = max(options.Heartbeat, time.Millisecond)
-		r.heartbeatAt = now.Add(r.heartbeat)
-	}
-	return r, nil
-}
-
-// deadline returns when the request ends at a consumer with that supply, or zero.
-func (r *pull) deadline(supply supply) time.Time {
-	if supply == available && r.noWait && !r.served && !r.expires.IsZero() && rpc.FromBroker(r.inbox) {
-		return r.expires.Add(relayGrace)
-	}
-	return r.expires
-}
-
-func (r *pull) withRemainder(status string) string {
-	return fmt.Sprintf("%s\r\n%s: %d\r\n%s: %d", status, server.JSPullRequestPendingMsgs, r.messages, server.JSPullRequestPendingBytes, r.bytes)
+	return part.Escaped
 }
 
 // pullQueue holds the waiting requests of one consumer, in the order in which they are served.
 type pullQueue struct {
-	out      *committer
+	consumer *consumer
 	requests []*pull
 	// changed is set if the result of clients may have changed.
 	changed bool
 }
 
-func (q *pullQueue) add(r *pull, limit int, now time.Time) {
-	if len(q.requests) >= limit {
-		q.present(now)
+// addPull adds a client's pull request, or refuses it.
+func (q *pullQueue) addPull(inbox, body string, now time.Time) {
+	c := q.consumer
+	r := &pull{Request: demand.ParsePull(inbox, []byte(body), now)}
+	status := r.Refusal(c.config())
+	if c.isPush() {
+		status = demand.PushBased
 	}
-	if len(q.requests) < limit {
-		q.hasSubscriber(r, now)
-		q.requests = append(q.requests, r)
-		q.changed = true
-	} else if r.heartbeat == 0 { // as in JetStream, other clients retry when they miss the heartbeat
-		q.out.sendStatus(r.inbox, statusMaxWaiting, false)
+	if status == "" {
+		status = c.priority.Admit(c.config(), &r.Request)
 	}
+	if limit := c.cursor.Settings().MaxWaiting; status == "" && len(q.requests) >= limit && q.presentPulls(now) >= limit {
+		status = r.Excess(c.backlog())
+	}
+	if status != "" {
+		q.sendStatus(r, r.FinalStatus(status))
+		return
+	}
+	q.add(r, now)
 }
 
-// finish removes a request, and sends it the status unless that is empty.
-func (q *pullQueue) finish(r *pull, status string) {
+func (q *pullQueue) add(r *pull, now time.Time) {
+	q.hasSubscriber(r, now)
+	q.requests = demand.Enqueue(q.requests, r)
+	q.changed = q.changed || r.fetch == nil
+}
+
+func (q *pullQueue) remove(r *pull) {
 	at := slices.Index(q.requests, r)
 	q.requests = slices.Delete(q.requests, at, at+1)
-	q.changed = true
-	if status != "" {
-		q.out.sendStatus(r.inbox, status, r.served)
+	q.changed = q.changed || r.fetch == nil
+}
+
+// finish removes a request, and sends a client the status unless that is empty.
+func (q *pullQueue) finish(r *pull, status string) {
+	q.remove(r)
+	if r.fetch != nil {
+		q.consumer.takeBack(r.fetch)
+		return
+	}
+	q.sendStatus(r, r.FinalStatus(status))
+}
+
+// sendStatus sends a status, unless it is nil, after the messages that the request has received.
+func (q *pullQueue) sendStatus(r *pull, header []byte) {
+	if header != nil {
+		q.consumer.part.out.sendStatus(r.Inbox, header, r.Served && q.consumer.awaitsCommits())
 	}
 }
 
 func (q *pullQueue) hasSubscriber(r *pull, now time.Time) bool {
-	if r.subscribedAt != now && q.out.sender.HasInterest(r.inbox) {
+	if r.subscribedAt == now {
+		return true
+	}
+	sender := q.consumer.part.out.sender
+	var subscribed bool
+	switch {
+	case r.fetch != nil && r.fetch.local != nil:
+		subscribed = true
+	case r.Push != nil:
+		subscribed = sender.Bound(r.Inbox, r.Push.DeliverGroup)
+	default:
+		subscribed = sender.HasInterest(r.Inbox)
+	}
+	if subscribed {
 		r.subscribedAt = now
 	}
-	return r.subscribedAt == now
+	return subscribed
 }
 
 // isAbandoned reports whether the sender of a request has unsubscribed.
 func (q *pullQueue) isAbandoned(r *pull, now time.Time) bool {
-	early := r.subscribedAt.IsZero() && now.Sub(r.arrived) < interestTimeout
+	early := r.subscribedAt.IsZero() && now.Sub(r.Arrived) < interestTimeout
 	return !q.hasSubscriber(r, now) && !early
 }
 
@@ -151,100 +127,172 @@ func (q *pullQueue) present(now time.Time) (n int) {
 	return n
 }
 
-// first returns the request that gets the next message, or nil.
-func (q *pullQueue) first(now time.Time) *pull {
+// presentPulls is like present, but counts the pull requests of clients.
+func (q *pullQueue) presentPulls(now time.Time) (n int) {
+	q.present(now)
+	for _, r := range q.requests {
+		if r.fetch == nil && r.Push == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// nextForm returns the form in which the next message is probably needed.
+func (q *pullQueue) nextForm() part.Form {
+	if len(q.requests) == 0 {
+		return part.Escaped
+	}
+	return q.requests[0].form()
+}
+
+// recipient returns the request that gets the next message, and has reserved memory for it. If there is none, it returns the reason.
+func (q *pullQueue) recipient(size int, now time.Time) (*pull, supply) {
+	c := q.consumer
+	reason := available
 	for i := 0; i < len(q.requests); {
 		switch r := q.requests[i]; {
-		case hasPassed(r.deadline(available), now):
-			q.finish(r, r.withRemainder(statusTimeout))
-		case q.hasSubscriber(r, now):
-			return r
+		case r.fetch == nil && r.Expired(now):
+			q.finish(r, demand.Timeout)
 		case q.isAbandoned(r, now):
 			q.finish(r, "")
+		case r.fetch != nil: // the relay has reserved memory
+			return r, available
+		case c.priority.Outdated(&r.Request):
+			q.finish(r, demand.WrongPin)
+		case c.priority.Allows(&r.Request, c.workload) == 0:
+			if c.config().PriorityPolicy == server.PriorityOverflow {
+				reason = belowThreshold
+			}
+			i++
+		case r.subscribedAt == now && !r.Paced(now) && q.reserve(r, size):
+			return r, available
 		default:
 			i++
 		}
 	}
-	return nil
+	return nil, reason
 }
 
-// recipient returns the first request that is not a relay's probe, or nil.
-func (q *pullQueue) recipient() *pull {
+// reserve reports whether a client has memory for a message. If not, the consumer is resumed later.
+func (q *pullQueue) reserve(r *pull, size int) bool {
+	if r.To.Receiver == nil {
+		r.To = q.consumer.part.cfg.Memory.Destination(r.Inbox)
+	}
+	return r.To.Reserve(size, q.consumer)
+}
+
+// firstTaker returns the first request that asks for messages, or nil.
+func (q *pullQueue) firstTaker() *pull {
 	for _, r := range q.requests {
-		if r.bytes != 1 {
+		if r.Messages > 0 {
 			return r
 		}
 	}
 	return nil
 }
 
-// charge accounts for a delivery, and moves the request to the end of the queue.
-func (q *pullQueue) charge(r *pull, size int, now time.Time) {
-	limited := r.bytes > 0
-	r.served = true
-	r.messages--
-	r.bytes = max(r.bytes-size, 0)
-	if r.heartbeat > 0 {
-		r.heartbeatAt = now.Add(r.heartbeat)
+// refuse ends a request that has no room for a message of that size.
+func (q *pullQueue) refuse(r *pull, size int, now time.Time) {
+	if r.fetch == nil {
+		q.finish(r, demand.TooLarge)
+		return
 	}
+	r.fetch.nextSize = size
+	q.consumer.answerFetch(r, available, now)
+}
+
+// charge accounts for a delivery, and moves the request behind the others of its priority.
+func (q *pullQueue) charge(r *pull, size int, now time.Time) {
+	status, complete := r.Charge(size, now)
 	switch {
-	case r.messages == 0 && r.bytes > 0:
-		q.finish(r, r.withRemainder(statusBatchCompleted))
-	case r.messages == 0 || (limited && r.bytes == 0):
-		q.finish(r, "")
+	case complete && r.fetch != nil && q.consumer.hasMore():
+		q.consumer.answerFetch(r, available, now)
+	case complete && r.fetch != nil: // it stays until the consumer knows whether it has another message
+		r.Messages = 0
+	case complete:
+		q.finish(r, status)
 	case len(q.requests) > 1:
 		at := slices.Index(q.requests, r)
-		q.requests = append(slices.Delete(q.requests, at, at+1), r)
+		q.requests = demand.Enqueue(slices.Delete(q.requests, at, at+1), r)
+	}
+	q.requestConfirmation(r)
+}
+
+// hasMore reports whether a new message can probably be delivered. Loading it would pass the other subjects before it although no client
+// is pulling, and a later filter would miss them.
+func (c *consumer) hasMore() bool {
+	last := c.cursor.Last()
+	return c.cursor.Admits(last+1) && c.deliverable(c.reader.pending(last), last) > 0
+}
+
+// requestConfirmation sends a subscriber a flow control request if one is due.
+func (q *pullQueue) requestConfirmation(r *pull) {
+	if c := q.consumer; r.ConfirmationDue() {
+		c.send(output{inbox: r.Inbox, reply: r.AwaitConfirmation(c.part.name, c.name), header: demand.Header(demand.FlowControl)})
+	}
+}
+
+// confirm applies a subscriber's reply to a flow control request.
+func (q *pullQueue) confirm(subject string) {
+	for _, r := range q.requests {
+		if r.Confirm(subject) {
+			q.requestConfirmation(r)
+		}
 	}
 }
 
 // serveDeadlines ends the requests that must not wait any longer, and sends heartbeats. It returns the next deadline, or zero.
-func (q *pullQueue) serveDeadlines(cursor *machine.Cursor, supply supply, now time.Time) (next time.Time) {
+func (q *pullQueue) serveDeadlines(supply supply, now time.Time) (next time.Time) {
+	c := q.consumer
 	for _, r := range slices.Backward(q.requests) {
-		immediate := r.noWait && r.expires.IsZero()
+		immediate := r.Options.NoWait && r.Expires.IsZero()
+		exhausted := supply == drained || supply == unconfirmed
 		switch {
-		case hasPassed(r.deadline(supply), now):
-			q.finish(r, r.withRemainder(statusTimeout))
+		case r.fetch != nil:
+			next = demand.Earlier(next, c.serveFetch(r, supply, now))
+		case r.Expired(now):
+			q.finish(r, demand.Timeout)
 		case r.subscribedAt.IsZero() && !q.isAbandoned(r, now):
-			next = earlier(next, now.Add(interestInterval))
-		case r.subscribedAt.IsZero(), hasPassed(r.heartbeatAt, now) && q.isAbandoned(r, now):
+			next = demand.Earlier(next, now.Add(interestInterval))
+		case r.subscribedAt.IsZero(), r.HeartbeatDue(now) && q.isAbandoned(r, now):
 			q.finish(r, "")
-		case supply != available && immediate, (supply == drained || supply == unconfirmed) && r.noWait && r.served:
-			q.finish(r, statusNoMessages)
+		case immediate && (supply != available || c.priority.Allows(&r.Request, c.workload) == 0), exhausted && r.EndsWhenDrained():
+			q.finish(r, demand.NoMessages)
 		default:
-			q.sendHeartbeat(r, cursor, now)
-			next = earlier(next, earlier(r.deadline(supply), r.heartbeatAt))
+			q.sendHeartbeat(r, now)
+			next = demand.Earlier(next, r.NextDeadline(now))
 		}
 	}
 	return next
 }
 
-func (q *pullQueue) sendHeartbeat(r *pull, cursor *machine.Cursor, now time.Time) {
-	if !hasPassed(r.heartbeatAt, now) {
+func (q *pullQueue) sendHeartbeat(r *pull, now time.Time) {
+	if !r.HeartbeatDue(now) {
 		return
 	}
-	r.heartbeatAt = now.Add(r.heartbeat)
-	status := fmt.Sprintf("100 Idle Heartbeat\r\n%s: %d\r\n%s: %d", server.JSLastConsumerSeq, cursor.Sequence(), server.JSLastStreamSeq, cursor.Last())
-	q.out.sendStatus(r.inbox, status, false)
+	c := q.consumer
+	header := r.Heartbeat(c.cursor.Sequence(), uint64(c.cursor.Last()), now)
+	ordered := r.Push != nil && c.awaitsCommits() // a subscriber would take a message that is held back for a lost one
+	c.part.out.sendStatus(r.Inbox, header, ordered)
 }
 
-// clients returns the inboxes of the requests that do not come from a relay, which learns of a new leader by itself.
+// dropFetches removes the requests of relays.
+func (q *pullQueue) dropFetches() {
+	for _, r := range slices.Backward(q.requests) {
+		if r.fetch != nil {
+			q.finish(r, "")
+		}
+	}
+}
+
+// clients returns the inboxes of the clients' pull requests.
 func (q *pullQueue) clients() (inboxes []string) {
 	for _, r := range q.requests {
-		if !rpc.FromBroker(r.inbox) {
-			inboxes = append(inboxes, r.inbox)
+		if r.fetch == nil && r.Push == nil {
+			inboxes = append(inboxes, r.Inbox)
 		}
 	}
 	slices.Sort(inboxes)
 	return slices.Compact(inboxes)
-}
-
-func hasPassed(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
-
-// earlier returns the earlier of two deadlines, where zero means none.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
-		return b
-	}
-	return a
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"geomq/broker/log/part"
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -20,6 +21,7 @@ type reader struct {
 	source *source
 	topics geo.Topics
 	wake   func() // called when there may be a new message
+	latest latestOffsets
 
 	// While the reader is registered, every message for it up to the source's end is in unknown or in matches, which follow that.
 	unknown geo.Range
@@ -29,25 +31,51 @@ type reader struct {
 	unseen geo.Offset
 
 	// If counted is set, backlog is the number of messages for the cursor. The count itself has included those through
-	// countedThrough, when the source had these values of first and deleted.
-	counted        bool
-	backlog        uint64
-	countedThrough geo.Offset
-	first          geo.Offset
-	deleted        int
+	// countedThrough, when the source had these values of first and revision. If behind is set, backlog has no later ones.
+	counted, behind bool
+	backlog         uint64
+	countedThrough  geo.Offset
+	first           geo.Offset
+	revision        uint64
 }
 
-// reset discards what the reader knows, and sets its filter.
-func (r *reader) reset(topics geo.Topics) {
+// reset discards what the reader knows, and sets its filter. Up to latest, it finds only the last message of each subject.
+func (r *reader) reset(topics geo.Topics, latest geo.Offset) {
 	r.source.unregister(r)
 	r.topics = topics
 	if len(topics) == 0 {
 		r.topics = geo.Topics{">"}
 	}
+	r.latest = latestOffsets{through: latest}
+	r.counted = false
+}
+
+// restart makes the reader search the log again.
+func (r *reader) restart() {
+	r.source.unregister(r)
+	r.wake()
+}
+
+// fallBehind tells the reader that the messages after an offset will not be added. One that is still loading a backlog continues
+// with those, because searching and counting from its position would take longer the further it is behind.
+func (r *reader) fallBehind(scanned geo.Offset) {
+	if r.passed >= r.unknown.Last {
+		r.restart()
+		return
+	}
+	r.unknown.Last = r.source.end
+	r.matches = nil
+	if !r.behind {
+		r.behind = true
+		r.countedThrough = max(r.countedThrough, scanned)
+	}
+	r.wake()
 }
 
 // selects reports whether a message is for the cursor.
-func (r *reader) selects(subject string) bool { return r.topics.Matches(subject) && !isFiller(subject) }
+func (r *reader) selects(subject []byte) bool {
+	return r.topics[0] == ">" || r.topics.Matches(string(subject))
+}
 
 // add records a new message that matches the filter.
 func (r *reader) add(offset geo.Offset) {
@@ -65,7 +93,7 @@ func (r *reader) add(offset geo.Offset) {
 		r.unknown.Last = r.matches[0].Last
 		r.matches = r.matches[1:]
 	}
-	if offset > r.countedThrough {
+	if offset > r.countedThrough && !r.behind {
 		r.backlog++
 	}
 	r.wake()
@@ -81,33 +109,69 @@ func (r *reader) distrust(through geo.Offset) {
 
 // next returns the first offset after last that may have a message for the cursor, or false if there is none.
 func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
-	r.passed = last
+	from := max(last, r.latest.through)
+	r.passed = from
 	if !r.source.readers[r] {
-		r.unknown = geo.Range{First: r.source.end + 1}
-		if r.source.mayMatch(r.topics, last) {
-			r.unknown = geo.Range{First: 1, Last: r.source.end}
-		} else {
-			r.unseen = r.source.end
-		}
-		r.matches = nil
-		r.counted = false
-		r.source.register(r)
+		r.register(from)
 	}
-	if offset := max(last+1, r.unknown.First); offset <= r.unknown.Last {
+	if last < from {
+		r.unseen = max(r.unseen, from)
+		if offset, found := r.latest.next(last); found {
+			return offset, true
+		}
+	}
+	if offset := max(from+1, r.unknown.First); offset <= r.unknown.Last {
 		return offset, true
 	}
-	for len(r.matches) > 0 && r.matches[0].Last <= last {
+	for len(r.matches) > 0 && r.matches[0].Last <= from {
 		r.matches = r.matches[1:]
 	}
 	if len(r.matches) == 0 {
 		return 0, false
 	}
-	return max(last+1, r.matches[0].First), true
+	return max(from+1, r.matches[0].First), true
+}
+
+func (r *reader) register(last geo.Offset) {
+	end := r.source.end
+	r.unknown = r.source.span(r.topics, last)
+	if r.unknown.First > max(last+1, r.source.first) || r.unknown.Last < end {
+		r.unseen = end
+	}
+	if r.unknown.Len() == 0 {
+		r.unknown = geo.Range{First: end + 1}
+	}
+	r.matches = nil
+	r.counted = false
+	r.source.register(r)
+}
+
+// passOthers returns the end of the run of other subjects that begins at an offset. It reads at most budget of them.
+func (r *reader) passOthers(offset geo.Offset, budget *int) (through geo.Offset) {
+	through = offset
+	rest := geo.Range{First: offset + 1, Last: min(offset+geo.Offset(*budget), r.unknown.Last)}
+	_ = r.source.log.Store.Subjects(rest, func(next geo.Offset, subject string) bool { // the next load examines a hole
+		if next != through+1 || r.topics.Matches(subject) {
+			return false
+		}
+		through = next
+		return true
+	})
+	*budget -= int(through - offset)
+	return through
+}
+
+// passRemoved tells the reader that its cursor has passed offsets without entries. If retention has removed them since the last count,
+// pending could no longer tell that the backlog includes them.
+func (r *reader) passRemoved(through geo.Offset) {
+	if through >= r.first && through < r.source.log.Extent().First {
+		r.counted = false
+	}
 }
 
 // matchesIn returns the offsets of the reader's messages in a range, or false if it does not know all of them.
 func (r *reader) matchesIn(offsets geo.Range) (geo.Ranges, bool) {
-	if offsets.First <= max(r.passed, r.unknown.Last) || r.source.deleted > 0 {
+	if offsets.First <= max(r.passed, r.unknown.Last) || r.source.absent > 0 {
 		return nil, false
 	}
 	offsets.First = max(offsets.First, r.source.first)
@@ -123,18 +187,20 @@ func (r *reader) pending(last geo.Offset) uint64 {
 	case !found:
 		r.backlog = 0
 		r.countedThrough = max(s.end, last)
-		r.counted = true
-	case !r.counted || trimmed || s.deleted != r.deleted:
-		var err error
-		r.backlog, r.countedThrough, err = s.count(r.topics, next-1)
-		if err != nil { // a file is damaged, so any offset may match
-			r.backlog = uint64(s.end - last)
-			r.countedThrough = s.end
-		}
-		r.counted = true
+	case !r.counted || trimmed || s.revision != r.revision:
+		r.backlog, r.countedThrough = s.count(r.topics, max(next-1, r.latest.through))
+		r.backlog += r.latest.count(s, last)
+	case r.behind:
+		var more uint64
+		more, r.countedThrough = s.count(r.topics, r.countedThrough)
+		r.backlog += more
 	}
+	// The store's index of subjects keeps counting an entry that was removed as corrupt, until the next start.
+	r.backlog = min(r.backlog, geo.Range{First: last + 1, Last: max(s.end, r.countedThrough)}.Len())
+	r.counted = true
+	r.behind = false
 	r.first = s.first
-	r.deleted = s.deleted
+	r.revision = s.revision
 	return r.backlog
 }
 
@@ -150,10 +216,10 @@ func (r *reader) undelivered(gaps group.Position, limit int) (offsets []geo.Offs
 				offsets = append(offsets, offset)
 				continue
 			}
-			m, removedThrough := r.source.load(offset)
+			e, removedThrough := r.source.load(offset, part.Escaped)
 			if removedThrough > 0 {
 				offset = removedThrough
-			} else if m == nil || r.selects(m.Subject) {
+			} else if e == nil || r.selects(e.Subject) {
 				offsets = append(offsets, offset)
 			}
 		}

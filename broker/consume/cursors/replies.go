@@ -22,59 +22,49 @@ const (
 	replyNak      = "-NAK"
 )
 
-// receive handles a pull request or an acknowledgement.
+// receive handles a client's message.
 func (c *consumer) receive(in *input, now time.Time) {
-	if c.suspended {
-		if len(c.deferred) < maxQueued {
-			c.deferred = append(c.deferred, *in)
-		}
-		c.completeWhileSuspended(in)
-		return
-	}
 	c.schedule()
-	if in.isPull() {
-		c.addPull(in.reply, in.body, now)
-		return
+	c.activeAt = now
+	switch {
+	case in.kind == ackInput:
+		c.receiveAck(in, now)
+	case in.kind == flowInput:
+		c.pulls.confirm(in.subject)
+	case in.reply != "":
+		c.relayed = false
+		c.pulls.addPull(in.reply, in.body, now)
 	}
-	c.part.out.noteAck(in)
+}
+
+func (c *consumer) receiveAck(in *input, now time.Time) {
+	if c.stored {
+		c.part.out.noteAck(in)
+	}
 	c.apply(in.delivery, in.body, now)
 	c.record()
-	if request, pulls := strings.CutPrefix(in.body, replyNext); pulls {
-		c.addPull(in.reply, request, now)
-		return
-	}
+	request, pulls := strings.CutPrefix(in.body, replyNext)
 	// If another region has delivered the message, the acknowledgement is confirmed once it has been forwarded there.
 	passed := geo.Offset(in.delivery.Stream) <= c.cursor.Last()
-	if in.reply != "" && (passed || !isFinal(in.body)) {
-		c.part.out.send(output{inbox: in.reply})
+	switch {
+	case in.reply == "":
+	case pulls:
+		c.pullNext(in.reply, request)
+	case passed || !isFinal(in.body):
+		c.send(output{inbox: in.reply})
 	}
 }
 
-// completeWhileSuspended stores the effect of an input that completes a message. The JetStream consumer confirms that input, and may
-// then be deleted, so the effect must not depend on Activate. The input is repeated there, which sends its advisory.
-func (c *consumer) completeWhileSuspended(in *input) {
-	if c.cursor == nil || !in.completes() {
-		return
-	}
-	offset := geo.Offset(in.delivery.Stream)
-	if strings.HasPrefix(in.body, replyTerm) {
-		c.cursor.Drop(offset)
-	} else {
-		c.apply(in.delivery, in.body, time.Now())
-	}
-	c.record()
-}
-
-func (c *consumer) addPull(inbox, body string, now time.Time) {
-	if inbox == "" {
-		return
-	}
-	r, err := parsePull(inbox, body, now)
-	if err != nil {
-		c.part.out.sendStatus(inbox, "400 Bad Request - "+err.Error(), false)
-		return
-	}
-	c.pulls.add(r, c.cursor.Settings().MaxWaiting, now)
+// pullNext serves the pull request in an acknowledgement. The consumer of a whole log may have its next message in any part.
+func (c *consumer) pullNext(inbox, request string) {
+	p := c.part
+	namespace := c.config().Metadata[MetaStream]
+	belongsToLog := c.relayed && (c.ofGroup() || namespace != "")
+	p.callbacks = append(p.callbacks, func() {
+		if !belongsToLog || !p.cfg.Clients.PullLog(p.id, c.name, namespace, inbox, []byte(request)) {
+			p.intake.add(input{kind: pullInput, consumer: c.name, subject: p.intake.pullPrefix + c.name, reply: inbox, body: request})
+		}
+	})
 }
 
 func isFinal(body string) bool { return body != replyProgress && !strings.HasPrefix(body, replyNak) }
@@ -85,23 +75,39 @@ func (c *consumer) apply(d jsapi.Delivery, body string, now time.Time) {
 	switch {
 	case offset > c.cursor.Last():
 	case body == "" || body == replyAck || body == replyOK || strings.HasPrefix(body, replyNext):
-		if d.Count > 0 {
-			c.cursor.Ack(offset)
-		} else { // see dedupe.UnprocessedAck
-			c.cursor.Drop(offset)
-		}
-		c.ackedAt = now
-	case !isFinal(body) && d.Count < c.cursor.Leases()[offset].Deliveries: // it has been redelivered since
-	case body == replyProgress:
+		c.acknowledge(d, now)
+	case body == replyProgress: // the member may still be working on an earlier delivery
 		c.cursor.Extend(offset, now.UnixNano())
 	case strings.HasPrefix(body, replyNak):
-		if c.cursor.Nak(offset, nakDelay(body[len(replyNak):]), now.UnixNano()) {
+		redelivered := d.Count < c.cursor.Leases()[offset].Deliveries
+		if !redelivered && c.cursor.Nak(offset, nakDelay(body[len(replyNak):]), now.UnixNano()) {
 			c.adviseNak(d)
 		}
 	case strings.HasPrefix(body, replyTerm):
 		c.cursor.Drop(offset)
-		c.ackedAt = now
+		c.acknowledgeEarlier(offset, now)
 		c.adviseTerminated(d, strings.TrimSpace(body[len(replyTerm):]))
+	}
+}
+
+func (c *consumer) acknowledge(d jsapi.Delivery, now time.Time) {
+	offset := geo.Offset(d.Stream)
+	if c.config().AckPolicy == server.AckExplicit {
+		c.sampleAck(d, now)
+	}
+	if d.Count > 0 {
+		c.cursor.Ack(offset)
+	} else { // see dedupe.UnprocessedAck
+		c.cursor.Drop(offset)
+	}
+	c.acknowledgeEarlier(offset, now)
+}
+
+// acknowledgeEarlier notes that a message is complete. With the ack policy all, so are those before it.
+func (c *consumer) acknowledgeEarlier(offset geo.Offset, now time.Time) {
+	c.ackedAt = now
+	if c.config().AckPolicy == server.AckAll {
+		c.cursor.AckThrough(offset)
 	}
 }
 
@@ -116,7 +122,7 @@ func nakDelay(argument string) time.Duration {
 	return delay
 }
 
-// applyForwarded applies a reply that another consumer of the group has received.
+// applyForwarded applies a reply that another consumer of the group has received, or a delivery that was returned.
 func (c *consumer) applyForwarded(ack group.Ack, now time.Time) {
 	lease, leased := c.cursor.Leases()[ack.Offset]
 	switch {

@@ -1,15 +1,13 @@
 package cursors
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
-	"geomq/broker/server/datadir"
-	"geomq/broker/server/private"
+	"geomq/broker/log/part"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
@@ -27,7 +25,7 @@ type siblings struct {
 	name     geo.LogName
 	parts    []geo.CommitLog
 	listedAt time.Time
-	local    map[geo.CommitLog]private.Copy
+	local    map[geo.CommitLog]part.Store
 	remote   map[geo.CommitLog]remoteExtent
 }
 
@@ -38,7 +36,7 @@ type remoteExtent struct {
 }
 
 func newSiblings(cfg *Config, name geo.LogName) *siblings {
-	return &siblings{cfg: cfg, name: name, local: map[geo.CommitLog]private.Copy{}, remote: map[geo.CommitLog]remoteExtent{}}
+	return &siblings{cfg: cfg, name: name, local: map[geo.CommitLog]part.Store{}, remote: map[geo.CommitLog]remoteExtent{}}
 }
 
 func (s *siblings) Parts() []geo.CommitLog {
@@ -51,28 +49,22 @@ func (s *siblings) Parts() []geo.CommitLog {
 
 func (s *siblings) Warn(reason string) { s.cfg.Groups.WarnOfCopies(s.name, reason) }
 
-func (s *siblings) localCopy(id geo.CommitLog) (private.Copy, error) {
-	if c, known := s.local[id]; known && !sys.IsClosed(c.Stopped) {
-		return c, nil
+func (s *siblings) localCopy(id geo.CommitLog) (part.Store, error) {
+	if store, known := s.local[id]; known && !sys.IsClosed(store.Closed()) {
+		return store, nil
 	}
 	delete(s.local, id)
-	stream, err := private.StreamOf(s.cfg.Server(), datadir.AppAccount, id.Stream())
-	if err != nil {
-		return private.Copy{}, err
-	}
-	c, err := stream.Copy()
+	store, err := s.cfg.Stores.Open(id)
 	if err == nil {
-		s.local[id] = c
+		s.local[id] = store
 	}
-	return c, err
+	return store, err
 }
 
 func (s *siblings) Offsets(ctx context.Context, id geo.CommitLog) (geo.Range, <-chan struct{}, error) {
-	if c, err := s.localCopy(id); err == nil {
-		grown := c.Written()
-		var state server.StreamState
-		c.Store.FastState(&state)
-		return geo.Range{First: geo.Offset(max(state.FirstSeq, 1)), Last: geo.Offset(state.LastSeq)}, grown, nil
+	if store, err := s.localCopy(id); err == nil {
+		appended := store.Appended()
+		return store.Extent().Range, appended, nil
 	}
 	extent := s.remote[id]
 	if time.Now().After(extent.expires) && ctx.Err() == nil {
@@ -89,44 +81,25 @@ func (s *siblings) Offsets(ctx context.Context, id geo.CommitLog) (geo.Range, <-
 }
 
 func (s *siblings) Entries(ctx context.Context, id geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	c, err := s.localCopy(id)
+	store, err := s.localCopy(id)
 	if err != nil {
 		return s.cfg.Groups.EntriesOf(ctx, id, r)
 	}
 	return func(yield func(*entry.Entry, error) bool) {
-		var buffer server.StoreMsg
-		var e entry.Entry
-		for offset := r.First; offset <= r.Last; offset = e.Offset + 1 {
-			m, err := c.Store.LoadMsg(uint64(offset), &buffer)
-			if err != nil { // a missing or corrupt entry cannot be compared
-				m, _, err = c.Store.LoadNextMsg("", false, uint64(offset)+1, &buffer)
+		for rest := r; ; {
+			wanted := true
+			err := store.Read(rest, part.Canonical, func(e *entry.Entry) bool {
+				wanted = yield(e, nil)
+				return wanted && ctx.Err() == nil
+			})
+			if hole, isHole := errors.AsType[*part.HoleError](err); isHole { // a missing or corrupt entry cannot be compared
+				rest.First = hole.Offsets.Last + 1
+				continue
 			}
-			if errors.Is(err, server.ErrStoreEOF) {
-				return
-			}
-			if err == nil {
-				err = ctx.Err()
-			}
-			if err != nil {
+			if err = cmp.Or(err, ctx.Err()); err != nil && wanted {
 				yield(nil, err)
-				return
 			}
-			e = entryOf(private.AsMessage(m))
-			if e.Offset > r.Last || !yield(&e, nil) {
-				return
-			}
+			return
 		}
 	}
-}
-
-// entryOf returns a stored message as it was published. If a producer imitates a replica's headers, the result is wrong, so it must
-// only be used to find candidates.
-func entryOf(m *private.Message) entry.Entry {
-	offset := geo.Offset(m.Sequence)
-	if entry.MayBeStored(m.Header, offset) {
-		if e, err := entry.FromStored(offset, m.SubjectBytes(), m.Header, m.Body); err == nil {
-			return e
-		}
-	}
-	return entry.Entry{Offset: offset, Time: m.Time, Subject: m.SubjectBytes(), Header: m.Header, Body: m.Body}
 }

@@ -1,50 +1,32 @@
 package cursors
 
 import (
-	"context"
 	"errors"
-	"slices"
-	"sort"
-	"strings"
-	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
+	"geomq/broker/log/part"
 	"geomq/geo"
+	"geomq/geo/entry"
 )
 
-const (
-	// scanPerReader is the number of new messages for each reader up to which reading their subjects for all readers at
-	// once is worthwhile.
-	scanPerReader = 512
-	// explainInterval is the least time between two queries for the reasons of absent entries, and explainTimeout limits one.
-	explainInterval = 100 * time.Millisecond
-	explainTimeout  = 500 * time.Millisecond
-)
-
-// fillers matches the entries that occupy offsets until they are purged. They are not messages, but a filter such as ">" matches them.
-const fillers geo.Topic = storage.FillerPrefix + ">"
-
-func isFiller(subject string) bool { return strings.HasPrefix(subject, storage.FillerPrefix) }
+// scanPerReader is the number of new messages for each reader up to which reading their subjects for all readers at once is
+// worthwhile.
+const scanPerReader = 512
 
 // source reads the leader's copy of a part for all its cursors.
-//
-// The store's own search for a subject skips missing and corrupt entries without an error. A source therefore loads each
-// offset that it cannot rule out.
 type source struct {
-	id      geo.CommitLog
-	store   server.StreamStore
-	damage  Damage
-	reasons Reasons
+	log *part.Checked
 
-	// These are as of the last refresh. removals counts the refreshes that have found entries removed or restored.
-	first, end geo.Offset
-	deleted    int
-	removals   uint64
+	// These are as of the last refresh. removals counts the refreshes that have found entries removed or restored, and revision those
+	// after which a count of the entries between first and end is outdated.
+	first, end         geo.Offset
+	absent             uint64
+	removals, revision uint64
+	// firstHole is the first absent offset, or 0 if that is unknown.
+	firstHole geo.Offset
+	// countedDamage has the damaged offsets that counts have included. Their loss may be recorded at any time.
+	countedDamage geo.Ranges
 
 	readers map[*reader]bool // those that are notified of new messages
 	filters *gsl.GenericSublist[*reader]
@@ -54,54 +36,73 @@ type source struct {
 	// unseen is the last offset that was removed before its subject was read.
 	unseen geo.Offset
 
-	explained geo.Ranges
-	explainAt time.Time // when explained may be queried again
-	loaded    server.StoreMsg
+	loaded *entry.Entry
+	keep   func(*entry.Entry) bool // sets loaded
 }
 
-func newSource(id geo.CommitLog, store server.StreamStore, cfg *Config) *source {
-	s := &source{id: id, store: store, damage: cfg.Damage, reasons: cfg.Reasons, readers: map[*reader]bool{}, filters: gsl.NewSublist[*reader]()}
-	s.byFilter = map[string]*reader{}
+func newSource(log *part.Checked) *source {
+	s := &source{log: log, readers: map[*reader]bool{}, filters: gsl.NewSublist[*reader](), byFilter: map[string]*reader{}}
+	s.keep = func(e *entry.Entry) bool {
+		s.loaded = e
+		return false
+	}
 	s.refresh()
 	return s
 }
 
 // refresh reads the extent of the log, and notifies the readers of the new messages that match their filters.
 func (s *source) refresh() {
-	var state server.StreamState
-	s.store.FastState(&state)
-	if first := geo.Offset(state.FirstSeq); first != s.first || state.NumDeleted != s.deleted {
-		s.first = first
-		s.deleted = state.NumDeleted
+	extent := s.log.Extent()
+	if extent.First != s.first || extent.Absent != s.absent {
 		s.removals++
 	}
-	scanned := s.end
-	s.end = geo.Offset(state.LastSeq)
-	if s.end < scanned || uint64(s.end-scanned) > uint64(scanPerReader*len(s.readers)) {
-		s.resetReaders()
-		return
+	switch {
+	case extent.Absent != s.absent:
+		s.revision++
+		s.firstHole = 0
+	case extent.Absent > 0 && extent.First != s.first && extent.First > s.firstHole:
+		// Retention may have removed as many holes as deletions have added.
+		s.revision++
+		s.firstHole = 0
+		if holes, _ := s.log.Holes(); len(holes) > 0 { // otherwise it stays unknown
+			s.firstHole = holes[0].First
+		}
 	}
-	for offset := scanned + 1; offset <= s.end; offset++ {
-		subject, err := s.store.SubjectForSeq(uint64(offset))
-		if err == nil && isFiller(subject) {
-			continue
+	s.first = extent.First
+	s.absent = extent.Absent
+	scanned := s.end
+	s.end = extent.Last
+	switch {
+	case s.end < scanned:
+		for r := range s.readers {
+			r.restart()
 		}
-		if err == nil {
-			s.filters.Match(subject, func(r *reader) { r.add(offset) })
-		} else if _, removedThrough := s.load(offset); removedThrough > 0 {
-			offset = removedThrough
-			s.unseen = max(s.unseen, offset)
-		} else {
-			s.distrust()
-			return
+	case uint64(s.end-scanned) > uint64(scanPerReader*len(s.readers)):
+		for r := range s.readers {
+			r.fallBehind(scanned)
 		}
+	case s.end > scanned:
+		s.scan(scanned + 1)
 	}
 }
 
-// distrust makes each reader find out for itself whether it may pass an unreadable entry.
-func (s *source) distrust() {
-	for r := range s.readers {
-		r.distrust(s.end)
+// scan notifies the readers of the messages from an offset on.
+func (s *source) scan(next geo.Offset) {
+	err := s.log.Subjects(geo.Range{First: next, Last: s.end}, func(offset geo.Offset, subject string) bool {
+		if offset > next {
+			s.unseen = offset - 1
+		}
+		next = offset + 1
+		s.filters.Match(subject, func(r *reader) { r.add(offset) })
+		return true
+	})
+	switch {
+	case err != nil: // each reader finds out for itself whether it may pass the unreadable entry
+		for r := range s.readers {
+			r.distrust(s.end)
+		}
+	case next <= s.end:
+		s.unseen = s.end
 	}
 }
 
@@ -115,18 +116,11 @@ func (s *source) scanSince(after geo.Offset, readers []*reader) {
 	s.refresh()
 }
 
-func (s *source) resetReaders() {
-	for r := range s.readers {
-		s.unregister(r)
-		r.wake()
-	}
-}
-
 func (s *source) register(r *reader) {
 	s.readers[r] = true
 	s.byFilter[r.topics.String()] = r
 	for _, topic := range r.topics {
-		_ = s.filters.Insert(string(topic), r) // withConfig has validated the topic
+		_ = s.filters.Insert(string(topic), r) // the consumer's settings have been validated
 	}
 }
 
@@ -141,131 +135,74 @@ func (s *source) unregister(r *reader) {
 	}
 }
 
-// load returns the message at an offset, which is valid until the next call. If there is none, it returns the offset through
+// load returns the entry at an offset, which is valid until the next call. If there is none, it returns the offset through
 // which entries were removed for a recorded reason. If that is 0 too, the entry is missing or corrupt.
-func (s *source) load(offset geo.Offset) (m *private.Message, removedThrough geo.Offset) {
-	found, err := s.store.LoadMsg(uint64(offset), &s.loaded)
-	switch {
-	case err == nil:
-		return private.AsMessage(found), 0
-	case private.IsCorrupt(err):
-		s.damage.Suspect(s.id.Stream(), offset)
-		if s.reasons != nil && !s.id.Compacted() && s.explainedThrough(offset) > 0 {
-			return nil, offset
+func (s *source) load(offset geo.Offset, form part.Form) (e *entry.Entry, removedThrough geo.Offset) {
+	s.loaded = nil
+	err := s.log.Store.Read(geo.Range{First: offset, Last: offset}, form, s.keep)
+	if s.loaded != nil {
+		return s.loaded, 0
+	}
+	if hole, isHole := errors.AsType[*part.HoleError](err); isHole {
+		through, _ := s.log.Pass(hole)                                         // 0 at damage
+		if through > 0 && (hole.Corrupt || s.countedDamage.Contains(offset)) { // counts have included this entry
+			s.revision++
 		}
-		return nil, 0
-	case errors.Is(err, server.ErrStoreClosed) || errors.Is(err, server.ErrStoreEOF):
-		return nil, 0
+		return nil, min(through, max(offset, s.end))
 	}
-	if floor := s.floor(); offset < floor {
-		return nil, floor - 1
-	}
-	through := s.explainedThrough(offset)
-	if through == 0 {
-		s.damage.Suspect(s.id.Stream(), offset)
-	}
-	if through > offset { // a reason may also cover entries that exist
-		if _, next, err := s.store.LoadNextMsg("", false, uint64(offset), &s.loaded); err == nil {
-			through = min(through, geo.Offset(next)-1)
-		} else if !errors.Is(err, server.ErrStoreEOF) {
-			through = offset
-		}
-	}
-	if through < offset {
+	extent := s.log.Extent()
+	if err != nil || offset > extent.Last {
 		return nil, 0
 	}
-	return nil, through
+	return nil, max(offset, extent.First-1)
 }
 
 // stored returns the offsets that have an entry according to the store's index, or none if that cannot be read.
 func (s *source) stored() geo.Ranges {
-	extent, gaps, err := jsapi.StoredOffsets(s.store)
+	extent := s.log.Extent()
+	holes, err := s.log.Holes()
 	if err != nil {
 		return nil
 	}
-	return gaps.Without(extent)
+	return holes.Without(extent.Range)
 }
 
-// floor returns the lowest offset that retention has not removed.
-func (s *source) floor() geo.Offset {
-	var state server.StreamState
-	s.store.FastState(&state)
-	first := geo.Offset(state.FirstSeq)
-	if lost := s.damage.LostFront(s.id, first); lost.Len() > 0 {
-		return lost.First
+// span returns the offsets that a reader of topics must load after an offset, up to the end.
+func (s *source) span(topics geo.Topics, after geo.Offset) geo.Range {
+	all := geo.Range{First: 1, Last: s.end}
+	if after+scanPerReader >= s.end || s.hasDamageAfter(after) { // the index does not know the subjects of lost entries
+		return all
 	}
-	return first
+	span := s.log.Span(topics)
+	if s.hasDamageAfter(after) { // a repair may have begun meanwhile
+		return all
+	}
+	return span.Intersect(all)
 }
 
-// explainedThrough returns the end of the range from offset on in which entries may be absent, or 0.
-func (s *source) explainedThrough(offset geo.Offset) geo.Offset {
-	if s.reasons == nil || s.id.Compacted() {
-		return s.end
-	}
-	if !s.explained.Contains(offset) && time.Now().After(s.explainAt) {
-		began := time.Now()
-		ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
-		defer cancel()
-		if explained, err := s.reasons.Explained(ctx, s.id); err == nil { // otherwise the cursor waits, which its group reports
-			s.explained = explained
-		}
-		s.explainAt = time.Now().Add(max(explainInterval, 10*time.Since(began))) // the query blocks all cursors of the part
-	}
-	at := sort.Search(len(s.explained), func(i int) bool { return s.explained[i].Last >= offset })
-	if at == len(s.explained) || s.explained[at].First > offset {
-		return 0
-	}
-	return min(s.explained[at].Last, s.end)
+func (s *source) hasDamageAfter(after geo.Offset) bool {
+	damaged, err := s.log.Damaged(after)
+	return err != nil || len(damaged) > 0
 }
 
-// mayMatch reports whether the log may have a message for topics after an offset. The store's index also has a subject's first
-// and last offset, but derives them from entries whose checksums it has not verified.
-func (s *source) mayMatch(topics geo.Topics, after geo.Offset) bool {
-	if after+scanPerReader >= s.end || s.hasHoleAfter(after) { // the index does not know the subjects of lost entries
-		return true
+// count returns the number of messages for topics after an offset, and the last offset that it has considered. It includes the
+// offsets that are damaged, because a client that reads until none is left would otherwise miss them.
+func (s *source) count(topics geo.Topics, after geo.Offset) (uint64, geo.Offset) {
+	n, through, err := s.log.Count(topics, after)
+	damaged, unknown := s.log.Damaged(after)
+	if err != nil || unknown != nil { // any offset may match
+		all := geo.Range{First: after + 1, Last: s.end}
+		s.countedDamage = s.countedDamage.Add(all)
+		return all.Len(), s.end
 	}
-	for _, topic := range topics {
-		if state, err := s.store.FilteredState(0, string(topic)); err != nil || state.Msgs > 0 {
-			return true
-		}
-	}
-	return s.hasHoleAfter(after) // a repair may have begun meanwhile
+	s.countedDamage = geo.Union(s.countedDamage, damaged)
+	return n + damaged.Len(), through
 }
 
-func (s *source) hasHoleAfter(after geo.Offset) bool {
-	var state server.StreamState
-	s.store.FastState(&state)
-	if s.damage.LostFront(s.id, geo.Offset(state.FirstSeq)).Last > after {
-		return true
+// recountDamage makes the readers count again if their counts have included damage.
+func (s *source) recountDamage() {
+	if len(s.countedDamage) > 0 {
+		s.countedDamage = nil
+		s.revision++
 	}
-	if state.NumDeleted == 0 {
-		return false
-	}
-	_, gaps, err := jsapi.StoredOffsets(s.store)
-	unexplained := func(gap geo.Range) bool { return s.explainedThrough(gap.First) < gap.Last }
-	return err != nil || slices.ContainsFunc(gaps.Intersect(geo.Range{First: after + 1, Last: s.end}), unexplained)
-}
-
-// count returns the number of messages for topics after an offset, and the last offset that it has considered.
-func (s *source) count(topics geo.Topics, after geo.Offset) (uint64, geo.Offset, error) {
-	n, through, err := s.countEntries(topics, after)
-	if err != nil || !topics.Overlaps(fillers) || len(s.store.SubjectsTotals(string(fillers))) == 0 {
-		return n, through, err
-	}
-	excluded, _, err := s.countEntries(topics.Intersect(geo.Topics{fillers}), after)
-	return n - min(n, excluded), through, err
-}
-
-// countEntries is like count, but includes fillers.
-func (s *source) countEntries(topics geo.Topics, after geo.Offset) (uint64, geo.Offset, error) {
-	if len(topics) == 1 {
-		n, through, err := s.store.NumPending(uint64(after)+1, string(topics[0]), false)
-		return n, geo.Offset(through), err
-	}
-	filters := gsl.NewSimpleSublist()
-	for _, topic := range topics {
-		_ = filters.Insert(string(topic), struct{}{}) // as in register
-	}
-	n, through, err := s.store.NumPendingMulti(uint64(after)+1, filters, false)
-	return n, geo.Offset(through), err
 }

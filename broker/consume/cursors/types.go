@@ -1,16 +1,13 @@
 package cursors
 
 import (
-	"errors"
+	"encoding/json"
+	"slices"
 	"time"
 
-	"geomq/broker/server/private"
+	"geomq/dedupe"
 	"geomq/geo"
 )
-
-// ErrNoConsumer is returned if a consumer does not exist or does not belong to a group. Create it, or list Consumers
-// again.
-var ErrNoConsumer = errors.New("no such group consumer")
 
 // ConsumerConfig describes a group's consumer on a CommitLog. Clients pull from it by
 // its name and acknowledge each entry.
@@ -27,6 +24,11 @@ type ConsumerConfig struct {
 	MaxDeliver int
 	// MaxAckPending is how many entries may be delivered and not acknowledged.
 	MaxAckPending int
+	// Requested is the configuration that the group's application has requested, in JetStream's format, or empty. The cursor takes
+	// its replay policy and its sample frequency.
+	Requested json.RawMessage `json:",omitempty"`
+	// Latest is the offset up to which only the last message of each subject is delivered, or 0.
+	Latest geo.Offset `json:",omitempty"`
 }
 
 // Marks are opaque values that the caller stores in a consumer's metadata.
@@ -37,7 +39,7 @@ type Consumer struct {
 	Name   string
 	Marks  Marks
 	Paused bool
-	// Shut is set while the members' requests are held back. If it differs from Paused, a pause or resume was
+	// Shut is set while the broker keeps the cursor from delivering. If it differs from Paused, a pause or resume was
 	// interrupted.
 	Shut bool
 	// New is set if nothing has been delivered since the consumer was created or reset.
@@ -51,8 +53,6 @@ type Consumer struct {
 	Pending       uint64
 	// Leased is set while an entry is within its ack wait, or waits for a delayed redelivery.
 	Leased bool
-	// Inside counts the requests that wait at the consumer itself.
-	Inside int
 	// Active is the time of the last delivery or acknowledgement, if any.
 	Active time.Time
 
@@ -62,12 +62,37 @@ type Consumer struct {
 	Unreadable geo.Offset
 	// Unconfirmed is set if the consumer has waited for some time for other regions to confirm its next message.
 	Unconfirmed bool
-	// Inherited is the last offset that a JetStream consumer had passed before its import. That consumer may have skipped corrupt entries.
-	Inherited geo.Offset
 }
 
-// Acked is a consumer's acknowledgement state.
-type Acked = private.Acked
+// Acked is a consumer's acknowledgement state. Every offset up to Last is acknowledged, except those in Open and GivenUp, which are sorted.
+type Acked struct {
+	// Life is the incarnation with which the cursor is marked.
+	Life uint64
+	Last geo.Offset
+	Open []geo.Offset // delivered and not acknowledged
+	// Held is the time of the last delivery or in-progress ack for an entry in Open. It is zero if all open entries have been delayed
+	// beyond the ack wait.
+	Held time.Time
+	// GivenUp lists the entries that have reached the delivery limit. They remain until they are acknowledged, or until the log
+	// removes them.
+	GivenUp []geo.Offset
+	// Deliveries counts deliveries, including repeated ones, since the consumer was created or reset.
+	Deliveries uint64
+	// Stored is the extent of the log at the time of this state.
+	Stored geo.Range
+	// Processed has the messages that members have acknowledged, once the cursor has delivered a message with an ID.
+	Processed dedupe.Processed `json:",omitzero"`
+}
+
+// Undone returns the sorted union of Open and GivenUp.
+func (a *Acked) Undone() []geo.Offset {
+	if len(a.GivenUp) == 0 {
+		return a.Open
+	}
+	undone := slices.Concat(a.Open, a.GivenUp)
+	slices.Sort(undone)
+	return undone
+}
 
 // Stamp is a cheap fingerprint of a consumer's state.
 type Stamp struct {

@@ -1,14 +1,15 @@
 package cursors
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors/machine"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/dedupe"
 	"geomq/geo"
 )
@@ -16,26 +17,31 @@ import (
 // The methods in this file describe a cursor to geomq and to clients.
 
 func (c *consumer) backlog() uint64 {
+	c.reader.findLatest(c.cursor.Last())
 	n := c.reader.pending(c.cursor.Last())
-	if c.blockedAt > c.cursor.Last() { // the store does not count a missing entry
+	if c.blockedAt > c.cursor.Last() { // its subject may be what is corrupt
 		return max(n, 1)
 	}
 	return n
 }
 
-func (c *consumer) state(now time.Time) wireConsumer {
+func (c *consumer) workload() demand.Load {
+	return demand.Load{Pending: int64(c.backlog()), AckPending: int64(c.cursor.Open())}
+}
+
+func (c *consumer) state(now time.Time) Consumer {
 	s := c.cursor.Settings()
 	state := Consumer{
-		Name: c.name, Marks: Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused,
+		Name: c.name, Marks: Marks{Life: s.Life, Turn: s.Turn}, Paused: s.Paused, Shut: c.part.cfg.Clients.Held(c.part.id, c.name),
 		New: c.cursor.Sequence() == 0, Deliveries: c.cursor.Sequence(), Delivered: c.cursor.Last(),
-		Open: c.cursor.Open(), Leased: c.cursor.InFlight() > 0, Inside: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
-		Limited: s.Limit > 0, Unreadable: c.blockedAt, Inherited: s.Inherited,
+		Open: c.cursor.Open(), Leased: c.cursor.InFlight() > 0, Waiting: c.pulls.present(now), Pending: c.backlog(), Active: c.deliveredAt,
+		Limited: s.Limit > 0, Unreadable: c.blockedAt,
 		Unconfirmed: c.part.gate.blocks(c, now),
 	}
 	if c.ackedAt.After(state.Active) {
 		state.Active = c.ackedAt
 	}
-	return wireConsumer{Consumer: state, Cursor: true}
+	return state
 }
 
 func (c *consumer) stamp() Stamp {
@@ -48,12 +54,12 @@ func (c *consumer) stamp() Stamp {
 
 func (c *consumer) acked(now time.Time) Acked {
 	acked := Acked{Life: c.cursor.Settings().Life, Last: c.cursor.Last(), Deliveries: c.cursor.Sequence()}
-	acked.Stored = geo.Range{First: c.part.source.floor(), Last: c.part.source.end}
+	acked.Stored = geo.Range{First: c.part.source.first, Last: c.part.source.end}
 	if processed := c.cursor.Processed(); len(processed) > 0 {
 		acked.Processed = dedupe.Processed{Topics: c.reader.topics, Offsets: processed}
 	}
 	var held int64
-	for offset, lease := range c.cursor.Leases() {
+	for offset, lease := range c.cursor.Ascending() {
 		if lease.State == machine.Exhausted {
 			acked.GivenUp = append(acked.GivenUp, offset)
 			continue
@@ -66,15 +72,13 @@ func (c *consumer) acked(now time.Time) Acked {
 	if held > 0 {
 		acked.Held = time.Unix(0, held)
 	}
-	slices.Sort(acked.Open)
-	slices.Sort(acked.GivenUp)
 	return acked
 }
 
 // withConfig returns s with the settings in cfg. It applies JetStream's defaults and checks.
 func withConfig(s machine.Settings, cfg ConsumerConfig) (machine.Settings, error) {
 	normal := WithConfig(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, cfg)
-	if err := private.NormalizeConsumer(&normal, false); err != nil {
+	if err := Normalize(&normal, false); err != nil {
 		return s, err
 	}
 	s.Topics = jsapi.Filters(&normal)
@@ -83,52 +87,56 @@ func withConfig(s machine.Settings, cfg ConsumerConfig) (machine.Settings, error
 	s.MaxDeliver = normal.MaxDeliver
 	s.MaxAckPending = normal.MaxAckPending
 	s.MaxWaiting = normal.MaxWaiting
-	return s, nil
+	s.Latest = cfg.Latest
+	var requested server.ConsumerConfig
+	_ = json.Unmarshal(cfg.Requested, &requested) // empty for a group that no application has configured
+	return withFeatures(s, &requested), nil
 }
 
-func (c *consumer) config() *server.ConsumerConfig {
+// shownConfig returns the consumer's configuration in JetStream's format.
+func (c *consumer) shownConfig() *server.ConsumerConfig {
 	s := c.cursor.Settings()
-	cfg := WithMarks(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, Marks{Life: s.Life, Turn: s.Turn})
-	cfg = WithConfig(cfg, ConsumerConfig{
-		Name: c.name, Topics: s.Topics, AckWait: s.AckWait, Backoff: s.Backoff, MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending,
-	})
+	cfg := *c.config()
+	if c.ofGroup() {
+		cfg = WithMarks(server.ConsumerConfig{MaxWaiting: s.MaxWaiting}, Marks{Life: s.Life, Turn: s.Turn})
+		cfg = WithConfig(cfg, ConsumerConfig{
+			Name: c.name, Topics: s.Topics, AckWait: s.AckWait, Backoff: s.Backoff, MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending,
+		})
+	}
 	if s.Paused {
-		cfg.PauseUntil = IndefinitePause(s.Created)
+		cfg.PauseUntil = indefinitePause(s.Created)
 	}
 	return &cfg
 }
 
 // floor returns the sequences through which all messages are acknowledged or exhausted.
 func (c *consumer) floor() server.SequencePair {
-	floor := server.SequencePair{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last())}
-	for offset, lease := range c.cursor.Leases() {
-		if lease.State != machine.Exhausted {
-			floor.Consumer = min(floor.Consumer, lease.Sequence-1)
-			floor.Stream = min(floor.Stream, uint64(offset)-1)
-		}
+	if offset, sequence, open := c.cursor.Floor(); open {
+		return server.SequencePair{Consumer: sequence - 1, Stream: uint64(offset) - 1}
 	}
-	return floor
+	return server.SequencePair{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last())}
 }
 
 func (c *consumer) info(now time.Time) *server.ConsumerInfo {
 	floor := c.floor()
 	info := &server.ConsumerInfo{
-		Stream: c.part.name, Name: c.name, Created: c.cursor.Settings().Created, Config: c.config(), TimeStamp: now.UTC(),
+		Stream: c.part.name, Name: c.name, Created: c.cursor.Settings().Created, Config: c.shownConfig(), TimeStamp: now.UTC(),
 		Delivered:     server.SequenceInfo{Consumer: c.cursor.Sequence(), Stream: uint64(c.cursor.Last()), Last: optionalTime(c.deliveredAt)},
 		AckFloor:      server.SequenceInfo{Consumer: floor.Consumer, Stream: floor.Stream, Last: optionalTime(c.ackedAt)},
-		NumAckPending: c.cursor.Open(), NumWaiting: c.pulls.present(now), NumPending: c.backlog(),
+		NumAckPending: c.cursor.Open(), NumRedelivered: c.cursor.Redelivered(), NumPending: c.backlog(), PushBound: c.isBound(), PriorityGroups: c.priority.States(c.config()),
 	}
-	for _, lease := range c.cursor.Leases() {
-		if lease.Deliveries > 1 || lease.State == machine.Exhausted {
-			info.NumRedelivered++
-		}
+	if !c.isPush() {
+		info.NumWaiting = c.pulls.present(now)
 	}
-	if until := info.Config.PauseUntil; until != nil {
+	if until := info.Config.PauseUntil; until != nil && until.After(now) {
 		info.Paused = true
 		info.PauseRemaining = until.Sub(now)
 	}
-	if s := c.part.service; s.clustered() {
-		info.Cluster = &server.ClusterInfo{Name: s.api.Cluster, Leader: s.cfg.Name}
+	if !c.ofGroup() && c.part.cfg.Clients.Revoked(c.part.id, c.name) {
+		info.Paused = true
+	}
+	if p := c.part; p.service.clustered() {
+		info.Cluster = &server.ClusterInfo{Name: p.cfg.Region, Leader: p.cfg.Name}
 	}
 	return info
 }
@@ -156,5 +164,5 @@ func (c *consumer) export() server.SnapshotConsumerState {
 			state.Redelivered[uint64(offset)] = lease.Deliveries - 1
 		}
 	}
-	return server.SnapshotConsumerState{ConsumerConfig: c.config(), ConsumerState: state}
+	return server.SnapshotConsumerState{ConsumerConfig: c.shownConfig(), ConsumerState: state}
 }

@@ -44,7 +44,7 @@ type API struct {
 // may contain secret subjects.
 func (a *API) Answer(endpoint string, header nats.Header, body []byte) (response []byte, ok bool) {
 	verb, name, _ := strings.CutLast(endpoint, ".")
-	id, err := geo.ParseCommitLog(name)
+	id, err := geo.ParseLogOrView(name)
 	if err != nil || (verb != "STREAM.INFO" && verb != "STREAM.MSG.GET") {
 		return nil, false
 	}
@@ -161,7 +161,7 @@ func (a *API) CompleteList(response []byte) []byte {
 	slots := make(chan struct{}, maxListQueries)
 	var wg sync.WaitGroup
 	for _, info := range page.Streams {
-		id, err := geo.ParseCommitLog(info.Config.Name)
+		id, err := geo.ParseLogOrView(info.Config.Name)
 		if err != nil {
 			continue
 		}

@@ -83,8 +83,14 @@ func (c *Copy) searcher(reasons part.Reasons) *searcher {
 // reasons that are known already.
 func withRule[T any](c *Copy, read func(*searcher) (T, error)) (T, error) {
 	result, err := read(c.searcher(c.memo.known()))
-	if _, isDamage := errors.AsType[*part.DamageError](err); isDamage {
-		return read(c.searcher(currentReasons{c.reasons, c.memo}))
+	damage, isDamage := errors.AsType[*part.DamageError](err)
+	if !isDamage {
+		return result, err
+	}
+	c.memo.addSuspect(damage.Offset)
+	result, err = read(c.searcher(currentReasons{c.reasons, c.memo}))
+	if damage, isDamage := errors.AsType[*part.DamageError](err); isDamage {
+		c.memo.addSuspect(damage.Offset)
 	}
 	return result, err
 }
@@ -110,6 +116,7 @@ func (c currentReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Ra
 		c.memo.mu.Lock()
 		defer c.memo.mu.Unlock()
 		c.memo.explained = explained
+		c.memo.suspects = geo.Minus(c.memo.suspects, explained)
 	}
 	return explained, err
 }
@@ -117,9 +124,14 @@ func (c currentReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Ra
 // memo has what earlier queries have learned about one copy.
 type memo struct {
 	closed <-chan struct{} // identifies the copy
+	// newest is held during a search for the newest entries. Such a search can make the index drop a corrupt entry, which
+	// a concurrent one would then pass, because it is not a suspect yet.
+	newest sync.Mutex
 
 	mu        sync.Mutex // guards the fields below, whose ranges are immutable
 	explained geo.Ranges
+	// suspects has the offsets at which damage was found. They may have been repaired.
+	suspects geo.Ranges
 	// verified has offsets that were read without damage since verifiedAt.
 	verified   geo.Ranges
 	verifiedAt time.Time
@@ -129,6 +141,18 @@ func (m *memo) known() knownReasons {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return knownReasons(m.explained)
+}
+
+func (m *memo) addSuspect(offset geo.Offset) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.suspects = geo.Union(m.suspects, geo.Ranges{{First: offset, Last: offset}})
+}
+
+func (m *memo) suspectsIn(r geo.Range) geo.Ranges {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.suspects.Intersect(r)
 }
 
 // unverified returns the offsets of r that have not been verified recently.

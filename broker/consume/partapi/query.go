@@ -79,6 +79,10 @@ type State struct {
 }
 
 func (c *Copy) execute(ctx context.Context, q *query) (res result, err error) {
+	if q.Verb == verbLast || q.Verb == verbLastOfEach {
+		c.memo.newest.Lock()
+		defer c.memo.newest.Unlock()
+	}
 	switch q.Verb {
 	case verbExtent:
 		res.Extent = c.Extent()

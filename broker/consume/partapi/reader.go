@@ -13,7 +13,6 @@ import (
 
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -27,9 +26,10 @@ const (
 	firstAttemptTimeout = time.Second
 	// maxHandlers limits the queries of other brokers that are executed at once. A sender repeats one that is dropped.
 	maxHandlers = 256
-	// peerSubject is in the system account, and is followed by a broker's Raft ID.
-	peerSubject = "$GEOMQ.PARTS."
 )
+
+// peerSubject returns the subject, in the system account, at which a broker receives queries.
+func peerSubject(broker string) string { return fmt.Sprintf("$GEOMQ.PARTS.%x", broker) }
 
 // Leaders finds the leaders of parts without a request.
 type Leaders interface {
@@ -55,7 +55,7 @@ func NewReader(api *jsapi.Client, leaders Leaders, stores part.Stores, reasons p
 
 // Serve starts to answer the other brokers of a cluster, until the system connection is closed.
 func (r *Reader) Serve(broker string) error {
-	return rpc.Serve(context.Background(), r.api.System, peerSubject+private.RaftID(broker), maxHandlers, func(m *nats.Msg, q query) {
+	return rpc.Serve(context.Background(), r.api.System, peerSubject(broker), maxHandlers, func(m *nats.Msg, q query) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		result, err := r.execute(ctx, &q)
@@ -146,7 +146,7 @@ func (r *Reader) askBroker(ctx context.Context, broker string, q *query, timeout
 	if r.api.Standalone {
 		return r.execute(ctx, q)
 	}
-	answer, err := rpc.Call[reply](ctx, r.api.System, peerSubject+private.RaftID(broker), q, timeout)
+	answer, err := rpc.Call[reply](ctx, r.api.System, peerSubject(broker), q, timeout)
 	switch {
 	case answer.NotLeader, errors.Is(err, rpc.ErrNoResponder):
 		return result{}, errNoLeader

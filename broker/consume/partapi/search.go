@@ -163,10 +163,16 @@ func (s *scan) skipTo(last geo.Offset) error {
 	return nil
 }
 
-// checkMissing returns a *part.DamageError if an entry in r is missing. The index has forgotten its subject, so it might match.
+// checkMissing returns a *part.DamageError if the index has forgotten the subject of an entry in r, so that it might match. That
+// happens to a missing entry, and to a corrupt one after a search has failed to find it.
 func (s *searcher) checkMissing(r geo.Range) error {
 	if r.Len() == 0 {
 		return nil
+	}
+	for _, suspect := range s.copy.memo.suspectsIn(r) {
+		if err := s.Subjects(suspect, func(geo.Offset, string) bool { return true }); err != nil {
+			return err
+		}
 	}
 	damaged, err := s.Damaged(r.First - 1)
 	if err != nil || len(damaged) == 0 || damaged[0].First > r.Last {

@@ -41,8 +41,7 @@ func (b *batchedAcks) acknowledge(prefix string, body []byte) {
 	if sender == nil || len(subjects) == 0 {
 		return // the messages are redelivered
 	}
-	// If the part's cursors are the only subscriber, they take the whole batch. Otherwise they belong to a JetStream consumer, or
-	// they are observed, as during a handover.
+	// If the part's cursors are the only subscriber, they take the whole batch. Otherwise they are observed, as during a handover.
 	whole := cursors.AckBatchPrefix + strings.Split(prefix, ".")[2]
 	if b.subscribers.Count(subjects[0]) == 1 && (*sender).HasInterest(whole) {
 		(*sender).Send(whole, "", "", nil, []byte(strings.Join(subjects, "\n")))

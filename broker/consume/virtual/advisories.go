@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// JetStream publishes the advisories about a message under the names of a part and of a backing consumer. They are
+// A cursor publishes its advisories under its own name and that of its part. They are
 // repeated under the names that applications use. The payload is unchanged, so it identifies the message in its part.
 
 // advisoryPrefixes are the subjects of those advisories, without the names of the stream and the consumer.
@@ -18,6 +18,9 @@ var advisoryPrefixes = []string{
 	server.JSAdvisoryConsumerMaxDeliveryExceedPre,
 	server.JSAdvisoryConsumerMsgNakPre,
 	server.JSAdvisoryConsumerMsgTerminatedPre,
+	server.JSAdvisoryConsumerPinnedPre,
+	server.JSAdvisoryConsumerUnpinnedPre,
+	server.JSMetricConsumerAckPre,
 }
 
 // maxQueuedAdvisories bounds the advisories that wait to be repeated. As in core NATS, further ones are dropped.

@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/consume/partapi"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/rpc"
 	"geomq/broker/server/wire"
@@ -65,7 +64,7 @@ func (s *Server) handler(verb string) func(context.Context, *apiRequest) (any, e
 	case "CONSUMER.RESET", jsapi.VirtualReset:
 		return s.consumers.resetConsumer
 	case "CONSUMER.UNPIN":
-		return unsupported("its consumers have no priority groups")
+		return s.consumers.unpinConsumer
 	}
 	return nil
 }
@@ -130,9 +129,6 @@ func encode(r *apiRequest, response any, err error) []byte {
 	data, _ := json.Marshal(response) // JetStream's types always marshal
 	return data
 }
-
-// decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
-func (r *apiRequest) decode(into any) error { return partapi.Decode(r.Body, into) }
 
 // servePeers starts to serve the requests that other brokers forward, until ctx is cancelled and conn is closed.
 func (s *Server) servePeers(ctx context.Context, conn *wire.Conn) error {

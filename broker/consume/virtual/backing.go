@@ -11,33 +11,9 @@ import (
 	"geomq/geo/group"
 )
 
-func (r *partReader) backingInfo(ctx context.Context, part, name string) (*server.ConsumerInfo, error) {
-	id, err := geo.ParseCommitLog(part)
-	if err != nil {
-		return nil, err
-	}
-	return r.consumers.Info(ctx, id, name)
-}
-
-// isBlocked reports whether a consumer on a part delivers nothing regardless of its backlog: it is paused, has reached
-// MaxAckPending, or is unavailable.
-func (r *partReader) isBlocked(part, name string) bool {
-	if r.broker.Holds(part, name) {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
-	defer cancel()
-	info, err := r.backingInfo(ctx, part, name)
-	if err != nil || info.Paused {
-		return true
-	}
-	limit := info.Config.MaxAckPending
-	return limit > 0 && info.NumAckPending >= limit
-}
-
 // partInfo returns a group's counts on one part.
 func (r *partReader) partInfo(ctx context.Context, stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
-	info, err := r.backingInfo(ctx, p.Log.Stream(), g.Name)
+	info, err := r.consumers.Info(ctx, p.Log, g.Name)
 	if err != nil || r.isOutdated(info, g, p.Log) {
 		return r.remoteInfo(stream, g, p)
 	}

@@ -18,8 +18,16 @@ const (
 // backlog returns the number of messages that the source has yet to deliver, as far as it is known.
 func (src *source) backlog() uint64 { return max(src.pending, src.counted) }
 
+// backlog returns the number of messages that no client has received, as far as it is known.
+func (s *session) backlog() (n uint64) {
+	for _, src := range s.sources {
+		n += src.backlog() + src.queue.fresh
+	}
+	return n
+}
+
 func (src *source) needsCount(now time.Time) bool {
-	if src.received > 0 {
+	if src.received.Sequence > 0 {
 		return false
 	}
 	return src.countedAt.IsZero() || (src.counted > 0 && now.Sub(src.countedAt) > recountInterval)

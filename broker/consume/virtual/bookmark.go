@@ -7,21 +7,21 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/jsapi"
+	"geomq/broker/consume/cursors"
 	"geomq/geo"
 )
 
 // A client recreates an ordered consumer with only a sequence, or with its first request if it has received nothing.
 // Neither contains its start, and the broker that knew may have restarted. So the start is stored as a bookmark: in
-// the metadata of an idle consumer on this region's first part. JetStream keeps that on disk, shares it between the
-// brokers of a cluster, and deletes it when it is no longer renewed.
+// the metadata of an idle cursor on this region's first part. That is stored, shared between the brokers of a cluster, and
+// deleted when it is no longer renewed.
 
 const (
 	metaStart = "geomq.start"
 	// bookmarkThreshold exceeds the time that a client takes to notice that its consumer is gone.
 	bookmarkThreshold = 2 * time.Minute
 	bookmarkInterval  = 30 * time.Second
-	// bookmarkRetry is the delay after a failure, as while a cluster elects the leader of the new consumer.
+	// bookmarkRetry is the delay after a failure, as while a cluster elects the leader of the part.
 	bookmarkRetry = time.Second
 	// bookmarkDelay keeps short-lived consumers from leaving bookmarks behind.
 	bookmarkDelay = 500 * time.Millisecond
@@ -51,21 +51,12 @@ func (s *ephemerals) saveBookmark(ctx context.Context, stream *Stream, e *epheme
 	if err != nil {
 		return err
 	}
-	part, name := parts[0].Stream(), bookmarkName(e.cursor)
-	info, err := s.api.Current(ctx, part)
-	if err != nil {
-		return err
+	cfg := server.ConsumerConfig{
+		Name: bookmarkName(e.cursor), Description: "start of an ordered consumer of " + stream.Name, Metadata: map[string]string{metaStart: string(value)},
+		DeliverPolicy: server.DeliverNew, FilterSubject: bookmarkFilter, InactiveThreshold: bookmarkThreshold,
+		MaxDeliver: -1, MaxWaiting: server.JSWaitQueueDefaultMax,
 	}
-	request := server.CreateConsumerRequest{Stream: part, Config: server.ConsumerConfig{
-		Name: name, Description: "start of an ordered consumer of " + stream.Name, Metadata: map[string]string{metaStart: string(value)},
-		DeliverPolicy: server.DeliverNew, FilterSubject: bookmarkFilter, InactiveThreshold: bookmarkThreshold, Replicas: info.Config.Replicas,
-	}}
-	err = s.api.Call(ctx, "CONSUMER.CREATE."+part+"."+name, request, nil)
-	if err != nil {
-		return err
-	}
-	// Only a pull request counts as activity.
-	_, err = s.api.Conn.RequestWithContext(ctx, jsapi.Prefix+jsapi.NextEndpoint+part+"."+name, []byte(`{"batch":1,"no_wait":true}`))
+	_, _, err = s.reader.consumers.Define(ctx, parts[0], cursors.Definition{Config: cfg})
 	return err
 }
 
@@ -73,7 +64,7 @@ func (s *ephemerals) saveBookmark(ctx context.Context, stream *Stream, e *epheme
 func (s *ephemerals) loadBookmark(ctx context.Context, part geo.CommitLog, c *cursor) *start {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout/2)
 	defer cancel()
-	info, err := s.reader.backingInfo(ctx, part.Stream(), bookmarkName(c))
+	info, err := s.reader.consumers.Info(ctx, part, bookmarkName(c))
 	if err != nil {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
-	"geomq/broker/log/part"
 	"geomq/broker/server/backpressure"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -150,13 +149,13 @@ type Broker interface {
 	Dial(ctx context.Context, name string) (*wire.Conn, error)
 	// Sender returns the current Sender, which changes when the stream that it is attached to is removed.
 	Sender() (Sender, error)
-	// Intercept routes the requests for a stream name to the Server, and returns the prefixes under which its pull requests arrive.
-	Intercept(name string) (pullPrefixes []string, err error)
+	// Intercept routes the requests for a stream name to the Server, and returns the prefix under which its pull requests arrive.
+	Intercept(name string) (pullPrefix string, err error)
 	// ReleasePulls sends the pull requests again that have arrived before the Server had subscribed. It fails while the broker
 	// is not ready for them.
 	ReleasePulls() error
-	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.
-	Holds(stream, consumer string) bool
+	// Holds reports whether a group's cursor is held back because another region works on its part.
+	Holds(part geo.CommitLog, consumer string) bool
 	// Withheld returns the reason why clients may not read a stream at this broker, or "".
 	Withheld(stream string) string
 	// ReadsHeld reports whether clients may not read a stream until it has been recovered.
@@ -178,8 +177,6 @@ type Config struct {
 	API        *jsapi.Client
 	Broker     Broker
 	Catalog    Catalog
-	Stores     part.Stores
-	Reasons    part.Reasons
 	Parts      *partapi.Reader
 	DirectGets *partapi.DirectGets
 	Memory     *backpressure.Controller

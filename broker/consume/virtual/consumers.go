@@ -3,7 +3,6 @@ package virtual
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -17,6 +16,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -51,7 +52,7 @@ var orderedName = regexp.MustCompile(`^[0-9A-Za-z]{22}_\d+$`)
 func (s *consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	t, err := s.resolveFor(ctx, r)
 	if err != nil && orderedName.MatchString(r.Consumer) && isUnavailable(err) {
-		// Its backing consumer is probably on a failed broker. Recreating an ordered consumer is always safe, and nats.js
+		// Its cursors are probably on a failed broker. Recreating an ordered consumer is always safe, and nats.js
 		// does so only after this error.
 		return nil, server.NewJSConsumerNotFoundError()
 	}
@@ -60,6 +61,9 @@ func (s *consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, erro
 	}
 	if t.owner != "" {
 		return s.peers.toOwner(ctx, t.owner, r)
+	}
+	if s.prioritizesElsewhere(r, t) {
+		return s.peers.toLeader(ctx, r)
 	}
 	info, err := s.consumerInfo(ctx, r, t)
 	return server.JSApiConsumerInfoResponse{Type: server.JSApiConsumerInfoResponseType, ConsumerInfo: info}, err
@@ -93,15 +97,12 @@ func (s *consumerAPI) consumerInfo(ctx context.Context, r *apiRequest, t target)
 }
 
 func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, error) {
-	var request server.CreateConsumerRequest
-	if err := r.decode(&request); err != nil {
+	request, err := consumers.ParseCreate(&consumers.Request{Verb: r.Verb, Stream: r.Stream.Name, Name: r.Consumer, Filter: r.Filter, Body: r.Body})
+	if err != nil {
 		return nil, err
 	}
 	cfg := &request.Config
-	if err := checkSubject(r, &request); err != nil {
-		return nil, err
-	}
-	r.Consumer = cmp.Or(r.Consumer, cfg.Durable, cfg.Name, rand.Text()[:12])
+	r.Consumer = cfg.Name
 	if err := s.prepare(r, cfg); err != nil {
 		return nil, err
 	}
@@ -114,20 +115,22 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 	if err == nil && t.group == nil {
 		err = r.Caller.checkName(r.Consumer)
 	}
+	if err == nil {
+		err = s.checkReplicas(ctx, &r.Stream, t.group, cfg)
+	}
 	old := t.group
 	switch {
 	case err != nil:
 	case t.owner != "":
 		return s.peers.toOwner(ctx, t.owner, r)
 	case t.native != nil:
-		var response server.JSApiConsumerCreateResponse
-		request.Stream = t.native.Stream
-		err = s.api.Call(ctx, "CONSUMER.CREATE."+request.Stream+"."+cfg.Name, request, &response)
-		t.native = response.ConsumerInfo
+		if err = consumers.Normalize(r.Stream.Name, cfg, request.Pedantic); err == nil {
+			t.native, _, err = s.reader.consumers.Define(ctx, t.nativePart(), cursors.Definition{Config: *cfg, Action: request.Action})
+		}
 	case t == target{} && request.Action == server.ActionUpdate:
-		err = cmp.Or(consumers.Normalize(cfg, request.Pedantic), server.NewJSConsumerDoesNotExistError())
+		err = cmp.Or[error](consumers.Normalize(r.Stream.Name, cfg, request.Pedantic), server.NewJSConsumerDoesNotExistError())
 	default:
-		t, err = s.putConsumer(ctx, r, t, &request)
+		t, err = s.putConsumer(ctx, r, t, request)
 	}
 	if err == errNotLeader {
 		unlock()
@@ -138,9 +141,6 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 		return s.createConsumer(ctx, r)
 	}
 	if err != nil {
-		if cfg.Durable == "" && orderedName.MatchString(r.Consumer) && isUnavailable(err) {
-			go s.ephemerals.releaseName(&r.Stream, cfg.Name)
-		}
 		return nil, err
 	}
 	info, err := s.consumerInfo(ctx, r, t)
@@ -151,6 +151,19 @@ func (s *consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, e
 		t.local.tick() // a push consumer starts to deliver, after its initial counts were read
 	}
 	return server.JSApiConsumerCreateResponse{Type: server.JSApiConsumerCreateResponseType, ConsumerInfo: info}, err
+}
+
+// checkReplicas refuses a consumer that asks for more copies than this region has. existing is its group, or nil. That may come from a
+// region with more brokers, and its application repeats the request here after a failover.
+func (s *consumerAPI) checkReplicas(ctx context.Context, stream *Stream, existing *group.Definition, cfg *server.ConsumerConfig) error {
+	if cfg.Replicas <= 1 || (existing != nil && (existing.Managed() || configOf(stream, existing).Replicas == cfg.Replicas)) {
+		return nil
+	}
+	parts, err := s.reader.parts(stream)
+	if err != nil {
+		return err
+	}
+	return s.reader.consumers.CheckReplicas(ctx, parts[0], cfg)
 }
 
 // putConsumer creates or updates a group or a local consumer. t is the existing one, if any.
@@ -172,19 +185,6 @@ func (s *consumerAPI) putConsumer(ctx context.Context, r *apiRequest, t target, 
 	return target{local: local}, err
 }
 
-// checkSubject returns an error if a request that creates a consumer contradicts its subject.
-func checkSubject(r *apiRequest, request *server.CreateConsumerRequest) error {
-	switch {
-	case request.Stream != r.Stream.Name:
-		return server.NewJSStreamMismatchError()
-	case r.Filter != "" && len(request.Config.FilterSubjects) > 0:
-		return server.NewJSConsumerMultipleFiltersNotAllowedError()
-	case r.Filter != "" && r.Filter != request.Config.FilterSubject:
-		return server.NewJSConsumerCreateFilterSubjectMismatchError()
-	}
-	return nil
-}
-
 // pagerPrefix begins the names of the durable consumers that nats stream view creates, reads once, and deletes.
 const pagerPrefix = "stream_pager_"
 
@@ -199,14 +199,8 @@ func adaptPager(cfg *server.ConsumerConfig) {
 
 // prepare checks the names and the deliver subject of a consumer, and translates them to the logs' account.
 func (s *consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
-	if cmp.Or(cfg.Durable, r.Consumer) != r.Consumer || cmp.Or(cfg.Name, r.Consumer) != r.Consumer {
-		return server.NewJSConsumerCreateDurableAndNameMismatchError()
-	}
 	if strings.ContainsAny(r.Consumer, " \t\r\n\f.*>/\\") {
 		return refused("the consumer name %q contains white space or one of . * > / \\", r.Consumer)
-	}
-	if len(r.Consumer) > server.JSMaxNameLen {
-		return server.NewJSConsumerNameTooLongError(server.JSMaxNameLen)
 	}
 	cfg.Name = r.Caller.stored(r.Consumer)
 	if cfg.Durable != "" {
@@ -234,9 +228,9 @@ func (s *consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, e
 	case t.owner != "":
 		return s.peers.toOwner(ctx, t.owner, r)
 	case t.native != nil:
-		err = s.api.Call(ctx, "CONSUMER.DELETE."+t.native.Stream+"."+t.native.Name, nil, nil)
+		err = s.reader.consumers.Remove(ctx, t.nativePart(), t.native.Name)
 	case t.local != nil:
-		s.ephemerals.deleteBacking(ctx, t.local.name, t.local.close(statusConsumerDeleted))
+		s.ephemerals.deleteBacking(ctx, t.local.name, t.local.close(demand.ConsumerDeleted))
 	case t.group != nil:
 		if err = s.groups.deleteGroup(ctx, r, t.group); err == errNotLeader {
 			unlock()
@@ -254,7 +248,7 @@ const listPage = 64
 // listConsumers serves CONSUMER.NAMES and CONSUMER.LIST.
 func (s *consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumersRequest
-	if err := r.decode(&request); err != nil {
+	if err := consumers.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	names, err := s.consumerNames(ctx, r)
@@ -294,24 +288,17 @@ func (s *consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]strin
 	if err != nil {
 		return nil, err
 	}
+	infos, err := s.reader.consumers.Infos(ctx, parts[0])
+	if err != nil {
+		return nil, err
+	}
 	stored := groupsOf(s.catalog, &r.Stream)
-	for offset, total := 0, 1; offset < total; {
-		var page server.JSApiConsumerListResponse
-		if err := s.api.Call(ctx, "CONSUMER.LIST."+parts[0].Stream(), server.ApiPagedRequest{Offset: offset}, &page); err != nil {
-			return nil, err
+	for _, info := range infos {
+		backsEphemeral := info.Config.Metadata[cursors.MetaStream] == r.Stream.namespace()
+		nativeDurable := isNativeDurable(info.Config, parts[0]) && !r.Stream.Partial
+		if backsEphemeral || nativeDurable {
+			stored = append(stored, info.Name)
 		}
-		for _, info := range page.Consumers {
-			cfg := info.Config
-			if cfg == nil {
-				continue
-			}
-			backsEphemeral := cfg.Metadata[metaStream] == r.Stream.namespace()
-			nativeDurable := isNativeDurable(cfg, parts[0]) && !r.Stream.Partial
-			if backsEphemeral || nativeDurable {
-				stored = append(stored, info.Name)
-			}
-		}
-		offset, total = offset+max(page.Limit, 1), page.Total
 	}
 	names := map[string]bool{}
 	for _, name := range stored {
@@ -323,5 +310,5 @@ func (s *consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]strin
 }
 
 func isNativeDurable(cfg *server.ConsumerConfig, part geo.CommitLog) bool {
-	return cfg.Durable != "" && !consumers.OfGroup(cfg) && part.Queue == geo.SoleQueue
+	return cfg.Durable != "" && !cursors.OfGroup(cfg) && part.Queue == geo.SoleQueue
 }

@@ -92,9 +92,8 @@ func (c *cursor) next(s *session) *source {
 	defer c.mu.Unlock()
 	fetching := false
 	for _, src := range s.sources {
-		for len(src.queue) > 0 && geo.Offset(src.queue[0].Stream) <= c.reader.Position[src.part] {
-			src.queue = src.queue[1:] // it was removed from the log while it was in flight
-			s.buffered--
+		for src.queue.len() > 0 && geo.Offset(src.queue.first().Stream) <= c.reader.Position[src.part] {
+			src.queue.pop() // it was removed from the log while it was in flight
 		}
 		fetching = fetching || src.isFetching()
 	}
@@ -103,12 +102,12 @@ func (c *cursor) next(s *session) *source {
 		if fetching || src == nil {
 			return nil
 		}
-		c.chosen = c.reader.Position.Sum() + src.queue[0].Stream - uint64(c.reader.Position[src.part])
+		c.chosen = c.reader.Position.Sum() + src.queue.first().Stream - uint64(c.reader.Position[src.part])
 		return src
 	}
 	step := c.reader.Next(func(part geo.CommitLog) geo.Offset {
-		if src := s.sourceOf(part); src != nil && len(src.queue) > 0 {
-			return geo.Offset(src.queue[0].Stream)
+		if src := s.sourceOf(part); src != nil && src.queue.len() > 0 {
+			return geo.Offset(src.queue.first().Stream)
 		}
 		return 0
 	})
@@ -116,7 +115,7 @@ func (c *cursor) next(s *session) *source {
 		c.chosen = step.Number
 		return s.sourceOf(step.Part)
 	}
-	if !fetching && !c.busy && s.buffered > 0 {
+	if !fetching && !c.busy && s.buffered() > 0 {
 		c.busy = true
 		go c.newPlanner(s, step).run(c.delay)
 		c.delay = min(2*c.delay+time.Millisecond/4, retryInterval)
@@ -125,7 +124,7 @@ func (c *cursor) next(s *session) *source {
 }
 
 // isFetching reports whether the source has no buffered message, but is about to get one.
-func (src *source) isFetching() bool { return len(src.queue) == 0 && (src.ready || src.pull.active()) }
+func (src *source) isFetching() bool { return src.queue.len() == 0 && src.ready }
 
 // upgrade makes a cursor that reports sums follow the order once that is possible: the log has got a second part, or
 // the order log has opened. The caller must hold the mutex of the session.
@@ -166,7 +165,7 @@ func (c *cursor) newPlanner(s *session, blocked sequence.Step) *planner {
 	p.isFirst = s.delivered == 0
 	ranges := map[geo.CommitLog]geo.Range{}
 	for _, src := range s.sources {
-		for _, m := range src.queue {
+		for _, m := range src.queue.messages {
 			p.fetched[src.part] = append(p.fetched[src.part], sequence.Stamp{Offset: geo.Offset(m.Stream), Time: m.Time})
 		}
 		if stamps := p.fetched[src.part]; len(stamps) > 0 {
@@ -234,7 +233,7 @@ func (p *planner) apply(plan sequence.Plan) {
 	c := p.cursor
 	c.failingSince = time.Time{}
 	for _, part := range p.wanted {
-		if src := p.session.sourceOf(part); src != nil && len(src.queue) == 0 && !src.pull.active() {
+		if src := p.session.sourceOf(part); src != nil && src.queue.len() == 0 && !src.call.active {
 			src.ready = true
 		}
 	}

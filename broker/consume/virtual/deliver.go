@@ -2,15 +2,14 @@ package virtual
 
 import (
 	"bytes"
-	"crypto/rand"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/jsapi"
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/wire"
 	"geomq/dedupe"
 	"geomq/geo"
@@ -18,112 +17,97 @@ import (
 	"geomq/geo/group"
 )
 
-// message is a message from a source, in the form in which it was published.
-type message struct {
-	jsapi.Delivery
-	subject, reply, header, body []byte
-	received                     time.Time // set by clone
-}
-
-func (m *message) clone() *message {
-	return &message{m.Delivery, bytes.Clone(m.subject), bytes.Clone(m.reply), bytes.Clone(m.header), bytes.Clone(m.body), time.Now()}
-}
-
-// convert undoes what replication and retries have changed in a message. The result points into m.
-func (s *session) convert(src *source, m *wire.Msg, d jsapi.Delivery) message {
-	msg := message{Delivery: d, subject: m.Subject, reply: m.Reply}
-	msg.header, msg.body = published(geo.Offset(d.Stream), m.Header, m.Body)
-	if src.part.Log != s.stream.Log && !s.servesFetches() { // a retried dead letter
-		if subject := entry.Value(msg.header, group.SubjectHeader); server.IsValidPublishSubject(string(subject)) {
-			msg.subject = subject
-		}
+// restoreSubject gives a retried dead letter the subject with which it was published.
+func (s *session) restoreSubject(src *source, m *cursors.Message) {
+	if src.part.Log == s.stream.Log || s.servesFetches() {
+		return
 	}
-	if s.cfg.HeadersOnly {
-		msg.header, msg.body = fmt.Appendf(openHeader(msg.header), "%s: %d\r\n\r\n", server.JSMsgSize, len(msg.body)), nil
+	if subject := entry.Value(m.Header, group.SubjectHeader); server.IsValidPublishSubject(string(subject)) {
+		m.Subject = subject
 	}
-	return msg
 }
 
 // flush delivers buffered messages while clients are waiting.
 func (s *session) flush() {
-	for s.buffered > 0 && len(s.waiting) > 0 {
+	now := time.Now()
+	for len(s.waiting) > 0 && !s.paused() {
 		src := s.oldest()
-		if s.merges() {
+		if src != nil && s.merges() {
 			src = s.ephemeral.cursor.next(s)
 		}
 		if src == nil {
 			return
 		}
-		s.buffered--
-		if !s.deliver(src, src.queue[0]) {
-			s.buffered++
+		r := s.nextRequest(src, now)
+		if r == nil {
 			return
 		}
-		src.queue[0], src.queue = nil, src.queue[1:]
+		s.offer(r, src, now)
 	}
 }
 
 // oldest returns the source with the oldest buffered message, or nil.
 func (s *session) oldest() (oldest *source) {
 	for _, src := range s.sources {
-		if len(src.queue) > 0 && (oldest == nil || src.queue[0].Time < oldest.queue[0].Time) {
+		if src.queue.len() > 0 && (oldest == nil || src.queue.first().Time < oldest.queue.first().Time) {
 			oldest = src
 		}
 	}
 	return oldest
 }
 
-// deliver sends a message to the next waiting client, or acknowledges it if that client's filter rejects it. It returns
-// false if no client is left.
-func (s *session) deliver(src *source, m *message) bool {
-	for len(s.waiting) > 0 && !s.paused() {
-		r := s.nextRequest(src)
-		if !s.sender.HasInterest(r.inbox) {
-			s.finish(r, "")
-			continue
-		}
-		if r.fetch != nil && !r.fetch.accepts(m) {
-			_ = s.conn.Publish(dedupe.UnprocessedAck(string(m.reply)), "", nil, nil) // otherwise it is redelivered, and filtered again
-			return true
-		}
-		reply, stream, consumer := s.replySubject(src, m)
-		size := len(m.subject) + len(reply) + len(m.header) + len(m.body)
-		if r.limitsBytes() && size > r.bytes {
-			s.finish(r, statusTooLarge)
-			continue
-		}
-		r.to.Sending(len(m.body))
-		s.transmit(r, src, m, reply, size)
-		s.delivered++
-		if s.merges() {
-			s.ephemeral.cursor.delivered(src.part, geo.Offset(m.Stream))
-		} else if s.group != nil && s.cfg.AckPolicy == server.AckNone {
-			_ = s.conn.Publish(string(m.reply), "", nil, nil) // a group always needs acknowledgements; without this one it redelivers
-		}
-		if s.cfg.AckPolicy == server.AckAll {
-			s.unacked.add(messageKey{src.part, m.Stream}, string(m.reply), s.maxUnacked())
-		}
-		s.last = sequences{consumer, stream}
-		s.charge(r, size)
-		return true
+// offer sends the first message of a source to a client, or acknowledges it if that client's filter rejects it. If the client cannot
+// take it, its request ends.
+func (s *session) offer(r *request, src *source, now time.Time) {
+	m := src.queue.first()
+	if r.subscribedAt != now && !s.sender.HasInterest(r.Inbox) {
+		s.finish(r, "")
+		return
 	}
-	return false
+	r.subscribedAt = now
+	if r.fetch != nil && !r.fetch.accepts(m) {
+		s.acknowledge(dedupe.UnprocessedAck(string(src.queue.pop().Reply)))
+		return
+	}
+	reply, sequences := s.replySubject(src, m)
+	size := len(m.Subject) + len(reply) + len(m.Header) + len(m.Body)
+	if !r.Fits(size) {
+		s.finish(r, demand.TooLarge)
+		return
+	}
+	if s.priority.Pin(&s.cfg, &r.Request, now) {
+		s.advise(s.priority.Pinned())
+	}
+
+	m = new(src.queue.pop())
+	r.To.Sending(len(m.Body))
+	s.transmit(r, src, m, reply, size)
+	s.delivered++
+	s.last = sequences
+	switch {
+	case s.merges():
+		s.ephemeral.cursor.delivered(src.part, geo.Offset(m.Stream))
+	case s.group != nil && s.cfg.AckPolicy == server.AckNone: // a group always needs acknowledgements
+		s.acknowledge(string(m.Reply))
+	case s.cfg.AckPolicy == server.AckAll:
+		s.unacked.add(messageKey{src.part, m.Stream}, string(m.Reply), s.maxUnacked())
+	}
+	s.charge(r, size, now)
 }
 
 // transmit sends a message of the given size to a client, or adds it to the client's pack.
 func (s *session) transmit(r *request, src *source, m *message, reply []byte, size int) {
 	limit := min(maxPackBytes, int(s.relay.maxPayload)/2) // the lengths in a pack take less than the other half
-	packs := r.acceptsPacks && size <= limit && s.mayPack()
+	packs := r.AcceptsPacks && size <= limit && s.mayPack()
 	if r.pack != nil && (!packs || len(r.pack.data)+size > limit) {
 		s.sendPack(r)
 	}
 	if !packs {
-		s.sender.Send(r.inbox, string(m.subject), string(reply), m.header, m.body)
+		s.sender.Send(r.Inbox, string(m.Subject), string(reply), s.priority.Mark(m.Header), m.Body)
 		return
 	}
 	if r.pack == nil {
 		r.pack = newPack()
-		s.startPackTimer()
 	}
 	r.pack.add(src, m, reply)
 }
@@ -131,27 +115,12 @@ func (s *session) transmit(r *request, src *source, m *message, reply []byte, si
 // mayPack reports whether the session may hold deliveries back for a pack. If the client leaves meanwhile, they go to another
 // one, possibly after later messages. That requires a group that is not ordered, and whose messages are not yet acknowledged.
 func (s *session) mayPack() bool {
-	return s.group != nil && !s.group.Ordered && s.cfg.AckPolicy == server.AckExplicit
-}
-
-func (s *session) startPackTimer() {
-	if s.packTimer != nil {
-		s.packTimer.Reset(packDelay)
-		return
-	}
-	s.packTimer = time.AfterFunc(packDelay, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.sendPacks()
-	})
+	return s.group != nil && !s.group.Ordered && s.cfg.AckPolicy == server.AckExplicit && !s.hasPriority()
 }
 
 func (s *session) sendPacks() {
 	for _, r := range s.waiting {
 		s.sendPack(r)
-	}
-	if s.packTimer != nil {
-		s.packTimer.Stop()
 	}
 }
 
@@ -160,102 +129,90 @@ func (s *session) sendPack(r *request) {
 	if r.pack == nil {
 		return
 	}
-	if s.sender.HasInterest(r.inbox) {
-		s.sender.Send(r.inbox, "", group.PackReply(s.relay.peers.id), nil, r.pack.data)
+	if s.sender.HasInterest(r.Inbox) {
+		s.sender.Send(r.Inbox, "", group.PackReply(s.relay.peers.id), nil, r.pack.data)
 	} else {
-		s.buffered += r.pack.requeue()
+		r.pack.requeue()
+		r.subscribedAt = time.Time{}
 	}
 	r.pack.release()
 	r.pack = nil
 }
 
-// replySubject returns the reply subject of a delivery, which is valid until the next call, and the stream and consumer sequences in it.
+// replySubject returns the reply subject of a source's first message, which is valid until the next call, and the sequences in it.
 //
-// If the consumer acknowledges messages, it is the backing consumer's with the backlog of all parts. Otherwise it names
+// If the consumer acknowledges messages, it is the cursor's with the backlog of all parts. Otherwise it names
 // the virtual stream, and has sequences by which clients can detect a gap and resume.
-func (s *session) replySubject(src *source, m *message) (reply []byte, stream, consumer uint64) {
-	pending := uint64(s.buffered)
+func (s *session) replySubject(src *source, m *message) ([]byte, sequences) {
+	pending := s.backlog()
+	if m.Count == 1 {
+		pending--
+	}
 	for _, other := range s.sources {
-		pending += other.backlog()
-		if other.ready && other.backlog() == 0 && other != src {
+		if other != src && other.ready && other.backlog() == 0 {
 			pending++
 		}
 	}
 	b := s.scratch[:0]
+	numbers := sequences{m.Consumer, m.Stream}
 	if s.merges() {
-		stream, consumer = s.ephemeral.cursor.chosen, s.delivered+1
+		numbers = sequences{s.delivered + 1, s.ephemeral.cursor.chosen}
 		b = append(append(append(append(b, "$JS.ACK."...), s.stream.Name...), '.'), s.name...)
-		for _, n := range [...]uint64{1, stream, consumer, uint64(m.Time)} {
+		for _, n := range [...]uint64{1, numbers.stream, numbers.consumer, uint64(m.Time)} {
 			b = strconv.AppendUint(append(b, '.'), n, 10)
 		}
 	} else {
-		stream, consumer = m.Stream, m.Consumer
-		b = append(b, m.reply[:bytes.LastIndexByte(m.reply, '.')]...)
+		b = append(b, m.Reply[:bytes.LastIndexByte(m.Reply, '.')]...)
 	}
 	s.scratch = strconv.AppendUint(append(b, '.'), pending, 10)
-	return s.scratch, stream, consumer
+	return s.scratch, numbers
 }
 
-// charge accounts for a delivery to r, the first waiting request, and moves on to the next request.
-func (s *session) charge(r *request, size int) {
-	if r.push != nil && r.push.RateLimit > 0 {
-		r.throttle(size, time.Now())
-	}
-	switch {
-	case r.push != nil && r.push.FlowControl:
-		r.unconfirmed += max(size, flowMinSize)
-		s.requestConfirmation(r)
-	case r.push == nil:
-		r.messages--
-		r.bytes = max(r.bytes-size, 0)
-	}
-	switch {
-	case r.messages == 0 && r.bytes > 0:
-		s.finish(r, statusBatchCompleted)
-	case r.messages == 0 || (r.limitsBytes() && r.bytes == 0):
-		s.finish(r, "")
-	case len(s.waiting) > 1:
-		s.waiting = append(s.waiting[1:], r)
+// charge accounts for a delivery to a request, and moves on to the next request.
+func (s *session) charge(r *request, size int, now time.Time) {
+	status, complete := r.Charge(size, now)
+	s.requestConfirmation(r)
+	if complete {
+		s.finish(r, status)
+	} else if len(s.waiting) > 1 {
+		s.requeue(r)
 	}
 }
 
 // requestConfirmation sends a flow control request if one is due.
 func (s *session) requestConfirmation(r *request) {
-	if r.unconfirmed < flowWindow || r.flowSubject != "" {
+	if !r.ConfirmationDue() {
 		return
 	}
-	prefix := "$JS.FC." + s.stream.Name + "." + s.name + "."
 	if s.flow == nil {
-		s.flow, _ = s.conn.Subscribe(prefix+"*", s.confirm) // fails only if the session is about to be closed
+		s.flow, _ = s.conn.Subscribe(demand.FlowPrefix(s.stream.Name, s.name)+"*", s.confirm) // fails only if the session is about to be closed
 	}
-	r.flowSubject, r.flowBytes = prefix+rand.Text()[:8], r.unconfirmed
-	s.sender.Send(r.inbox, "", r.flowSubject, statusHeader("100 FlowControl Request"), nil)
+	s.sender.Send(r.Inbox, "", r.AwaitConfirmation(s.stream.Name, s.name), demand.Header(demand.FlowControl), nil)
 }
 
 // confirm handles a client's reply to a flow control request.
 func (s *session) confirm(m *wire.Msg) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.waiting, func(r *request) bool { return r.flowSubject == string(m.Subject) }); i >= 0 {
-		r := s.waiting[i]
-		r.unconfirmed, r.flowSubject = r.unconfirmed-r.flowBytes, ""
-		s.requestConfirmation(r)
-		s.advance()
+	for _, r := range s.waiting {
+		if r.Confirm(string(m.Subject)) {
+			s.requestConfirmation(r)
+		}
 	}
+	s.advance()
 }
 
 // returnSurplus returns the messages buffered before a deadline. An ephemeral consumer has no other session that could
 // deliver them, so it keeps them.
 func (s *session) returnSurplus(src *source, deadline time.Time) {
-	if s.ephemeral != nil || len(src.queue) == 0 || src.queue[0].received.After(deadline) {
+	if s.ephemeral != nil || src.queue.len() == 0 || src.queue.first().received.After(deadline) {
 		return
 	}
-	b := returnBatch{stream: src.stream, consumer: src.consumer}
-	for _, m := range src.queue {
-		b.add(string(m.reply), m.Delivery)
+	b := returnBatch{part: src.part, consumer: src.consumer}
+	for src.queue.len() > 0 {
+		m := src.queue.pop()
+		b.add(string(m.Reply), m.Delivery)
 	}
-	s.buffered -= len(src.queue)
-	src.queue = nil
 	src.returning++
 	go func() {
 		s.relay.returner.returnDeliveries(b)
@@ -267,20 +224,21 @@ func (s *session) returnSurplus(src *source, deadline time.Time) {
 	}()
 }
 
-// nextRequest moves the request that gets a source's next message to the front, and returns it. Requests take turns, but
-// one that is short of memory is passed over for the request that has the reservation.
-func (s *session) nextRequest(src *source) *request {
-	first := s.waiting[0]
-	if first.to.Receiver == nil {
-		first.to = s.relay.memory.Destination(first.inbox)
+// nextRequest returns the request that gets a source's next message, or nil. Requests take turns, but one that is short of memory
+// is passed over for the request that has the reservation.
+func (s *session) nextRequest(src *source, now time.Time) *request {
+	allowed := func(r *request) bool { return !s.hasPriority() || s.wanted(r, now) > 0 }
+	at := slices.IndexFunc(s.waiting, allowed)
+	if at < 0 {
+		return nil
+	}
+	first := s.waiting[at]
+	if first.To.Receiver == nil {
+		first.To = s.relay.memory.Destination(first.Inbox)
 	}
 	owner := src.reserved.request
-	if first == owner || !first.to.Constrained() {
-		return first
+	if first != owner && first.To.Constrained() && slices.Contains(s.waiting, owner) && allowed(owner) {
+		return owner
 	}
-	if i := slices.Index(s.waiting, owner); i > 0 {
-		copy(s.waiting[1:], s.waiting[:i])
-		s.waiting[0] = owner
-	}
-	return s.waiting[0]
+	return first
 }

@@ -32,7 +32,7 @@
 //
 // # Consumers
 //
-// Every consumer of a virtual stream is backed by a pull consumer of the same name on each part:
+// Every consumer of a virtual stream is backed by a cursor of the same name on each part:
 //
 //   - A durable consumer is a consumer group (durable.go). Any broker serves it.
 //   - So is a consumer that has acknowledgements but no durable name, wherever a group can be served (shared.go).
@@ -41,8 +41,8 @@
 //     until it is converted to a group. If an application creates a group of that name in another region, the group
 //     does not receive this region's messages until then, and the status reports it as stuck.
 //
-// A session relays messages from the backing consumers to clients. It pulls only as many messages as clients have
-// requested, because a delivery starts the ack wait. Clients acknowledge directly to the backing consumers.
+// A session relays messages from the cursors to clients. It fetches only as many messages as clients have
+// requested, because a delivery starts the ack wait. Clients acknowledge directly to the cursors.
 // Sessions also serve the filtered fetches of groups (fetch.go). A message that was pulled but that no application has
 // received is returned without counting the delivery (return.go). A client may ask for several deliveries in one message
 // (pack.go), and then acknowledge them in batches (acks.go).
@@ -54,26 +54,26 @@
 //
 // # Settings of consumers
 //
-// The code of nats-server sets the defaults of a consumer and validates it, so the error codes are the same. An
-// ack_wait or a backoff above the maximum is refused, and other values outside the limits of groups are adjusted. The
-// consumer's info shows the requested values, and geomq group show has those in effect. The metadata key
+// The code of nats-server sets the defaults of a consumer and validates it, so the error codes are the same. A
+// value outside the limits of groups is refused. The metadata key
 // _nats.geomq.group has the name of the consumer's group, and is absent for a local consumer.
 //
-//   - With the ack policy all, the backing consumers still have the policy explicit. The session records the order of
+//   - With the ack policy all, the cursors still have the policy explicit. The session records the order of
 //     its deliveries, and acknowledges the earlier ones itself. It forgets them after ack_wait plus a minute without a
 //     request.
 //   - A reset without a sequence returns each part to its own ack floor. Clients of a leaf node cannot send a reset,
 //     and use geomq group reset instead.
 //   - last_per_subject delivers the last message of each part, the newest last.
+//   - Priority groups are applied by the session, which for a group is that at the region's leader (priority.go).
 //   - max_waiting, which is 512 by default, applies at each broker.
 //   - An advisory under the log's name has the part and its offset in the payload, so that a handler can get the
 //     message. A team receives the advisories of its own consumers.
 //
 // # Relaying
 //
-// Each message passes the broker twice, and an idle consumer renews one probe per part every 16 s (source.go).
-// Consuming the merged view instead would double the
-// disk usage, and its positions are valid in one region only. If a pull request were forwarded to every part, the
+// A session reaches each cursor through a cursors.Feed, and an idle one renews its watch every 16 s (source.go). If the leader of
+// a part fails, the session of a consumer without acknowledgements creates that cursor again.
+// Consuming the merged view instead would double the disk usage, and its positions are valid in one region only. If a pull request were forwarded to every part, the
 // client would receive several times its batch.
 //
 // In a cluster, the broker that leads the control log changes groups and serves their push subscribers. If applications
@@ -81,16 +81,16 @@
 // then only the later one. A pause is part of the group's definition, so it also stops members that fetch from the
 // parts.
 //
-// JetStream filters only by subject. For a member with a header filter, the session acknowledges the messages that do
+// A cursor filters only by subject. For a member with a header filter, the session acknowledges the messages that do
 // not match, and pulls up to 64 at once while none does. The filter belongs to the member and not to the group, because
 // applications change it during rolling deployments.
 //
 // # Packs
 //
-// A pack has up to 60 KiB of deliveries. It is sent when it is full, when a pull from a part ends, or after 1 ms.
+// A pack has up to 60 KiB of deliveries. It is sent when it is full, or when a batch from a part ends.
 // Ordered groups get no packs, because the messages of a client that leaves would reach another client after later
 // messages. The broker that sent a pack accepts a list of acknowledgements. One acknowledgement for everything below an
-// offset would not work, because other members' messages lie in between. If the consumer is not a cursor, or its
+// offset would not work, because other members' messages lie in between. If the
 // acknowledgements are observed for a handover, the broker publishes each one, so other regions need not
 // know about batches. packed.go in package group has the format.
 //
@@ -102,12 +102,12 @@
 // # Returning messages
 //
 // A message is pulled but reaches no application if a client unsubscribes, a filter reads ahead, or a member stops. A
-// NAK would count that as a failure, so the broker that leads the consumer takes the delivery back. The session cannot
+// NAK would count that as a failure, so the cursor takes the delivery back. The session cannot
 // keep the message, because members at other brokers would not receive it. Nor can it rewrite the count, because
-// max_deliver and the backoff use that of the server.
+// max_deliver and the backoff use that of the cursor.
 //
 // A member can return messages too, at group.ReturnSubject. If that request is lost, they are redelivered after the ack
-// wait. A JetStream consumer, unlike a cursor, still counts the delivery if it has max_deliver 1 or changes its leader.
+// wait.
 //
 // # Ephemeral groups
 //
@@ -127,7 +127,7 @@
 //
 // # Starts
 //
-// An ephemeral consumer gets no backing consumer on a part until its start there is exact. The consumers that continue
+// An ephemeral consumer gets no cursor on a part until its start there is exact. The consumers that continue
 // an ordered consumer inherit the start from a bookmark (bookmark.go), which expires two minutes after its last
 // renewal. The other brokers of a cluster could not read a file. With the control log, any reader could cause flushed
 // and replicated writes.

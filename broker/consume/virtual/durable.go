@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -122,7 +124,7 @@ func (s *durables) putGroup(
 	ctx context.Context, r *apiRequest, existing *group.Definition, request *server.CreateConsumerRequest,
 ) (*group.Definition, error) {
 	cfg := &request.Config
-	topics, err := normalize(&r.Stream, cfg, request.Pedantic)
+	topics, err := normalize(s.catalog, &r.Stream, cfg, request.Pedantic)
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +172,9 @@ func (s *durables) putGroup(
 			return nil, err
 		}
 	}
+	if g.Client.Latest, err = s.latestOf(ctx, &r.Stream, existing, cfg); err != nil {
+		return nil, err
+	}
 	err = s.catalog.PutGroup(ctx, existing, g, start)
 	if err != nil && existing == nil && g.Ephemeral() && !isUnavailable(err) {
 		return nil, localOnly(err) // a group cannot have these settings
@@ -182,6 +187,22 @@ func (s *durables) putGroup(
 		go s.wakeOnSubscribe(cfg.DeliverSubject, cfg.DeliverGroup)
 	}
 	return g, nil
+}
+
+// latestOf returns the group.Client.Latest for a consumer. existing is its group, or nil.
+func (s *durables) latestOf(ctx context.Context, stream *Stream, existing *group.Definition, cfg *server.ConsumerConfig) (map[string]geo.Offset, error) {
+	if cfg.DeliverPolicy != server.DeliverLastPerSubject {
+		return nil, nil
+	}
+	if existing != nil {
+		return existing.Client.Latest, nil
+	}
+	ends, err := s.reader.ends(ctx, s.catalog.Parts(stream.Log))
+	latest := map[string]geo.Offset{}
+	for part, end := range ends {
+		latest[part.Stream()] = end
+	}
+	return latest, err
 }
 
 // wakeOnSubscribe starts delivery to a push consumer without waiting for the next tick. Many clients subscribe right
@@ -250,14 +271,14 @@ func (s *durables) canDeliver(ctx context.Context, g *group.Definition, part geo
 // isApplied reports whether a group's consumer on a part has the group's settings, is paused if the group is, and delivers
 // if it is to start. A consumer that cannot be queried is not waited for.
 func (s *durables) isApplied(ctx context.Context, part geo.CommitLog, g *group.Definition, starts bool) bool {
-	info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
+	info, err := s.reader.consumers.Info(ctx, part, g.Name)
 	if err != nil {
 		return !starts || !jsapi.HasCode(err, jsapi.CodeConsumerNotFound)
 	}
 	if !info.Paused && (g.Paused(time.Now()) || s.reader.isOutdated(info, g, part)) {
 		return false
 	}
-	if starts && (info.Paused || s.broker.Holds(part.Stream(), g.Name)) {
+	if starts && (info.Paused || s.broker.Holds(part, g.Name)) {
 		return false
 	}
 	return slices.Equal(jsapi.Filters(info.Config), g.FilterOn(part.Log)) && info.Config.MaxAckPending == g.InFlight()
@@ -361,7 +382,7 @@ func (s *durables) deleteGroup(ctx context.Context, r *apiRequest, g *group.Defi
 		return err
 	}
 	if one := s.sessions.get(&r.Stream, r.Caller.stored(r.Consumer)); one != nil {
-		one.close(statusConsumerDeleted)
+		one.close(demand.ConsumerDeleted)
 	}
 	return nil
 }
@@ -398,9 +419,11 @@ func (s *durables) groupInfo(ctx context.Context, stream *Stream, g *group.Defin
 	for _, info := range infos {
 		addCounts(total, info)
 	}
-	if one := s.sessions.get(stream, name); one != nil {
+	one := s.sessions.get(stream, name)
+	if one != nil {
 		total.NumWaiting = one.numWaiting()
 	}
+	total.PriorityGroups = one.priorityGroups(&cfg)
 	if sender, err := s.broker.Sender(); err == nil && cfg.DeliverSubject != "" {
 		total.PushBound = sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup)
 	}
@@ -432,7 +455,7 @@ func (s *durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server
 	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
 	err = errors.Join(parallel(len(parts), func(i int) error {
-		if info, err := s.consumers.JetStream(parts[i]).Info(short, cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
+		if info, err := s.consumers.Info(short, parts[i], cfg.Name); err == nil && !cursors.OfGroup(info.Config) {
 			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
 		}
 		return nil

@@ -3,7 +3,6 @@ package virtual
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -11,17 +10,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/sequence"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// Metadata of the consumers that back an ephemeral consumer: the id of its broker, and the namespace of its stream.
-const metaOwner, metaStream = "geomq.owner", "geomq.stream"
-
-// backingThreshold is the inactive threshold of those consumers. It removes them if their broker fails.
+// backingThreshold is the inactive threshold of the cursors behind an ephemeral consumer. It removes them if their broker fails.
 const backingThreshold = time.Minute
 
 // ephemerals creates and deletes ephemeral consumers.
@@ -60,7 +56,7 @@ func (s *ephemerals) putEphemeral(
 ) (*session, error) {
 	e := &ephemeral{manager: s, cfg: request.Config, created: time.Now().UTC()}
 	var err error
-	if e.topics, err = normalize(&r.Stream, &e.cfg, request.Pedantic); err != nil {
+	if e.topics, err = normalize(s.catalog, &r.Stream, &e.cfg, request.Pedantic); err != nil {
 		return nil, err
 	}
 	e.pausedUntil = requestedPause(&e.cfg)
@@ -156,23 +152,16 @@ func (s *ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, s
 func (s *ephemerals) openEphemeral(
 	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first sequence.Position,
 ) (*session, error) {
-	infos := make([]*server.ConsumerInfo, len(parts))
+	sources := make([]*source, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
-		infos[i], err = s.createBacking(ctx, stream, parts[i], e, first[parts[i]])
+		sources[i], err = s.createBacking(ctx, stream, parts[i], e, first[parts[i]])
 		return err
 	})...)
-	var sources []*source
-	for i, info := range infos {
-		if info != nil {
-			sources = append(sources, newSource(parts[i], info))
-		}
-	}
-	if e.cursor != nil {
-		for i, info := range infos {
-			requested := max(first[parts[i]], e.start.floor(parts[i]).Offset)
-			if info != nil && geo.Offset(info.Delivered.Stream) > requested { // older messages have expired
-				e.cursor.skip(parts[i], geo.Offset(info.Delivered.Stream))
-			}
+	sources = slices.DeleteFunc(sources, func(src *source) bool { return src == nil })
+	for _, src := range sources {
+		requested := max(first[src.part], e.start.floor(src.part).Offset)
+		if e.cursor != nil && src.received.Offset > requested { // older messages have expired
+			e.cursor.skip(src.part, src.received.Offset)
 		}
 	}
 	var one *session
@@ -190,95 +179,74 @@ func (s *ephemerals) openEphemeral(
 	return one, nil
 }
 
-func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
-	src := &source{part: part, pending: info.NumPending, ready: info.NumPending > 0}
-	if info.Config.DeliverPolicy == server.DeliverLastPerSubject {
-		src.snapshot = info.NumPending
-	}
-	return src
-}
-
-// createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet, or if
+// createBacking creates the cursor on one part. It returns nil if this region has no replica of the part yet, or if
 // the replica may still receive messages that precede the consumer's start.
-func (s *ephemerals) createBacking(
-	ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset,
-) (*server.ConsumerInfo, error) {
+func (s *ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*source, error) {
 	start, err := e.start.locate(ctx, s.catalog, part)
 	if err != nil || !start.Exact() {
 		return nil, err
 	}
-	floor = max(floor, start.Offset)
-	cfg := server.ConsumerConfig{
-		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
-		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
-		Metadata: map[string]string{metaOwner: s.peers.id, metaStream: stream.namespace()},
-	}
-	if e.cfg.AckPolicy != server.AckNone {
-		cfg.AckPolicy = server.AckExplicit // the session implements the policy all
-		cfg.AckWait = e.cfg.AckWait
-		cfg.BackOff = e.cfg.BackOff
-		cfg.MaxDeliver = e.cfg.MaxDeliver
-		cfg.MaxAckPending = e.cfg.MaxAckPending
-	}
-	if floor > 0 {
-		cfg.DeliverPolicy, cfg.OptStartSeq = server.DeliverByStartSequence, uint64(floor)+1
+	d := s.backingOf(stream, e)
+	if floor = max(floor, start.Offset); floor > 0 {
+		d.Config.DeliverPolicy = server.DeliverByStartSequence
+		d.Config.OptStartSeq = uint64(floor) + 1
 	} else if e.cfg.DeliverPolicy == server.DeliverLastPerSubject {
-		cfg.DeliverPolicy = server.DeliverLastPerSubject
+		d.Config.DeliverPolicy = server.DeliverLastPerSubject
 	}
-	// The time makes the configuration unique, so that JetStream does not return an orphan, which has another position.
-	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
-	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
-	if isKnownGroup(s.catalog, cfg.Name) { // JetStream does not know the group's cursor
-		if err := s.deleteOrphan(ctx, part, cfg.Name, stream); err != nil {
-			return nil, err
-		}
-	}
-	var response server.JSApiConsumerCreateResponse
-	err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
-	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {
-		if err = s.deleteOrphan(ctx, part, cfg.Name, stream); err == nil {
-			response = server.JSApiConsumerCreateResponse{}
-			err = s.api.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
-		}
+	info, latest, err := s.reader.consumers.Define(ctx, part, d)
+	for errors.Is(err, cursors.ErrGroup) && sys.Sleep(ctx, applyInterval) { // the group has just been deleted
+		info, latest, err = s.reader.consumers.Define(ctx, part, d)
 	}
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return nil, nil
 	}
-	return response.ConsumerInfo, err
+	if err != nil {
+		return nil, err
+	}
+	src := &source{part: part, pending: info.NumPending, ready: info.NumPending > 0, latest: latest, checkedAt: e.created}
+	src.received.Offset = geo.Offset(info.Delivered.Stream)
+	return src, nil
 }
 
-// deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
-func (s *ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) error {
-	switch info, err := s.reader.backingInfo(ctx, part.Stream(), name); {
-	case isAbsent(err):
-		return nil
-	case err != nil:
-		return fmt.Errorf("%s has a consumer %s that does not respond: %v", part, name, err)
-	case consumers.OfGroup(info.Config) && s.catalog.Group(name) == nil:
-		// The group has just been deleted. If its consumer were deleted here, its worker could then delete the new one.
-		if !sys.Sleep(ctx, applyInterval) {
-			return fmt.Errorf("the consumer of the deleted group %s has not been removed from %s yet", name, part)
+// backingOf returns the definition of a consumer's cursors, without their start. It replaces one that an earlier consumer of the same
+// name has left behind.
+func (s *ephemerals) backingOf(stream *Stream, e *ephemeral) cursors.Definition {
+	cfg := server.ConsumerConfig{
+		Name: e.cfg.Name, Description: "part of a consumer of " + stream.Name, FilterSubjects: e.topics.Strings(),
+		AckPolicy: e.cfg.AckPolicy, AckWait: e.cfg.AckWait, BackOff: e.cfg.BackOff, MaxDeliver: e.cfg.MaxDeliver, MaxAckPending: e.cfg.MaxAckPending,
+		ReplayPolicy: e.cfg.ReplayPolicy, SampleFrequency: e.cfg.SampleFrequency, MaxWaiting: server.JSWaitQueueDefaultMax,
+		InactiveThreshold: backingThreshold, MemoryStorage: true,
+		Metadata: map[string]string{cursors.MetaOwner: s.peers.id, cursors.MetaStream: stream.namespace()},
+	}
+	if cfg.AckPolicy == server.AckAll { // the session implements that
+		cfg.AckPolicy = server.AckExplicit
+	}
+	return cursors.Definition{Config: cfg, Action: server.ActionCreate}
+}
+
+// restoreBacking recreates the cursors of a consumer without acknowledgements that the failed leader of a part had in memory.
+func (s *ephemerals) restoreBacking(ctx context.Context, one *session) {
+	defer s.locks.Lock(one.name)()
+	for _, part := range one.parts() {
+		if _, err := s.reader.consumers.Info(ctx, part, one.name); !errors.Is(err, cursors.ErrNoConsumer) {
+			continue
 		}
-		return s.deleteOrphan(ctx, part, name, stream)
-	case info.Config.Metadata[metaStream] != stream.namespace():
-		return server.NewJSConsumerAlreadyExistsError()
+		d := s.backingOf(&one.stream, one.ephemeral)
+		if d.Resume = one.resumeOf(part); d.Resume != nil {
+			_, _, _ = s.reader.consumers.Define(ctx, part, d) // the caller checks the result
+		}
 	}
-	return s.api.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil)
 }
 
-// releaseName deletes the backing consumers of an ordered consumer that could not be created. For a few seconds
-// JetStream places consumers on a broker that has failed, and these would block the name that the client retries.
-// They cannot be inspected, so this is safe only for a generated name.
-func (s *ephemerals) releaseName(stream *Stream, name string) {
-	defer s.locks.Lock(name)()
-	if s.inUse(stream, name) {
-		return
+// resumeOf returns where the cursor on a part continues, or nil if the session is closed.
+func (s *session) resumeOf(part geo.CommitLog) *cursors.Resume {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil
 	}
-	var sources []*source
-	for _, part := range s.catalog.Parts(stream.Log) {
-		sources = append(sources, &source{part: part})
-	}
-	s.deleteBacking(context.Background(), name, sources)
+	src := s.sourceOf(part)
+	return &cursors.Resume{Position: src.received, Latest: src.latest}
 }
 
 // inUse reports whether an ephemeral consumer or a group has the name. The caller must hold its lock.
@@ -292,21 +260,25 @@ func (s *ephemerals) deleteBacking(ctx context.Context, name string, sources []*
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	parallel(len(sources), func(i int) error { // on failure, backingThreshold removes the consumer
-		return s.api.Call(ctx, "CONSUMER.DELETE."+sources[i].part.Stream()+"."+name, nil, nil)
+		return s.reader.consumers.Remove(ctx, sources[i].part, name)
 	})
 }
 
-// ephemeralInfo returns the info of an ephemeral consumer. If a backing consumer is gone, so is the consumer.
+// ephemeralInfo returns the info of an ephemeral consumer. If a cursor is gone and cannot be restored, so is the consumer.
 func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
 	e, parts := one.ephemeral, one.parts()
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
-		infos[i], err = s.reader.backingInfo(ctx, parts[i].Stream(), one.name)
+		infos[i], err = s.reader.consumers.Info(ctx, parts[i], one.name)
 		return err
 	})...)
 	if isAbsent(err) {
 		one.mu.Lock()
 		defer one.mu.Unlock()
+		if one.merges() && errors.Is(err, cursors.ErrNoConsumer) {
+			one.suspect = true
+			return nil, errors.New("the consumer is being restored after the failure of a broker")
+		}
 		one.abort()
 		return nil, server.NewJSConsumerNotFoundError()
 	}
@@ -321,6 +293,7 @@ func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.C
 	one.mu.Lock()
 	defer one.mu.Unlock()
 	showPause(total, one.pausedUntil)
+	total.PriorityGroups = one.priority.States(&cfg)
 	total.PushBound = e.cfg.DeliverSubject != "" && one.sender.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
 	if e.cursor != nil { // the backing consumers count messages that the session has read ahead
 		total.NumPending += total.Delivered.Consumer - min(one.delivered, total.Delivered.Consumer)
@@ -334,6 +307,9 @@ func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.C
 func (s *ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
 	if suspect {
 		short, cancel := context.WithTimeout(ctx, partTimeout)
+		if one.merges() {
+			s.restoreBacking(short, one)
+		}
 		_, err := s.ephemeralInfo(short, one)
 		cancel()
 		one.noteHealth(err)
@@ -364,12 +340,12 @@ func (s *ephemerals) addMissing(ctx context.Context, one *session, part geo.Comm
 	if e.cursor != nil {
 		floor = e.cursor.position()[part]
 	}
-	if info, _ := s.createBacking(ctx, &one.stream, part, e, floor); info != nil {
-		one.addSources([]*source{newSource(part, info)})
+	if src, _ := s.createBacking(ctx, &one.stream, part, e, floor); src != nil {
+		one.addSources([]*source{src})
 	}
 }
 
-// unavailableTimeout is how long a backing consumer may be unavailable. It has one copy, so its broker may be gone for good.
+// unavailableTimeout is how long a cursor may be unavailable. The broker with the only copy of its part may be gone for good.
 const unavailableTimeout = 5 * time.Second
 
 // cleanUp deletes the backing consumers of a closed session, unless the name is in use again.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/demand"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/filter"
@@ -42,7 +43,7 @@ func (rl *relay) startFetch(name, inbox string, body []byte) error {
 	if len(parts) == 0 {
 		return noGroupError(name)
 	}
-	r.messages = min(r.messages, g.MaxAckPending)
+	r.Messages = min(r.Messages, g.MaxAckPending)
 	if g.DeliveryLimit() != 1 { // otherwise returning the surplus raises the group's limit
 		r.fetch.readAheadLimit = min(maxReadAhead, g.MaxAckPending)
 	}
@@ -72,7 +73,7 @@ func parseFetch(inbox string, body []byte, now time.Time) (*request, error) {
 			return nil, err
 		}
 	}
-	return &request{inbox: inbox, arrived: now, expires: f.waitUntil.Add(noWaitTimeout), messages: options.Batch, fetch: f}, nil
+	return &request{Inbox: inbox, Arrived: now, Expires: f.waitUntil.Add(noWaitTimeout), Messages: options.Batch, fetch: f}, nil
 }
 
 // fetchable returns a group, and those of its parts that the subscriber of inbox may read.
@@ -105,7 +106,7 @@ func (s *session) addFetch(r *request, g *group.Definition, parts []geo.CommitLo
 	if s.closed {
 		return false
 	}
-	s.fetchInbox = r.inbox
+	s.fetchInbox = r.Inbox
 	s.resolved = true
 	s.cfg.AckPolicy = server.AckExplicit
 	s.setFetchable(g, parts)
@@ -123,7 +124,7 @@ func (s *session) setFetchable(g *group.Definition, parts []geo.CommitLog) {
 func (s *session) tickFetches() {
 	g, parts := s.relay.fetchable(s.name, s.fetchInbox)
 	if len(parts) == 0 {
-		s.closeLocked(statusConsumerDeleted)
+		s.closeLocked(demand.ConsumerDeleted)
 		return
 	}
 	s.setFetchable(g, parts)
@@ -148,7 +149,7 @@ func (f *fetch) accepts(m *message) bool {
 }
 
 func (m *message) headerValue(name string) (value string, ok bool) {
-	found, ok := entry.Lookup(m.header, name)
+	found, ok := entry.Lookup(m.Header, name)
 	return string(found), ok
 }
 
@@ -160,16 +161,16 @@ func (s *session) fetchExpired(f *fetch, now time.Time) bool {
 	if s.paused() {
 		return !now.Before(f.waitUntil)
 	}
-	inFlight := func(src *source) bool { return src.pull.active() && !src.pull.sent.After(f.stopAt) }
+	inFlight := func(src *source) bool { return src.call.messages > 0 && !src.call.sent.After(f.stopAt) }
 	return f.stopped(now) && !slices.ContainsFunc(s.sources, inFlight)
 }
 
 // finalReply returns the body of the message that ends a fetch of a group, in place of a status.
 func (f *fetch) finalReply(name, status string) []byte {
 	switch status {
-	case statusConsumerDeleted:
+	case demand.ConsumerDeleted:
 		f.result.Error = noGroupError(name).Error()
-	case statusMaxWaiting:
+	case demand.MaxWaiting:
 		f.result.Error = fmt.Sprintf("%d requests are already waiting at this broker: try again later", maxWaiting)
 	}
 	text, _ := json.Marshal(f.result) // plain data

@@ -1,7 +1,6 @@
 package virtual
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,17 +8,17 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
 	"geomq/broker/log/part"
 	"geomq/geo"
-	"geomq/geo/entry"
 )
 
 // getMessage serves STREAM.MSG.GET.
 func (s *streamAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiMsgGetRequest
-	if err := r.decode(&request); err != nil {
+	if err := consumers.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	if err := partapi.CheckGet(&request); err != nil {
@@ -198,12 +197,4 @@ func (d directSource) View(ctx context.Context) (partapi.View, error) {
 			"To read several, use a consumer, or a direct get on one of its streams, such as %s", d.stream.Name, parts[0])
 	}
 	return partapi.View{Part: parts[0], Topics: d.stream.Topics, Form: part.Canonical}, nil
-}
-
-// openHeader returns a copy of a header block, which may be empty, to which further lines can be appended.
-func openHeader(header []byte) []byte {
-	if len(header) == 0 {
-		return []byte(entry.HeaderStart)
-	}
-	return bytes.Clone(bytes.TrimSuffix(header, []byte("\r\n")))
 }

@@ -8,9 +8,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -53,19 +54,19 @@ func (s *session) tick() {
 func (s *session) quietGroup(after time.Time) *group.Definition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	onlyPulls := len(s.waiting) > 0 && s.cfg.DeliverSubject == "" && !s.servesFetches()
-	if onlyPulls && s.buffered == 0 && s.tickedAt.After(after) {
+	onlyPulls := len(s.waiting) > 0 && s.cfg.DeliverSubject == "" && !s.servesFetches() && !s.hasPriority()
+	if onlyPulls && s.buffered() == 0 && s.tickedAt.After(after) {
 		return s.group
 	}
 	return nil
 }
 
 func (s *session) tickDurable(now time.Time) {
-	linger := lingerTimeout + pullExpiry + replyTimeout
+	linger := lingerTimeout + cursors.FetchTimeout
 	if len(s.unacked.order) > 0 {
 		linger = s.cfg.AckWait + ackAllGrace
 	}
-	if len(s.waiting) == 0 && now.Sub(s.lastActive) > linger {
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > linger && s.priority.Deadline().IsZero() {
 		s.closeLocked("")
 		return
 	}
@@ -76,15 +77,19 @@ func (s *session) tickDurable(now time.Time) {
 	if s.group != nil {
 		g := groupOf(s.relay.catalog, &s.stream, s.name)
 		if g == nil {
-			s.closeLocked(statusConsumerDeleted)
+			s.closeLocked(demand.ConsumerDeleted)
 			return
 		}
 		if g.Life != s.group.Life || g.Name != s.group.Name { // it was deleted and created again, and may have another ack policy
-			s.closeLocked(statusLeadershipChange)
+			s.closeLocked(demand.LeadershipChange)
 			return
 		}
 		s.setGroup(g)
 		s.renewMembers(now)
+		if s.prioritizesElsewhere() && (len(s.waiting) > 0 || s.delivered > 0) {
+			s.closeLocked(demand.LeadershipChange)
+			return
+		}
 	}
 	if !s.resolved && len(s.waiting) == 0 { // its first request is about to be added, and may be a fetch
 		return
@@ -107,7 +112,7 @@ func (s *session) renewMembers(now time.Time) {
 	}
 	s.renewed = now
 	for _, r := range s.waiting {
-		s.relay.members.note(s.group.Name, s.sender.Connections(r.inbox), now)
+		s.relay.members.note(s.group.Name, s.sender.Connections(r.Inbox), now)
 	}
 }
 
@@ -133,8 +138,8 @@ func (s *session) tickEphemeral(now time.Time) {
 		time.AfterFunc(10*time.Millisecond, s.tick) // many clients subscribe right after they have created the consumer
 	}
 	threshold := cfg.InactiveThreshold
-	if !s.merges() && s.delivered > 0 && cfg.DeliverSubject == "" {
-		threshold = max(threshold, cfg.AckWait) // the client may be processing messages
+	if cfg.DeliverSubject == "" && s.workloadSince(time.Time{}).AckPending > 0 { // as in JetStream, the threshold follows the ack wait
+		threshold += slices.Max(append([]time.Duration{cfg.AckWait}, cfg.BackOff...))
 	}
 	if s.paused() {
 		s.lastActive = now
@@ -144,12 +149,8 @@ func (s *session) tickEphemeral(now time.Time) {
 		return
 	}
 	for _, src := range s.sources {
-		switch { // keep the backing consumer active
-		case now.Sub(src.usedAt) <= maxWatch+replyTimeout:
-		case src.inSnapshot():
-			s.sendPull(src, 1, 0, now)
-		default:
-			s.sendCheck(src, now)
+		if !src.busy(now) && now.Sub(src.checkedAt) > cursors.WatchTimeout { // keep the cursor active
+			s.send(src, 0, 0, now)
 		}
 	}
 	if s.merges() {
@@ -165,7 +166,7 @@ func (s *session) tickEphemeral(now time.Time) {
 // abort deletes an ephemeral consumer. An ordered consumer is then recreated by its client.
 func (s *session) abort() {
 	if !s.closed {
-		s.closeLocked(statusConsumerDeleted)
+		s.closeLocked(demand.ConsumerDeleted)
 		go s.ephemeral.manager.cleanUp(s)
 	}
 }
@@ -213,25 +214,24 @@ func (s *session) refreshDurable(ctx context.Context) {
 	s.resolved, s.forward = true, nil
 	switch {
 	case shadowed:
-		s.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
+		s.closeLocked(demand.LeadershipChange) // clients pull again, and Pull now knows better
 	case t.group != nil:
 		s.setGroup(t.group)
 	case t.owner != "" && s.sender.HasInterest(pullSubject(t.owner, s.stream.Name, s.name)):
 		s.forward = s.forwardTo(pullSubject(t.owner, s.stream.Name, s.name))
 	case t.native != nil && canRelay(t.native.Config):
-		part, _ := geo.ParseCommitLog(t.native.Stream)
-		s.setParts([]geo.CommitLog{part}, s.name)
+		s.setParts([]geo.CommitLog{t.nativePart()}, s.name)
 	case t.native != nil && t.native.Paused && t.native.Config.DeliverSubject == "" && s.hasGroup():
-		// An adoption pauses the consumer, and then replaces it with the group's. A forwarded request could be lost between
-		// the two, or receive messages that nobody acknowledges. So the requests wait here, and tick repeats the lookup.
+		// An adoption pauses the consumer, and then makes it the group's. A forwarded request would go on to read only that
+		// part. So the requests wait here, and tick repeats the lookup.
 		s.resolved = false
 		return
 	case t.native != nil:
 		s.forward = s.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + s.name)
 	case wasResolved && len(s.sources) > 0:
-		s.closeLocked(statusConsumerDeleted)
+		s.closeLocked(demand.ConsumerDeleted)
 	default:
-		s.closeLocked(statusNoResponders)
+		s.closeLocked(demand.NoResponders)
 	}
 	for _, r := range slices.Clone(s.waiting) {
 		s.admit(r)
@@ -246,7 +246,7 @@ func canRelay(cfg *server.ConsumerConfig) bool {
 }
 
 func (s *session) forwardTo(subject string) func(*request) {
-	return func(r *request) { _ = s.conn.Publish(subject, r.inbox, nil, r.body) } // the client retries
+	return func(r *request) { _ = s.conn.Publish(subject, r.Inbox, nil, r.body) } // the client retries
 }
 
 // setGroup updates the session to a group's definition and parts.
@@ -260,7 +260,7 @@ func (s *session) setGroup(g *group.Definition) {
 		s.pausedUntil = g.PausedUntil
 	}
 	for _, r := range slices.Clone(s.waiting) {
-		if r.push != nil && !s.mayPush(r) {
+		if r.Push != nil && !s.mayPush(r) {
 			s.finish(r, "") // groupMonitor adds it again if it is still valid
 		}
 	}
@@ -281,17 +281,17 @@ func (s *session) setGroup(g *group.Definition) {
 func (s *session) mayPush(r *request) bool {
 	return s.relay.peers.isLeader() &&
 		slices.Contains(s.relay.catalog.Clients(s.group), r.client) &&
-		s.relay.mayPull(r.inbox, s.group, s.stream.Log)
+		s.relay.mayPull(r.Inbox, s.group, s.stream.Log)
 }
 
-// announce reports a client to the group. One that waits is also noticed by its probes.
+// announce reports a client to the group. One that waits is also noticed by its watch.
 func (s *session) announce(now time.Time) {
 	if now.Sub(s.announced) < announceInterval {
 		return
 	}
 	s.announced = now
 	for _, src := range s.sources {
-		_ = s.conn.Publish(group.Joined(src.stream, src.consumer), "", nil, nil) // the next request repeats it
+		_ = s.conn.Publish(group.Joined(src.part.Stream(), src.consumer), "", nil, nil) // the next request repeats it
 	}
 }
 
@@ -299,7 +299,7 @@ func (s *session) announce(now time.Time) {
 func (s *session) setParts(parts []geo.CommitLog, consumer string) {
 	s.sources = slices.DeleteFunc(s.sources, func(src *source) bool {
 		src.obsolete = !slices.Contains(parts, src.part)
-		if !src.obsolete || src.pull.active() || len(src.queue) > 0 {
+		if !src.obsolete || src.call.active || src.queue.len() > 0 {
 			return false
 		}
 		s.closeSource(src)
@@ -307,7 +307,7 @@ func (s *session) setParts(parts []geo.CommitLog, consumer string) {
 	})
 	for _, part := range parts {
 		if !s.reads(part) {
-			s.openSource(&source{part: part}, consumer)
+			s.openSource(&source{part: part, ready: len(parts) == 1}, consumer)
 		}
 	}
 }
@@ -340,28 +340,20 @@ func (s *session) addSources(sources []*source) {
 }
 
 func (s *session) openSource(src *source, consumer string) {
-	src.stream = src.part.Stream()
 	src.consumer = consumer
-	src.inbox = jsapi.NewInbox() + "."
-	src.usedAt = time.Now()
-	unsubscribe, err := s.relay.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) })
-	if err != nil {
-		return // the connection has failed, so the session is about to be closed
-	}
-	src.subscriptions = append(src.subscriptions, unsubscribe)
+	src.feed = s.relay.cursors.NewFeed(src.part, consumer, func(b *cursors.Batch) { s.receive(src, b) })
 	s.sources = append(s.sources, src)
-	if s.cfg.AckPolicy != server.AckAll {
-		return
-	}
-	if unsubscribe, err := s.observeAcks(src); err == nil {
-		src.subscriptions = append(src.subscriptions, unsubscribe)
+	if s.cfg.AckPolicy == server.AckAll {
+		src.stopAcks, _ = s.observeAcks(src) // fails only if the session is about to be closed
 	}
 }
 
 func (s *session) closeSource(src *source) {
+	src.closed = true
+	src.feed.Close()
 	src.releaseMemory()
-	for _, unsubscribe := range src.subscriptions {
-		unsubscribe()
+	if src.stopAcks != nil {
+		src.stopAcks()
 	}
 	s.returnSurplus(src, time.Now())
 }
@@ -423,14 +415,14 @@ func (s *session) countBacklog(progress []Progress, now time.Time) {
 			info := s.relay.reader.partInfo(ctx, &s.stream, g, p)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if src.received == 0 {
+			if src.received.Sequence == 0 {
 				src.counted = info.NumPending
 			}
 			if !first {
 				return
 			}
 			// The source's probe may still be in flight. If it had to wait for that, a faster source would take all the demand.
-			if p.Assigned && src.counted > 0 && src.emptyAt.IsZero() {
+			if p.Assigned && src.counted > 0 && src.checkedAt.IsZero() {
 				src.ready = true
 			}
 			s.uncounted--

@@ -18,9 +18,6 @@ type members struct {
 	mu       sync.Mutex
 	lastSeen map[member]time.Time
 	prunedAt time.Time
-
-	// departing are the groups whose departure has yet to be announced. Only announceDepartures uses it.
-	departing []string
 }
 
 type member struct {
@@ -75,59 +72,32 @@ func (m *members) announceDepartures(api *jsapi.Client, sessions *sessionTable) 
 		return
 	}
 	isOpen := func(id uint64) bool { return running.GetClient(id) != nil || running.GetLeafNode(id) != nil }
-	deserted := append(m.removeClosed(isOpen), m.departing...)
-	m.departing = nil
-	for _, name := range deserted {
-		settled := true
+	for _, name := range m.removeClosed(isOpen) {
 		for _, one := range sessions.all() {
-			if !closeIfUnused(one, name) {
-				settled = false
-			}
-		}
-		if !settled {
-			m.departing = append(m.departing, name)
-			continue
+			one.suspendIfUnused(name)
 		}
 		_ = api.Conn.Publish(group.Left(name), nil) // otherwise the members time out
 	}
 }
 
-// closeIfUnused closes a session of the named group if it has no clients, because its probes would count as members.
-// With the ack policy all, a client may reconnect and acknowledge the session's earlier deliveries, so it only suspends that one.
-//
-// It returns false if that must be repeated later, because a pull is in flight. Only an open session receives its messages
-// and returns them. Otherwise they would be redelivered after the ack wait.
-func closeIfUnused(s *session, name string) (settled bool) {
+// suspendIfUnused stops a session of the named group from counting as a member until its next request, if it has no clients.
+func (s *session) suspendIfUnused(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.group == nil || s.group.Name != name {
-		return true
+	if s.closed || s.group == nil || s.group.Name != name {
+		return
 	}
 	s.dropAbandoned()
 	if len(s.waiting) > 0 {
-		return true
+		return
 	}
-	if slices.ContainsFunc(s.sources, func(src *source) bool { return src.pull.active() }) {
-		return false
-	}
-	if len(s.unacked.order) > 0 {
-		s.suspend()
-	} else {
-		s.closeLocked("")
-	}
-	return true
-}
-
-// suspend stops a session from counting as a member until its next request. A probe cannot be cancelled, but ends when its
-// inbox has no subscriber, so each source is replaced. The new one opens first, so that no acknowledgement is missed.
-func (s *session) suspend() {
-	previous := s.sources
-	s.sources = nil
-	for _, src := range previous {
-		s.openSource(&source{part: src.part}, src.consumer)
-		s.closeSource(src)
+	for _, src := range s.sources {
+		src.feed.Cancel()
+		src.forgetCall()
 	}
 	s.announced = s.lastActive
+	s.cancelled = true
+	s.advance()
 }
 
 // any reports whether there is a member, whose departure must be noticed soon.

@@ -1,20 +1,16 @@
 package virtual
 
 import (
+	"bytes"
 	"sync"
 	"time"
 
-	"geomq/broker/server/jsapi"
+	"geomq/broker/consume/cursors"
 	"geomq/geo/group"
 )
 
-const (
-	// maxPackBytes bounds the deliveries in one pack. A larger message is delivered on its own.
-	maxPackBytes = 60 << 10
-	// packDelay is how long a pack waits for the rest of a pull. A pull usually ends earlier, but one that has reached
-	// MaxAckPending lasts until it expires.
-	packDelay = time.Millisecond
-)
+// maxPackBytes bounds the deliveries in one pack. A larger message is delivered on its own.
+const maxPackBytes = 60 << 10
 
 // pack collects deliveries to one request, which are then sent as one message (see group.Packed).
 type pack struct {
@@ -27,7 +23,7 @@ var packPool = sync.Pool{New: func() any { return new(pack) }}
 func newPack() *pack { return packPool.Get().(*pack) }
 
 func (p *pack) add(src *source, m *message, reply []byte) {
-	delivery := group.Packed{Subject: m.subject, Reply: reply, Header: m.header, Body: m.body}
+	delivery := group.Packed{Subject: m.Subject, Reply: reply, Header: m.Header, Body: m.Body}
 	p.data = delivery.Append(p.data)
 	p.sources = append(p.sources, src)
 }
@@ -40,15 +36,12 @@ func (p *pack) release() {
 	packPool.Put(p)
 }
 
-// requeue puts the deliveries into the queues of their sources, and returns their number.
-func (p *pack) requeue() int {
-	rest := p.data
-	for _, src := range p.sources {
-		var packed group.Packed
-		packed, rest, _ = group.CutPacked(rest) // add has encoded it
-		m := message{subject: packed.Subject, reply: packed.Reply, header: packed.Header, body: packed.Body}
-		m.Delivery, _ = jsapi.ParseDelivery(packed.Reply) // it is that of a delivery
-		src.queue = append(src.queue, m.clone())
+// requeue puts the deliveries into the queues of their sources.
+func (p *pack) requeue() {
+	batch := cursors.Batch{Data: bytes.Clone(p.data)}
+	sources := p.sources
+	for m := range batch.Messages() {
+		sources[0].queue.push(message{Message: m, received: time.Now()})
+		sources = sources[1:]
 	}
-	return len(p.sources)
 }

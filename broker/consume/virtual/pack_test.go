@@ -9,18 +9,22 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/wire"
+	"geomq/broker/consume/cursors"
 	"geomq/geo/group"
 )
 
 // recordingSender describes each message by its inbox and the sizes of the bodies in it.
 type recordingSender struct {
 	Sender
-	left string // an inbox without a subscriber
-	sent []string
+	left    string // an inbox whose subscriber leaves after the first lookup
+	lookups int
+	sent    []string
 }
 
-func (r *recordingSender) HasInterest(inbox string) bool { return inbox != r.left }
+func (r *recordingSender) HasInterest(inbox string) bool {
+	r.lookups++
+	return inbox != r.left || r.lookups == 1
+}
 
 func (r *recordingSender) Send(inbox, _, reply string, _, body []byte) {
 	if _, isPack := group.ParsePackReply(reply); !isPack {
@@ -36,7 +40,7 @@ func (r *recordingSender) Send(inbox, _, reply string, _, body []byte) {
 	r.sent = append(r.sent, fmt.Sprint(inbox, " ", sizes))
 }
 
-// packingSession is a session with one source, whose pull never ends.
+// packingSession is a session with one source.
 type packingSession struct {
 	*session
 	sender *recordingSender
@@ -46,7 +50,7 @@ func newPackingSession(g *group.Definition) packingSession {
 	sender := &recordingSender{}
 	s := &session{relay: &relay{maxPayload: 1 << 20, peers: &peers{}}, sender: sender, group: g, resolved: true}
 	s.cfg.AckPolicy = server.AckExplicit
-	s.sources = []*source{{pull: call{id: 1, messages: maxBatch, deadline: time.Now().Add(time.Hour)}}}
+	s.sources = []*source{{feed: &recordingFeed{}, ready: true}}
 	return packingSession{s, sender}
 }
 
@@ -58,15 +62,16 @@ func (s packingSession) request(inbox, body string) {
 }
 
 func (s packingSession) arrive(sizes ...int) {
+	b := &cursors.Batch{ID: s.sources[0].call.id}
 	for _, size := range sizes {
-		s.receive(s.sources[0], &wire.Msg{Subject: []byte("orders"), Reply: []byte("$JS.ACK.s.c.1.1.1.1.9"), Body: make([]byte, size)})
+		m := group.Packed{Subject: []byte("orders"), Reply: []byte("$JS.ACK.s.c.1.1.1.1.9"), Body: make([]byte, size)}
+		b.Data = m.Append(b.Data)
 	}
+	s.receive(s.sources[0], b)
 }
 
 func (s packingSession) expect(t *testing.T, want ...string) {
 	t.Helper()
-	time.Sleep(packDelay)
-	synctest.Wait()
 	if !slices.Equal(s.sender.sent, want) {
 		t.Errorf("sent %q, want %q", s.sender.sent, want)
 	}
@@ -80,12 +85,12 @@ func TestSessionPacksDeliveries(t *testing.T) {
 		sizes   []int
 		want    []string
 	}{
-		"incomplete pull": {request: packed, sizes: []int{1, 2}, want: []string{"a [1 2]"}},
-		"batch size":      {request: packed, sizes: []int{1, 2, 3, 4, 5, 6}, want: []string{"a [1 2 3 4 5]"}},
-		"full pack":       {request: packed, sizes: []int{1, 40_000, 30_000}, want: []string{"a [1 40000]", "a [30000]"}},
-		"large message":   {request: packed, sizes: []int{1, 70_000, 3}, want: []string{"a [1]", "a 70000", "a [3]"}},
-		"not requested":   {request: `{"batch":5}`, sizes: []int{1, 2}, want: []string{"a 1", "a 2"}},
-		"ordered group":   {group: group.Definition{Ordered: true}, request: packed, sizes: []int{1, 2}, want: []string{"a 1", "a 2"}},
+		"incomplete batch": {request: packed, sizes: []int{1, 2}, want: []string{"a [1 2]"}},
+		"batch size":       {request: packed, sizes: []int{1, 2, 3, 4, 5, 6}, want: []string{"a [1 2 3 4 5]"}},
+		"full pack":        {request: packed, sizes: []int{1, 40_000, 30_000}, want: []string{"a [1 40000]", "a [30000]"}},
+		"large message":    {request: packed, sizes: []int{1, 70_000, 3}, want: []string{"a [1]", "a 70000", "a [3]"}},
+		"not requested":    {request: `{"batch":5}`, sizes: []int{1, 2}, want: []string{"a 1", "a 2"}},
+		"ordered group":    {group: group.Definition{Ordered: true}, request: packed, sizes: []int{1, 2}, want: []string{"a 1", "a 2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -102,10 +107,8 @@ func TestPackOfAClientThatHasLeftGoesToTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newPackingSession(&group.Definition{})
 		s.request("a", `{"batch":5,"geomq_packed":true}`)
-		s.arrive(1, 2)
-		s.mu.Lock()
 		s.sender.left = "a"
-		s.mu.Unlock()
+		s.arrive(1, 2)
 		s.expect(t)
 		s.request("b", `{"batch":5}`)
 		s.expect(t, "b 1", "b 2")

@@ -15,7 +15,6 @@ import (
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/geo/entry"
 )
 
 // partReader queries the parts of virtual streams.
@@ -25,8 +24,6 @@ type partReader struct {
 	catalog   Catalog
 	consumers *consumers.Manager
 	log       *slog.Logger
-	stores    part.Stores
-	reasons   part.Reasons
 	leaders   *partapi.Reader
 
 	orders orders
@@ -118,13 +115,3 @@ func (r *partReader) messageAt(ctx context.Context, id geo.CommitLog, offset geo
 }
 
 func asDamage(err error) (*part.DamageError, bool) { return errors.AsType[*part.DamageError](err) }
-
-// published returns the header and body of a stored message as its producer sent them.
-func published(offset geo.Offset, header, body []byte) ([]byte, []byte) {
-	if entry.MayBeStored(header, offset) {
-		if e, err := entry.FromStored(offset, nil, header, body); err == nil {
-			return e.Header, e.Body
-		}
-	}
-	return header, body
-}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/backpressure"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
@@ -23,6 +24,7 @@ type relay struct {
 	api        *jsapi.Client
 	broker     Broker
 	catalog    Catalog
+	cursors    *cursors.Service
 	memory     *backpressure.Controller
 	maxPayload int64
 	names      *streamNames
@@ -53,7 +55,7 @@ func (rl *relay) pull(streamName, consumer, reply string, body []byte) {
 	for { // a session may close between the lookup and the call
 		one, err := rl.openSession(stream, consumer, nil)
 		if conn := rl.sessions.connection(); err != nil && conn != nil {
-			_ = conn.Publish(reply, "", statusHeader(statusNoResponders), nil) // the client times out
+			_ = conn.Publish(reply, "", demand.Header(demand.NoResponders), nil) // the client times out
 		}
 		if err != nil || one.pull(reply, body) {
 			return
@@ -79,17 +81,22 @@ func (rl *relay) forwardRequest(stream, consumer, reply string, body []byte) {
 	}
 }
 
-// pullForwarded serves a pull request that another broker has forwarded to an ephemeral consumer at this one.
+// pullForwarded serves a pull request that another broker has forwarded to an ephemeral consumer, or to the priority groups, at this one.
 func (rl *relay) pullForwarded(conn *wire.Conn, m *wire.Msg) {
 	tokens := strings.Split(string(m.Subject), ".")
 	stream, _ := rl.names.stream(tokens[len(tokens)-2])
+	name := tokens[len(tokens)-1]
 	if rl.names.checkInbox(string(m.Reply)) != nil {
 		return
 	}
-	if one := rl.sessions.get(&stream, tokens[len(tokens)-1]); one != nil && one.ephemeral != nil && one.pull(string(m.Reply), m.Body) {
+	if one := rl.sessions.get(&stream, name); one != nil && one.ephemeral != nil && one.pull(string(m.Reply), m.Body) {
 		return
 	}
-	_ = conn.Publish(string(m.Reply), "", statusHeader(statusNoResponders), nil) // the client times out
+	if groupOf(rl.catalog, &stream, name) != nil && rl.peers.isLeader() {
+		rl.pull(stream.Name, name, string(m.Reply), m.Body)
+		return
+	}
+	_ = conn.Publish(string(m.Reply), "", demand.Header(demand.NoResponders), nil) // the client times out
 }
 
 // mayPull reports whether the client at an inbox may consume a group.
@@ -110,7 +117,7 @@ func (rl *relay) openSession(stream Stream, name string, e *ephemeral) (*session
 		return existing, nil
 	}
 	if existing != nil {
-		existing.close(statusLeadershipChange)
+		existing.close(demand.LeadershipChange)
 	}
 	sender, err := rl.broker.Sender()
 	if err != nil {
@@ -127,25 +134,24 @@ func (rl *relay) openSession(stream Stream, name string, e *ephemeral) (*session
 
 // leaderChanged handles the announcement of a part's new leader.
 func (rl *relay) leaderChanged(m *wire.Msg) {
-	stream := string(m.Subject[len(cursors.LeaderPrefix):])
+	part, err := geo.ParseCommitLog(string(m.Subject[len(cursors.LeaderPrefix):]))
+	if err != nil {
+		return
+	}
 	go func() {
 		for _, one := range rl.sessions.all() {
-			one.probeAgain(stream)
+			one.leaderChanged(part)
 		}
 	}()
 }
 
 // subscribe calls handler, which must not block, for the messages on a subject. A single broker does so in process, which
-// is faster. A cluster needs the connection, because only there does the server report that a consumer has no leader.
+// is faster.
 func (rl *relay) subscribe(conn *wire.Conn, subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
 	if !rl.api.Standalone {
 		sub, err := conn.Subscribe(subject, handler)
 		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
 	}
-	return rl.subscribeInProcess(subject, handler)
-}
-
-func (rl *relay) subscribeInProcess(subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
 	app, err := rl.api.Server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -14,7 +15,7 @@ import (
 // resetConsumer serves CONSUMER.RESET. Without a sequence the consumer returns to its ack floor.
 func (s *consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumerResetRequest
-	if err := r.decode(&request); err != nil {
+	if err := consumers.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	t, err := s.resolveFor(ctx, r)
@@ -86,7 +87,7 @@ func (s *durables) ackFloors(ctx context.Context, parts []geo.CommitLog, g *grou
 	defer cancel()
 	m := geo.Moment{Floors: map[string]geo.Floor{}}
 	for _, part := range parts {
-		info, err := s.reader.backingInfo(ctx, part.Stream(), g.Name)
+		info, err := s.reader.consumers.Info(ctx, part, g.Name)
 		if err == nil && cursors.LifeOf(info.Config) == startOn(g, part, parts[0].Origin).Life {
 			m.Floors[part.Stream()] = geo.Floor{Offset: geo.Offset(info.AckFloor.Stream)}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -33,6 +33,11 @@ type target struct {
 	native *server.ConsumerInfo
 }
 
+func (t *target) nativePart() geo.CommitLog {
+	part, _ := geo.ParseCommitLog(t.native.Stream) // a cursor has formatted it
+	return part
+}
+
 // groupLookupTimeout bounds the check that no native consumer takes precedence over a group.
 const groupLookupTimeout = 500 * time.Millisecond
 
@@ -51,7 +56,7 @@ func (r *resolver) resolve(ctx context.Context, stream *Stream, name string) (ta
 		ctx, cancel = context.WithTimeout(ctx, groupLookupTimeout)
 		defer cancel()
 	}
-	info, err := r.reader.backingInfo(ctx, parts[0].Stream(), name)
+	info, err := r.reader.consumers.Info(ctx, parts[0], name)
 	switch {
 	case err != nil && g != nil:
 		return target{group: g}, nil
@@ -61,12 +66,12 @@ func (r *resolver) resolve(ctx context.Context, stream *Stream, name string) (ta
 	case err != nil:
 		return target{}, err
 	}
-	switch owner := info.Config.Metadata[metaOwner]; {
-	case owner != "" && owner != r.peers.id && info.Config.Metadata[metaStream] == stream.namespace():
+	switch owner := info.Config.Metadata[cursors.MetaOwner]; {
+	case owner != "" && owner != r.peers.id && info.Config.Metadata[cursors.MetaStream] == stream.namespace():
 		return target{owner: owner}, nil
-	case owner == "" && !consumers.OfGroup(info.Config) && !stream.Partial:
+	case owner == "" && !cursors.OfGroup(info.Config) && !stream.Partial:
 		return target{native: info}, nil
-	case g == nil && consumers.OfGroup(info.Config) && !isKnownGroup(r.catalog, name):
+	case g == nil && cursors.OfGroup(info.Config) && !isKnownGroup(r.catalog, name):
 		return target{}, fmt.Errorf("this broker has not read the definition of group %s yet", name)
 	}
 	return target{group: groupOf(r.catalog, stream, name)}, nil
@@ -81,7 +86,7 @@ func (r *resolver) checkEphemeralGroupRead(ctx context.Context, stream *Stream, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, groupLookupTimeout)
 	defer cancel()
-	if _, err := r.reader.backingInfo(ctx, part.Stream(), name); err != nil {
+	if _, err := r.reader.consumers.Info(ctx, part, name); err != nil {
 		return nil
 	}
 	if !sys.Poll(ctx, applyInterval, func() bool { return isKnownGroup(r.catalog, name) }) {

@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
@@ -47,14 +49,14 @@ func New(cfg Config) *Server {
 	s.names = &streamNames{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, log: cfg.Log, shadows: map[shadowKey]bool{}}
 	s.peers = &peers{name: cfg.Name, id: brokerID(cfg.Name), api: cfg.API, catalog: cfg.Catalog}
 	s.sessions = &sessionTable{wake: s.wake}
-	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log, stores: cfg.Stores, reasons: cfg.Reasons}
+	reader := &partReader{api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, consumers: cfg.Consumers, log: cfg.Log}
 	reader.leaders = cfg.Parts
 	reader.orders.byLog = map[geo.LogName]*logOrder{}
 
 	resolver := &resolver{api: cfg.API, catalog: cfg.Catalog, peers: s.peers, reader: reader, sessions: s.sessions}
-	s.returner = &returner{id: s.peers.id, api: cfg.API, catalog: cfg.Catalog, consumers: cfg.Consumers, reader: reader}
+	s.returner = &returner{api: cfg.API, catalog: cfg.Catalog, consumers: cfg.Consumers}
 	s.relay = &relay{
-		api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, memory: cfg.Memory, maxPayload: cfg.MaxPayload,
+		api: cfg.API, broker: cfg.Broker, catalog: cfg.Catalog, cursors: cfg.Consumers.Cursors(), memory: cfg.Memory, maxPayload: cfg.MaxPayload,
 		names: s.names, peers: s.peers, reader: reader, resolver: resolver, returner: s.returner, sessions: s.sessions,
 	}
 
@@ -101,7 +103,7 @@ func (s *Server) Run(ctx context.Context) {
 		task.Report(ctx, err)
 		s.sessions.setConn(nil)
 		for _, one := range s.sessions.all() {
-			one.close(statusLeadershipChange) // clients pull again
+			one.close(demand.LeadershipChange) // clients pull again
 		}
 		s.relay.members.clear()
 		_ = conn.Close() // it may have failed already
@@ -147,6 +149,11 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			unsubscribe()
 		}
 	}()
+	stopFeeds, err := s.relay.cursors.ServeFeeds()
+	if err != nil {
+		return err
+	}
+	cleanup = append(cleanup, stopFeeds)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -191,26 +198,31 @@ func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) erro
 		return err
 	}
 	*cleanup = append(*cleanup, unsubscribe)
-	prefixes, err := s.cfg.Broker.Intercept(name)
-	for _, prefix := range prefixes {
-		prefix += name + "."
-		unsubscribe, err := s.relay.subscribe(conn, prefix+"*", func(m *wire.Msg) {
-			s.relay.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body)
-		})
-		if err != nil {
-			return err
-		}
+	prefix, err := s.cfg.Broker.Intercept(name)
+	if err != nil {
+		return err
+	}
+	prefix += name + "."
+	unsubscribe, err = s.relay.subscribe(conn, prefix+"*", func(m *wire.Msg) {
+		s.relay.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body)
+	})
+	if err == nil {
 		*cleanup = append(*cleanup, unsubscribe)
 	}
 	return err
 }
 
-// Serves reports whether the Server answers the pull requests for a stream.
-func (s *Server) Serves(name string) bool {
-	if strings.Contains(name, "@") {
-		return false
+// PullLog serves a pull request that a cursor has received with an acknowledgement. namespace is that of the cursor's metadata, or ""
+// for a group. It returns false if the cursor does not belong to a consumer of a virtual stream.
+func (s *Server) PullLog(id geo.CommitLog, name, namespace, inbox string, body []byte) bool {
+	if g := s.cfg.Catalog.Group(name); namespace == "" && g != nil && g.Client != nil {
+		namespace, name = g.Client.Stream, g.Client.Consumer
 	}
-	_, ok := s.names.served(name)
+	log, _ := id.Log.CutDeadLetter()
+	stream, ok := s.names.served(cmp.Or(namespace, string(log)))
+	if ok {
+		s.relay.pull(stream.Name, name, inbox, body)
+	}
 	return ok
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/cursors"
+	"geomq/broker/consume/demand"
 	"geomq/broker/server/wire"
 	"geomq/geo/group"
 )
@@ -39,24 +41,23 @@ type session struct {
 	suspect, refreshing     bool
 	refreshAt, failingSince time.Time
 
-	sources  []*source
-	buffered int // messages in the queues of sources
-	waiting  []*request
+	sources []*source
+	waiting []*request
 	// cancelled is set from a cancellation until the next request.
 	cancelled bool
 	// uncounted is the number of sources whose backlog is being counted for the first time. Nothing is pulled meanwhile.
 	uncounted int
 	flow      *wire.Sub
 	unacked   unackedLog // used with the ack policy all
+	priority  demand.Priority
 
-	delivered, lastID     uint64
+	delivered             uint64
 	last                  sequences // sequences of the last delivery
 	turn                  int       // index of the source that is asked first
 	lastActive, announced time.Time
 	tickedAt              time.Time
 	renewed               time.Time // when renewMembers last ran
 	timer                 *time.Timer
-	packTimer             *time.Timer // runs while a request has a pack
 	scratch               []byte
 }
 
@@ -86,15 +87,15 @@ func (s *session) cancel(r *request) {
 	var messages, bytes int
 	for _, earlier := range slices.Clone(s.waiting) {
 		switch {
-		case earlier.inbox == r.inbox:
-			messages += earlier.messages
-			bytes += earlier.bytes
+		case earlier.Inbox == r.Inbox:
+			messages += earlier.Messages
+			bytes += earlier.Bytes
 			s.finish(earlier, "")
 		case r.cancelsInboxOf(earlier):
-			s.finish(earlier, statusTimeout)
+			s.finish(earlier, demand.Timeout)
 		}
 	}
-	status := withRemainder(statusTimeout, messages, bytes)
+	status := demand.WithRemainder(demand.Timeout, messages, bytes)
 	g := s.group
 	if !s.resolved && s.ephemeral == nil { // the client has not pulled recently
 		g = groupOf(s.relay.catalog, &s.stream, s.name)
@@ -103,7 +104,7 @@ func (s *session) cancel(r *request) {
 		policy := configOf(&s.stream, g).AckPolicy
 		status += fmt.Sprintf("\r\n%s: true\r\n%s: %s", group.CancelledHeader, group.AckPolicyHeader, policy)
 	}
-	s.sender.Send(r.inbox, "", "", statusHeader(status), nil)
+	s.sender.Send(r.Inbox, "", "", demand.Header(status), nil)
 	s.cancelled = true
 	s.advance()
 }
@@ -117,7 +118,7 @@ func (s *session) push(cfg *server.ConsumerConfig, client *group.Client) {
 
 func (s *session) pushLocked(cfg *server.ConsumerConfig, client *group.Client) {
 	for _, r := range s.waiting {
-		if r.push != nil && r.inbox == cfg.DeliverSubject {
+		if r.Push != nil && r.Inbox == cfg.DeliverSubject {
 			return
 		}
 	}
@@ -132,12 +133,16 @@ func (s *session) add(r *request) {
 		s.dropAbandoned()
 	}
 	s.waiting = append(s.waiting, r)
-	s.lastActive = r.arrived
+	s.lastActive = r.Arrived
 	s.cancelled = false
 	total := s.relay.waiting.Add(1)
 	overConsumerLimit := s.cfg.MaxWaiting > 0 && len(s.waiting) > s.cfg.MaxWaiting
-	if r.push == nil && (overConsumerLimit || total > maxWaiting) {
-		s.finish(r, statusMaxWaiting)
+	if r.Push == nil && overConsumerLimit {
+		s.finish(r, r.Excess(s.backlog()))
+		return
+	}
+	if r.Push == nil && total > maxWaiting {
+		s.finish(r, demand.MaxWaiting)
 		return
 	}
 	if s.forward != nil && s.hasGroup() { // the group may have replaced the consumer since the last lookup
@@ -146,7 +151,7 @@ func (s *session) add(r *request) {
 	if s.resolved {
 		s.admit(r)
 	} else {
-		s.refresh(r.arrived)
+		s.refresh(r.Arrived)
 	}
 	s.advance()
 }
@@ -156,28 +161,52 @@ func (s *session) admit(r *request) {
 	switch {
 	case r.fetch != nil: // startFetch has checked it
 		s.noteMember(r)
-	case r.push != nil && s.group == nil && s.ephemeral == nil: // a native consumer of the same name takes precedence
+	case r.Push != nil && s.group == nil && s.ephemeral == nil: // a native consumer of the same name takes precedence
 		s.finish(r, "")
 	case s.forward != nil:
 		s.finish(r, "")
 		s.forward(r)
-	case r.invalid != "":
-		s.finish(r, "400 Bad Request - "+r.invalid)
-	case s.group != nil && !s.relay.mayPull(r.inbox, s.group, s.stream.Log):
-		s.finish(r, statusNoResponders)
-	case r.push == nil && s.refusesPulls():
-		s.finish(r, "409 Consumer is push based")
-	case r.exceeds(&s.cfg) != "":
-		s.finish(r, r.exceeds(&s.cfg))
-	default:
+	case s.group != nil && !s.relay.mayPull(r.Inbox, s.group, s.stream.Log):
+		s.finish(r, demand.NoResponders)
+	case r.Push != nil:
 		s.noteMember(r)
+	case s.refusesPulls():
+		s.finish(r, demand.PushBased)
+	case s.prioritizesElsewhere():
+		s.noteMember(r)
+		s.finish(r, "")
+		s.forwardTo(pullSubject(brokerID(s.relay.catalog.Leader()), s.stream.Name, s.name))(r)
+	default:
+		s.admitPull(r)
 	}
+}
+
+// admitPull refuses a pull request, or moves it to its place among the waiting ones.
+func (s *session) admitPull(r *request) {
+	status := r.Refusal(&s.cfg)
+	if status == "" {
+		status = s.priority.Admit(&s.cfg, &r.Request)
+	}
+	if status != "" {
+		s.finish(r, status)
+		return
+	}
+	s.noteMember(r)
+	if s.hasPriority() {
+		s.requeue(r)
+	}
+}
+
+// requeue moves a waiting request behind the others of its priority.
+func (s *session) requeue(r *request) {
+	at := slices.Index(s.waiting, r)
+	s.waiting = demand.Enqueue(slices.Delete(s.waiting, at, at+1), r)
 }
 
 // noteMember records the sender of a request as a member of the session's group, if it has one.
 func (s *session) noteMember(r *request) {
 	if s.group != nil {
-		s.relay.members.note(s.group.Name, s.sender.Connections(r.inbox), time.Now())
+		s.relay.members.note(s.group.Name, s.sender.Connections(r.Inbox), time.Now())
 	}
 }
 
@@ -207,13 +236,16 @@ func (s *session) finish(r *request, status string) {
 		s.waiting = slices.Delete(s.waiting, i, i+1)
 		s.relay.waiting.Add(-1)
 	}
+	if s.ephemeral != nil { // the inactive threshold begins now, not at the last tick
+		s.lastActive = time.Now()
+	}
 	if r.fetch != nil {
-		s.sender.Send(r.inbox, r.inbox, "", nil, r.fetch.finalReply(s.name, status))
+		s.sender.Send(r.Inbox, r.Inbox, "", nil, r.fetch.finalReply(s.name, status))
 		return
 	}
-	groupDeleted := status == statusConsumerDeleted && s.group != nil
-	if status != "" && (r.push == nil || groupDeleted) {
-		s.sender.Send(r.inbox, "", "", r.finalStatus(status), nil)
+	groupDeleted := status == demand.ConsumerDeleted && s.group != nil
+	if header := r.FinalStatus(status); header != nil && (r.Push == nil || groupDeleted) {
+		s.sender.Send(r.Inbox, "", "", header, nil)
 	}
 }
 
@@ -224,12 +256,15 @@ func (s *session) advance() {
 	}
 	now := time.Now()
 	for _, src := range s.sources {
-		s.expireCalls(src, now)
+		if src.call.active && now.Sub(src.call.sent) >= cursors.FetchTimeout {
+			s.fail(src, now)
+		}
 	}
+	s.expirePin(now)
 	s.flush()
 	s.sendPacks()
 	for _, src := range s.sources {
-		if !src.pull.active() {
+		if !src.call.active {
 			src.releaseMemory()
 		}
 	}
@@ -238,9 +273,10 @@ func (s *session) advance() {
 		s.lastActive = now
 		s.pullFromSources(now)
 		s.probeSources(now)
+		s.serveDeadlines(now) // a source may have failed at once
 	} else if s.servesFetches() || s.cancelled { // the member's next request may go to another broker
 		for _, src := range s.sources {
-			if !src.pull.active() {
+			if !src.call.active {
 				s.returnSurplus(src, now)
 			}
 		}
@@ -263,33 +299,47 @@ func (s *session) advance() {
 func (s *session) serveDeadlines(now time.Time) {
 	for i := len(s.waiting) - 1; i >= 0; i-- {
 		switch r := s.waiting[i]; {
-		case r.endsWhenDrained(now) && s.drainedSince(r.arrived):
-			s.finish(r, statusNoMessages)
-		case !r.expires.IsZero() && !now.Before(r.expires):
-			s.finish(r, statusTimeout)
+		case r.endsWhenDrained(now) && s.drainedFor(r, now):
+			s.finish(r, demand.NoMessages)
+		case r.Expired(now):
+			s.finish(r, demand.Timeout)
 		case r.fetch != nil && s.fetchExpired(r.fetch, now):
-			s.finish(r, statusTimeout)
-		case !r.heartbeatAt.IsZero() && !now.Before(r.heartbeatAt):
-			s.sender.Send(r.inbox, "", "", r.heartbeat(s.last), nil)
-			r.heartbeatAt = now.Add(r.options.Heartbeat)
+			s.finish(r, demand.Timeout)
+		case r.HeartbeatDue(now):
+			s.sender.Send(r.Inbox, "", "", r.Heartbeat(s.last.consumer, s.last.stream, now), nil)
 		}
 	}
 }
 
-func (s *session) drainedSince(t time.Time) bool {
-	return s.resolved && !slices.ContainsFunc(s.sources, func(src *source) bool { return !src.emptySince(t) })
+// drainedFor reports whether the consumer had no message for a request at some moment after its arrival.
+func (s *session) drainedFor(r *request, now time.Time) bool {
+	excluded := s.paused() || (s.hasPriority() && s.wanted(r, now) == 0)
+	return s.resolved && !slices.ContainsFunc(s.sources, func(src *source) bool {
+		if excluded {
+			return src.checkedAt.Before(r.Arrived)
+		}
+		return !src.emptySince(r.Arrived)
+	})
 }
 
-// demand returns the number of messages that clients accept, and the number of bytes if all of them limit it.
-func (s *session) demand(now time.Time) (messages, bytes int) {
+// buffered returns the number of messages in the queues of the sources.
+func (s *session) buffered() (n int) {
+	for _, src := range s.sources {
+		n += src.queue.len()
+	}
+	return n
+}
+
+// totalDemand returns the number of messages that clients accept, and the number of bytes if all of them limit it.
+func (s *session) totalDemand(now time.Time) (messages, bytes int) {
 	if s.paused() || s.uncounted > 0 {
 		return 0, 0
 	}
 	limited := true
 	for _, r := range s.waiting {
-		if wanted := r.demand(now); wanted > 0 {
+		if wanted := s.wanted(r, now); wanted > 0 {
 			messages = min(messages+wanted, maxBatch*len(s.sources))
-			bytes, limited = bytes+min(r.bytes, 1<<30), limited && r.limitsBytes()
+			bytes, limited = bytes+min(r.Bytes, 1<<30), limited && r.LimitsBytes()
 		}
 	}
 	if !limited {
@@ -300,14 +350,14 @@ func (s *session) demand(now time.Time) (messages, bytes int) {
 
 // pullFromSources divides the demand between the sources that have messages.
 func (s *session) pullFromSources(now time.Time) {
-	messages, bytes := s.demand(now)
-	free, ready := messages-s.buffered, 0
+	messages, bytes := s.totalDemand(now)
+	free, ready := messages-s.buffered(), 0
 	for _, src := range s.sources {
-		free -= src.pull.messages
-		if src.ready || src.pull.active() {
+		free -= src.call.messages
+		if src.ready {
 			ready++
 		}
-		if src.pull.active() && bytes > 0 {
+		if src.call.messages > 0 && bytes > 0 {
 			free = 0 // the bytes cannot be divided in advance
 		}
 	}
@@ -317,19 +367,19 @@ func (s *session) pullFromSources(now time.Time) {
 		switch src := s.sources[index]; {
 		case !src.ready || src.busy(now):
 		case s.merges():
-			if messages > 0 && len(src.queue) == 0 {
-				s.tryPull(src, messages, 0, now)
+			if messages > 0 && src.queue.len() == 0 {
+				s.fetchFrom(src, messages, 0, now)
 			}
-		case free > 0 && bytes > 0: // one pull is in flight at a time, so shares of the remaining demand would shrink to 1
-			if s.tryPull(src, free, bytes, now) {
+		case free > 0 && bytes > 0: // one call is in flight at a time, so shares of the remaining demand would shrink to 1
+			if s.fetchFrom(src, free, bytes, now) {
 				s.turn = index + 1
 			}
 			return
 		case free > 0:
-			if !s.tryPull(src, min(free, (messages+ready-1)/ready), bytes, now) {
+			if !s.fetchFrom(src, min(free, (messages+ready-1)/ready), bytes, now) {
 				return
 			}
-			free -= src.pull.messages
+			free -= src.call.messages
 			s.turn = index + 1
 		}
 	}
@@ -337,25 +387,20 @@ func (s *session) pullFromSources(now time.Time) {
 
 // probeSources makes sure that the session learns of the next message of every source that has none now.
 func (s *session) probeSources(now time.Time) {
-	var latest time.Time // arrival of the last request that needs to know whether a source is empty
+	var needed time.Time // the session must know the state of its sources as of this time
+	comparesLoad := s.cfg.PriorityPolicy == server.PriorityOverflow
+	if comparesLoad {
+		needed = now.Add(-tickInterval)
+	}
 	for _, r := range s.waiting {
-		if r.endsWhenDrained(now) && r.arrived.After(latest) {
-			latest = r.arrived
+		if (comparesLoad || r.endsWhenDrained(now)) && r.Arrived.After(needed) {
+			needed = r.Arrived
 		}
 	}
 	for _, src := range s.sources {
-		if src.ready || src.busy(now) {
-			continue
-		}
-		switch {
-		case !src.emptyAt.Before(latest):
-		case !src.check.active():
-			s.sendCheck(src, now)
-		case src.check.needsInspection(now):
-			s.inspect(src)
-		}
-		if !src.watch.active() {
-			s.sendWatch(src, now)
+		unwatched := !src.ready && !now.Before(src.renewAt)
+		if !src.busy(now) && (unwatched || src.checkedAt.Before(needed)) {
+			s.send(src, 0, 0, now)
 		}
 	}
 }
@@ -363,14 +408,13 @@ func (s *session) probeSources(now time.Time) {
 // nextDeadline returns when advance has to run again, or zero.
 func (s *session) nextDeadline(now time.Time) (next time.Time) {
 	consider := func(t time.Time) {
-		if t.After(now) && (next.IsZero() || t.Before(next)) {
-			next = t
+		if t.After(now) {
+			next = demand.Earlier(next, t)
 		}
 	}
+	consider(s.priority.Deadline())
 	for _, r := range s.waiting {
-		consider(r.expires)
-		consider(r.heartbeatAt)
-		consider(r.throttledUntil)
+		consider(r.NextDeadline(now))
 		consider(s.pausedUntil)
 		if r.fetch != nil {
 			consider(r.fetch.waitUntil)
@@ -378,9 +422,10 @@ func (s *session) nextDeadline(now time.Time) (next time.Time) {
 	}
 	for _, src := range s.sources {
 		consider(src.retryAt)
-		consider(src.watch.deadline)
-		consider(src.pull.deadline)
-		consider(src.check.inspectAt)
+		consider(src.renewAt)
+		if src.call.active {
+			consider(src.call.sent.Add(cursors.FetchTimeout))
+		}
 	}
 	return next
 }
@@ -389,9 +434,9 @@ func (s *session) nextDeadline(now time.Time) (next time.Time) {
 func (s *session) dropAbandoned() {
 	for i := len(s.waiting) - 1; i >= 0; i-- {
 		r := s.waiting[i]
-		subscribed := s.sender.HasInterest(r.inbox)
-		if subscribed && r.push != nil {
-			subscribed = s.sender.Bound(r.inbox, r.push.DeliverGroup)
+		subscribed := s.sender.HasInterest(r.Inbox)
+		if subscribed && r.Push != nil {
+			subscribed = s.sender.Bound(r.Inbox, r.Push.DeliverGroup)
 		}
 		if !subscribed {
 			s.finish(r, "")
@@ -404,7 +449,7 @@ func (s *session) numWaiting() (n int) {
 	defer s.mu.Unlock()
 	s.dropAbandoned()
 	for _, r := range s.waiting {
-		if r.push == nil {
+		if r.Push == nil {
 			n++
 		}
 	}

@@ -1,7 +1,6 @@
 package virtual
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"strings"
@@ -9,27 +8,19 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/consume/cursors"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
 )
 
-// maxFilters bounds the filter subjects of a consumer, which are compared in pairs.
-const maxFilters = 256
-
 // normalize checks a consumer's configuration and fills in JetStream's defaults. It returns the topics to consume.
-func normalize(stream *Stream, cfg *server.ConsumerConfig, pedantic bool) (geo.Topics, error) {
-	if n := len(cfg.FilterSubjects); n > maxFilters {
-		return nil, refused("a consumer of %s can have %d filter subjects, not %d; use wildcards", stream.Name, maxFilters, n)
-	}
-	if err := consumers.Normalize(cfg, pedantic); err != nil {
+func normalize(catalog Catalog, stream *Stream, cfg *server.ConsumerConfig, pedantic bool) (geo.Topics, error) {
+	if err := consumers.Normalize(stream.Name, cfg, pedantic); err != nil {
 		return nil, err
 	}
-	if err := checkSupported(stream, cfg); err != nil {
+	if err := checkSupported(stream, cfg, len(catalog.Parts(stream.Log))); err != nil {
 		return nil, err
-	}
-	if cfg.Durable == "" {
-		cfg.InactiveThreshold = cmp.Or(cfg.InactiveThreshold, server.JsDeleteWaitTimeDefault)
 	}
 	maps.DeleteFunc(cfg.Metadata, func(key, _ string) bool {
 		ours := strings.HasPrefix(key, "geomq.") && key != group.OrderedMetadata
@@ -38,14 +29,14 @@ func normalize(stream *Stream, cfg *server.ConsumerConfig, pedantic bool) (geo.T
 	return topicsOf(stream, cfg)
 }
 
-// checkSupported refuses the JetStream features that cannot span several streams.
-func checkSupported(stream *Stream, cfg *server.ConsumerConfig) *server.ApiError {
+// checkSupported refuses the JetStream features that cannot span several parts.
+func checkSupported(stream *Stream, cfg *server.ConsumerConfig, parts int) error {
 	var feature string
 	switch {
-	case cfg.AckPolicy == server.AckFlowControl:
-		feature = "the ack policy flow_control"
 	case cfg.Direct || cfg.Sourcing:
-		feature = "sourcing"
+		return refused("%s does not support sourcing; source one origin's stream, %s@REGION", stream.Name, stream.Log)
+	case parts == 1:
+		return nil
 	case cfg.ReplayPolicy != server.ReplayInstant:
 		feature = "replay_policy original"
 	case cfg.SampleFrequency != "" && strings.TrimRight(cfg.SampleFrequency, "0%") != "":
@@ -57,7 +48,7 @@ func checkSupported(stream *Stream, cfg *server.ConsumerConfig) *server.ApiError
 	default:
 		return nil
 	}
-	return refused("%s does not support %s; omit it, or consume one origin's stream, %s@REGION", stream.Name, feature, stream.Log)
+	return refused("%s does not support %s, because it merges several streams; omit it, or consume one origin's stream, %s@REGION", stream.Name, feature, stream.Log)
 }
 
 // topicsOf returns the subjects of the stream that pass a consumer's valid filters.
@@ -84,7 +75,7 @@ func marshal(cfg *server.ConsumerConfig) json.RawMessage {
 
 // checkUpdate refuses the changes that JetStream does not allow for an existing consumer.
 func checkUpdate(old, cfg *server.ConsumerConfig) error {
-	if err := consumers.CheckUpdate(*old, *cfg); err != nil {
+	if err := cursors.CheckUpdate(*old, *cfg); err != nil {
 		return err
 	}
 	if old.Durable != cfg.Durable {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/consumers"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -37,7 +38,7 @@ func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 		server.JSApiStreamInfoRequest
 		geo.MomentRequest
 	}
-	if err := r.decode(&request); err != nil {
+	if err := consumers.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	if request.Now {

@@ -6,8 +6,8 @@
 //   - It records each log's floor and end, so that a lost file does not pass for retention and no offset is reused.
 //   - It keeps the checkpoints from which [RecoverIndexes] updates the indexes after a kill, and turns compression on.
 //
-// A [Copy] checks this broker's files of one log, holds its consumers back, and puts fetched entries in place of missing or
-// corrupt ones. In a cluster, it fetches them from the other brokers.
+// A [Copy] checks this broker's files of one log, and puts fetched entries in place of missing or corrupt ones. In a
+// cluster, it fetches them from the other brokers.
 //
 // Whether an offset is missing or was deleted is the caller's decision; see geo.Classify. Compacted logs are not handled. Package
 // private has the file formats.
@@ -58,13 +58,6 @@
 // omits. A broker therefore does not lead a log from when it finds a hole until it has a snapshot without it, unless no
 // other broker is elected within 5 s. If a snapshot was sent just before the hole was found, the follower repairs
 // itself too.
-//
-// # Holding consumers
-//
-// The server's consumers skip missing and corrupt entries, and do not rewind. During a repair, a Copy therefore holds
-// those that have not passed the damage, or may have to redeliver from it. A consumer still skips an entry if it is the
-// first to read it and only the checksum is wrong, or if the damage is in the first few entries of a file that it
-// loads. If the oldest entries of a log are lost, the server also stops waiting for their acknowledgements.
 //
 // # Index checkpoints
 //

@@ -23,7 +23,6 @@ type guard struct {
 	manager *Manager
 	id      geo.CommitLog
 	tracker *private.Tracker // set before the guard is listed in Manager.guards
-	hold    hold
 
 	mu       sync.Mutex   // guards the fields below; acquired before the store's lock; not held during an fsync
 	recorded boundsRecord // the content of the file
@@ -88,30 +87,22 @@ func (m *Manager) Recovered() {
 		// The server reports the files of an outdated index as lost, also if retention has removed them.
 		c.store.ForgetLost(readBounds(c.guard.dir()).Floor)
 		c.guard.FloorMoved() // retention may have removed files at the start
-		if c.Absent() == 0 {
-			continue
-		}
-		// The deletion records cannot be read yet.
-		absent, _ := c.Missing() // the repair reports the error
-		if unknown := geo.Classify(absent, 1, geo.Reasons{Epochs: c.Extent().Epochs}); len(unknown) > 0 {
-			c.HoldConsumers(unknown[len(unknown)-1].Last)
-		}
 	}
 }
 
-// Unloadable keeps the server from erasing the intact entries of a corrupt file, and holds the log's consumers back. It is called by
+// Unloadable keeps the server from erasing the intact entries of a corrupt file, and has the copy checked. It is called by
 // the goroutine that loads the block, and must not take any lock of the server.
 func (m *Manager) Unloadable(w private.Warning) {
-	id, err := geo.ParseCommitLog(w.Stream)
+	id, err := geo.ParseLogOrView(w.Stream)
 	if err != nil || id.Compacted() {
 		return
 	}
-	g := m.installedGuard(w.Stream) // nil during the start, for which Prepare has checked the newest file
-	if g != nil {
-		g.holdLater(g.tracker.End())
-	}
-	if !sameDirectory(string(w.Files), datadir.Stream(m.cfg.Data, w.Stream)) {
-		return // there is no file to salvage, or the stream is in a team's account
+	g := m.installedGuard(w.Stream)                                            // nil during the start, for which Prepare has checked the newest file
+	if !sameDirectory(string(w.Files), datadir.Stream(m.cfg.Data, w.Stream)) { // there is no file to salvage, or the stream is in a team's account
+		if g != nil {
+			m.Suspect(w.Stream, max(g.tracker.End(), 1))
+		}
+		return
 	}
 	l := storedLog{Files: w.Files, id: id}
 	known := readBounds(l.dir()).Bounds

@@ -122,7 +122,7 @@ func (m *Manager) maintainAll(ctx context.Context) {
 func (m *Manager) runningLogs() (logs []geo.CommitLog) {
 	names, _ := private.Names(m.cfg.Server(), datadir.AppAccount) // none while the server restarts
 	for _, name := range names {
-		if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() {
+		if id, err := geo.ParseLogOrView(name); err == nil && !id.Compacted() {
 			logs = append(logs, id)
 		}
 	}

@@ -32,7 +32,7 @@ func (l storedLog) dir() string { return string(l.Files) }
 func storedLogs(data string) (logs []storedLog) {
 	streams, _ := os.ReadDir(datadir.Streams(data))
 	for _, stream := range streams {
-		id, err := geo.ParseCommitLog(stream.Name())
+		id, err := geo.ParseLogOrView(stream.Name())
 		if err != nil || id.Compacted() {
 			continue
 		}

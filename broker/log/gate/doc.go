@@ -34,14 +34,10 @@
 // closes between the check and the publish, the producer times out. One router for the whole region would add a hop and
 // a single point of failure, for an order across brokers that geomq does not promise.
 //
-// # Pull requests
+// # Admissions
 //
-// A group's consumer must not deliver before its node knows that the group is assigned to this region. A
-// standalone server therefore maps pull requests to [HeldPulls], which holds those for consumers that are not admitted,
-// sends the same status messages as the server, and forwards the rest. Members retry lost requests.
-//
-// In a cluster, members wait at paused consumers instead. If requests were mapped to the agents of all brokers,
-// each would forward them, and a member would receive several batches.
+// A group's consumer must not deliver before its node knows that the group is assigned to this region. After a restart, a standalone
+// broker's cursors would be running, so they also consult [Admissions], which admit none at first.
 //
 // # Concurrency
 //

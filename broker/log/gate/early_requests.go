@@ -10,8 +10,11 @@ import (
 	"geomq/broker/server/private"
 )
 
-// maxEarlySize limits the body of a held request.
-const maxEarlySize = 16 << 10
+// maxEarly limits the held requests, and maxEarlySize the body of one.
+const (
+	maxEarly     = 10_000
+	maxEarlySize = 16 << 10
+)
 
 // EarlyRequests holds the requests that arrive after a server has started, but before geomq has subscribed to them.
 // The server would answer "no responders", after which nats.go waits 30 s before it pulls again. The zero value is ready
@@ -40,7 +43,7 @@ func (e *EarlyRequests) Hold(app *server.Account, subjects []string) error {
 func (e *EarlyRequests) add(subject, reply, header, body []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.requests) < maxWaiting && len(body) <= maxEarlySize {
+	if len(e.requests) < maxEarly && len(body) <= maxEarlySize {
 		m := &nats.Msg{Subject: string(subject), Reply: string(reply), Data: bytes.Clone(body)}
 		if len(header) > 0 {
 			m.Header, _ = nats.DecodeHeadersMsg(header) // an API request without its header is ignored

@@ -39,9 +39,8 @@ type Config struct {
 	// Permit, if not nil, is called before clients are admitted.
 	Permit func() error
 	// Token returns a secret subject token for a purpose.
-	Token func(purpose string) string
-	// Members holds back group members. It is nil in a cluster.
-	Members *HeldPulls
+	Token     func(purpose string) string
+	Clustered bool
 	// Wire returns the connection settings for the server. Closed reports whether it has stopped permanently.
 	Wire   func() wire.Config
 	Closed func() bool
@@ -50,8 +49,9 @@ type Config struct {
 
 // Gate blocks client publishes or routes them to queues.
 type Gate struct {
-	cfg       Config
-	protected sync.Map // has the names of group consumers as its keys
+	cfg        Config
+	protected  sync.Map // has the names of group consumers as its keys
+	admissions Admissions
 
 	mu      sync.Mutex              // guards the fields below and serializes changes
 	blocked map[geo.Topic]bool      // blocked topics
@@ -153,11 +153,6 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	}
 	for name := range g.virtual {
 		if err := g.intercept(s, name); err != nil {
-			return err
-		}
-	}
-	if g.holdsMembers() {
-		if err := g.redirectPulls(s); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
@@ -102,7 +103,11 @@ func TestWithheldStreamRefusesReadsWithAReason(t *testing.T) {
 		t.Helper()
 		for _, prefix := range apiPrefixes {
 			for _, endpoint := range endpoints {
-				m := s.request(prefix+endpoint, `{"seq":1}`)
+				m, err := s.nc.Request(prefix+endpoint, []byte(`{"seq":1}`), testkit.RequestTimeout)
+				if !want && errors.Is(err, nats.ErrNoResponders) { // it was passed to the broker, which this test lacks
+					continue
+				}
+				must.NoError(t, err)
 				if reply := string(m.Data) + m.Header.Get("Description"); strings.Contains(reply, reason) != want {
 					t.Errorf("%s%s: got %q, want withheld: %t", prefix, endpoint, reply, want)
 				}
@@ -122,5 +127,6 @@ func TestWithheldStreamRefusesReadsWithAReason(t *testing.T) {
 	must.NoError(t, s.Admit(topics)) // the server reorders its mappings when one is removed
 	check(true, reads...)
 	must.NoError(t, s.Withhold(nil, reason))
+	s.serveGets()
 	check(false, reads...)
 }

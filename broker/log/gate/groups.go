@@ -2,7 +2,6 @@ package gate
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -10,37 +9,16 @@ import (
 	"geomq/broker/server/jsapi"
 )
 
-// holdsMembers reports whether any group's members must wait for admission.
-func (g *Gate) holdsMembers() bool { return g.cfg.Members != nil && g.cfg.Members.Used() }
-
-// HoldMembers adds groups whose members must wait, on every log, until they are admitted. In a cluster it does nothing,
-// because members wait at the paused consumers.
-func (g *Gate) HoldMembers(groups ...string) error {
-	if g.cfg.Members == nil || len(groups) == 0 {
-		return nil
+// HoldMembers adds groups whose consumers must not deliver, on any log, until they are admitted. In a cluster it does nothing,
+// because a cursor keeps running there while one broker restarts.
+func (g *Gate) HoldMembers(groups ...string) {
+	if !g.cfg.Clustered {
+		g.admissions.Add(groups)
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.cfg.Members.Add(groups) {
-		return nil
-	}
-	return g.redirectPulls(g.cfg.Server())
 }
 
-// redirectPulls maps pull requests to Config.Members.
-func (g *Gate) redirectPulls(s *server.Server) error {
-	app, err := s.LookupAccount(datadir.AppAccount)
-	if err == nil {
-		err = g.cfg.Members.Redirect(app)
-	}
-	if err == nil {
-		err = g.domainLast(app)
-	}
-	if err != nil {
-		return fmt.Errorf("redirect the pull requests of group members: %w", err)
-	}
-	return nil
-}
+// Admissions returns the admissions of the consumers of those groups.
+func (g *Gate) Admissions() *Admissions { return &g.admissions }
 
 // ProtectedAPI returns the prefix, in the system account, to which this broker redirects the requests
 // to jsapi.ConsumerEndpoints. It differs between brokers, so that a
@@ -64,7 +42,7 @@ func (g *Gate) redirectConsumerAPI(s *server.Server) error {
 		return err
 	}
 	for _, endpoint := range jsapi.ConsumerEndpoints {
-		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+strings.Replace(endpoint, "*", "{{wildcard(1)}}", 1)); err != nil {
+		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return fmt.Errorf("redirect the requests for consumers: %w", err)
 		}
 	}
@@ -79,9 +57,7 @@ func (g *Gate) Forget(names []string) {
 	for _, name := range names {
 		g.Unprotect(name)
 	}
-	if g.cfg.Members != nil {
-		g.cfg.Members.Remove(names)
-	}
+	g.admissions.Remove(names)
 }
 
 // PullPrefix returns the prefix to which this broker of a cluster redirects its clients' pull requests for virtual streams.
@@ -109,21 +85,19 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, endpoint := range []string{"CONSUMER.CREATE.%s", "CONSUMER.UNPIN.%s.>", jsapi.VirtualReset + ".%s.>"} {
-		endpoint = fmt.Sprintf(endpoint, name)
-		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
-			return err
-		}
+	reset := jsapi.VirtualReset + "." + name + ".>"
+	if err := system.AddMapping(jsapi.Prefix+reset, g.ProtectedAPI()+reset); err != nil {
+		return err
 	}
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
 	}
 	for _, prefix := range []string{jsapi.Prefix, "$JS." + g.cfg.Cluster + ".API."} {
-		if err := app.AddMapping(prefix+"CONSUMER.RESET."+name+".>", jsapi.Prefix+jsapi.VirtualReset+"."+name+".>"); err != nil {
+		if err := app.AddMapping(prefix+"CONSUMER.RESET."+name+".>", jsapi.Prefix+reset); err != nil {
 			return err
 		}
-		if g.cfg.Members != nil { // not a cluster
+		if !g.cfg.Clustered {
 			continue
 		}
 		if err := app.AddMapping(prefix+jsapi.NextEndpoint+name+".>", g.PullPrefix()+name+".>"); err != nil {

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -26,15 +25,14 @@ var topics = []geo.Topic{"orders.>"}
 // apiPrefixes are the two prefixes at which clients reach JetStream.
 var apiPrefixes = []string{jsapi.Prefix, "$JS.us-east.API."}
 
-// gatedServer is a plain server with a Gate, and one client. Its stream ORDERS captures topics, and has the consumer BILLING.
+// gatedServer is a plain server with a Gate, and one client. Its stream ORDERS captures topics.
 type gatedServer struct {
 	*Gate
-	t       *testing.T
-	server  *server.Server
-	app     *server.Account
-	members *HeldPulls
-	nc      *nats.Conn
-	js      jetstream.JetStream
+	t      *testing.T
+	server *server.Server
+	app    *server.Account
+	nc     *nats.Conn
+	js     jetstream.JetStream
 }
 
 func newGatedServer(t *testing.T, cfg Config) *gatedServer {
@@ -47,26 +45,28 @@ func newGatedServer(t *testing.T, cfg Config) *gatedServer {
 	cfg.Token = func(purpose string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(purpose))) }
 	cfg.Wire = func() wire.Config { return wire.Config{URL: s.server.ClientURL()} }
 	cfg.Closed = func() bool { return t.Context().Err() != nil }
-	s.members = NewHeldPulls(HeldPullsConfig{
-		Cluster: cfg.Cluster, Server: cfg.Server,
-		Dial: func(ctx context.Context, _ string) (*wire.Conn, error) { return wire.Dial(ctx, cfg.Wire()) },
-	})
-	cfg.Members = s.members
 	s.Gate = New(cfg)
 	s.start()
 	t.Cleanup(s.Close)
-	t.Cleanup(s.members.Close)
 	return s
+}
+
+// serveGets answers the gets that the Gate redirects to its broker.
+func (s *gatedServer) serveGets() {
+	system := natstest.Connect(s.t, s.server, nats.UserInfo("system", ""))
+	must.Get(system.Subscribe(s.ProtectedAPI()+jsapi.GetEndpoint+"*", func(m *nats.Msg) { _ = m.Respond([]byte("{}")) }))(s.t)
+	must.NoError(s.t, system.Flush())
 }
 
 // start installs the Gate in a new, empty server.
 func (s *gatedServer) start() {
 	t := s.t
 	account := server.NewAccount(datadir.AppAccount)
+	system := server.NewAccount("SYS")
 	natstest.Start(t, &server.Options{
 		JetStream: true, JetStreamDomain: "us-east",
-		Accounts: []*server.Account{account, server.NewAccount("SYS")}, SystemAccount: "SYS",
-		Users: []*server.User{{Username: "app", Account: account}}, NoAuthUser: "app",
+		Accounts: []*server.Account{account, system}, SystemAccount: "SYS",
+		Users: []*server.User{{Username: "app", Account: account}, {Username: "system", Account: system}}, NoAuthUser: "app",
 	}, func(next *server.Server) {
 		must.NoError(t, s.Install(next, func() { s.server = next }))
 	})
@@ -76,11 +76,7 @@ func (s *gatedServer) start() {
 	s.nc = natstest.Connect(t, s.server)
 	s.js = must.Get(testkit.JetStream(s.nc))(t)
 	must.NoError(t, s.Serve(s.nc))
-	must.NoError(t, s.members.Serve(s.nc, func(string) bool { return false }))
 	s.createStream("ORDERS", "orders.>")
-	// The Gate redirects the endpoints with a consumer's name, which nothing serves here.
-	const consumer = `{"stream_name":"ORDERS","config":{"name":"BILLING","inactive_threshold":3600000000000}}`
-	s.request(jsapi.RawPrefix+"CONSUMER.CREATE.ORDERS", consumer)
 }
 
 func (s *gatedServer) createStream(name, subject string) {

@@ -113,7 +113,7 @@ func (g *Gate) withhold(app *server.Account) error {
 
 // overridesDomain reports whether some of the Gate's mappings must precede the server's own. The caller must hold g.mu.
 func (g *Gate) overridesDomain() bool {
-	return len(g.withheld) > 0 || len(g.heldReads) > 0 || len(g.virtual) > 0 || g.holdsMembers()
+	return len(g.withheld) > 0 || len(g.heldReads) > 0 || len(g.virtual) > 0
 }
 
 // domainLast moves the server's own mappings for domain-qualified requests after geomq's more specific ones. The server

@@ -25,7 +25,7 @@ type Store interface {
 	// Closed returns a channel that is closed when the copy has been removed, or its broker has stopped. Reads then fail.
 	Closed() <-chan struct{}
 
-	// Read yields the entries in r until yield returns false. An entry is valid until the next call of the Store. Read passes the
+	// Read yields the entries in r until yield returns false. An entry is valid until the Store next loads an entry or a subject. Read passes the
 	// offsets outside the extent, and returns a *HoleError at the first other offset that has no readable entry.
 	Read(r geo.Range, form Form, yield func(*entry.Entry) bool) error
 	// Subjects is like Read, but does not read headers and bodies.

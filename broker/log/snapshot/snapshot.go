@@ -223,6 +223,9 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 		localStates = a.reportedStates
 	}
 	found, err := localStates(ctx, store, team, name)
+	if err == nil && team == "" && a.Cursors != nil {
+		found, err = a.addCursors(ctx, name, found) // last, because an import deletes a consumer only after it has stored the cursor
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the consumers of %s: %w", name, err)
 	}
@@ -239,13 +242,17 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 	return all, nil
 }
 
-// localStates returns the exact consumer states on a standalone server.
-func (a *Archives) localStates(ctx context.Context, store server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
-	if team == "" && a.Cursors != nil {
-		if all, err = a.Cursors(ctx, name); err != nil {
-			return nil, err
-		}
+// addCursors adds the cursors of a stream to its JetStream consumers, and replaces those that they were imported from.
+func (a *Archives) addCursors(ctx context.Context, name string, consumers []server.SnapshotConsumerState) ([]server.SnapshotConsumerState, error) {
+	cursors, err := a.Cursors(ctx, name)
+	imported := func(c server.SnapshotConsumerState) bool {
+		return slices.ContainsFunc(cursors, func(cursor server.SnapshotConsumerState) bool { return nameOf(cursor) == nameOf(c) })
 	}
+	return append(slices.DeleteFunc(consumers, imported), cursors...), err
+}
+
+// localStates returns the exact consumer states on a standalone server.
+func (a *Archives) localStates(_ context.Context, store server.StreamStore, _, _ string) (all []server.SnapshotConsumerState, err error) {
 	for c := range store.Consumers() {
 		state, err := c.State()
 		if err != nil {
@@ -257,8 +264,7 @@ func (a *Archives) localStates(ctx context.Context, store server.StreamStore, te
 }
 
 // reportedStates returns the states that the consumers' leaders report. Messages acknowledged after the first
-// unacknowledged one will be redelivered. It omits cursors, because a restore would need a Raft group for each. Their groups
-// continue at the positions in the backup.
+// unacknowledged one will be redelivered.
 func (a *Archives) reportedStates(ctx context.Context, _ server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
 	for offset := 0; ; {
 		var page server.JSApiConsumerListResponse

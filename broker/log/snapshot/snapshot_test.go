@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -114,9 +115,10 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	if ack := must.Get(copied.Publish(t.Context(), "orders.3", nil, jetstream.WithMsgID("3")))(t); !ack.Duplicate {
 		t.Error("a retried message is not deduplicated")
 	}
-	info := must.Get(must.Get(copied.Consumer(t.Context(), id.Stream(), "reader"))(t).Info(t.Context()))(t)
+	var info server.JSApiConsumerInfoResponse // it is a JetStream consumer until a node imports it
+	must.NoError(t, to.Archives().API.Read(t.Context(), "CONSUMER.INFO."+id.Stream()+".reader", nil, &info))
 	if info.AckFloor.Stream != 1 || info.NumAckPending != 1 || info.Delivered.Stream != 5 {
-		t.Errorf("the consumer is at %+v", info)
+		t.Errorf("the consumer is at %+v", info.ConsumerInfo)
 	}
 	if e := must.Get(must.Get(copied.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); e.Revision() != 3 || time.Since(e.Created()) > time.Minute {
 		t.Errorf("the key has revision %d", e.Revision())

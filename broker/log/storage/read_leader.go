@@ -78,7 +78,7 @@ func (s ReadServer) Serve(conn *nats.Conn, broker string) error {
 }
 
 func (s ReadServer) read(request readRequest) (reply readReply) {
-	id, err := geo.ParseCommitLog(request.Stream)
+	id, err := geo.ParseLogOrView(request.Stream)
 	if err != nil {
 		return readReply{err: err}
 	}

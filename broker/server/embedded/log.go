@@ -55,6 +55,9 @@ const recoveredNotice = "Took %s to start JetStream"
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
 
+// consumerLeaderNotice is logged by the new leader of a durable consumer before it starts that. No lock of the consumer is held.
+const consumerLeaderNotice = "JetStream cluster new consumer leader for '%s > %s > %s'"
+
 // sequenceMismatch detects a write error that a restart alone does not repair: a Raft log has a gap that does not follow
 // the end of this server's copy.
 func sequenceMismatch(format string, args []any) (id streamID, found bool) {
@@ -77,6 +80,8 @@ type serverLog struct {
 	recovered func()
 	// leading is called at leaderNotice.
 	leading func(account, stream string)
+	// leadingConsumer is called at consumerLeaderNotice.
+	leadingConsumer func(account, stream, consumer string)
 	// unloadable is Config.Unloadable.
 	unloadable func(private.Warning)
 	// syncer records the server's failed syncs.
@@ -98,6 +103,9 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	}
 	if format == leaderNotice && l.leading != nil {
 		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))
+	}
+	if format == consumerLeaderNotice && l.leadingConsumer != nil {
+		l.leadingConsumer(fmt.Sprint(args[0]), fmt.Sprint(args[1]), fmt.Sprint(args[2]))
 	}
 }
 

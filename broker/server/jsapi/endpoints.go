@@ -42,11 +42,11 @@ var Intercepted = []string{
 	"STREAM.INFO.>", "STREAM.LIST", "STREAM.NAMES",
 }
 
-// ConsumerEndpoints lists the endpoints at which the client's own broker answers for parts and virtual streams. It
-// forwards the other requests to JetStream. Those that name no consumer, as from the mirror of a bucket, go there directly.
+// ConsumerEndpoints lists the endpoints at which the client's own broker answers for logs and their parts. It forwards the requests
+// about other streams to JetStream.
 var ConsumerEndpoints = []string{
-	"CONSUMER.CREATE.*.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
-	GetEndpoint + "*",
+	"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
+	"CONSUMER.UNPIN.>", GetEndpoint + ">",
 }
 
 func isConsumerEndpoint(endpoint string) bool {

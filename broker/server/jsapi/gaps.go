@@ -80,7 +80,3 @@ func appendSequence(ranges geo.Ranges, sequence uint64) geo.Ranges {
 	}
 	return append(ranges, geo.Range{First: o, Last: o})
 }
-
-// ReaderDescription is the description of the consumers through which geomq itself reads a log. They detect gaps, and a repair may
-// depend on them, so they never wait for one.
-const ReaderDescription = "geomq reader"

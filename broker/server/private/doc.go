@@ -48,15 +48,14 @@
 //	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	padding corrupt files               salvage.go      TestSalvageKeepsIntactMessages, TestServerReportsCorruptFileBeforeTruncation
 //	a log's floor and end               tracker.go      TestTrackerFollowsRetention, TestTruncatedStreamReusesNoSequence
-//	holding consumers back              hold.go         TestHeldConsumerWaits
-//	the timer of a paused consumer      pause.go        TestDeletedConsumerIsFreedAfterStopPauseTimer
-//	taking deliveries back              return.go       TestServerFunctionSignatures, TestReturnedDeliveryIsNotCounted
+//	holding consumers back              hold.go         backpressure.TestJetStreamConsumerWaitsForMemory
 //	stepping down without losses        stepdown.go     TestServerFunctionSignatures, broker.TestHandOverAnswersEveryPublishAndAck
 //	a consumer's pending messages       pending.go      TestServerFunctionSignatures, broker.TestImportKeepsMembersAndPendingMessages
+//	pausing a consumer in memory        pending.go      broker.TestUnimportedGroupDeliversNothingAfterAStart
 //	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	loading without the cache           fileloader.go   TestFileLoaderMatchesServer
-//	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
+//	a consumer's state, o.dat           consumerstate.go TestServerConsumerStateFormat
 //
 // The linked functions are in functions.go, and testdata/imitated.txt lists the server's other declarations on which geomq
 // relies. TestServerSourceIsReviewed reports those that a new version changes. CONTRIBUTING.md has the steps of an upgrade.

@@ -1,7 +1,6 @@
 package private
 
 import (
-	"time"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -165,7 +164,7 @@ func stopWrites(store unsafe.Pointer, err error)
 //go:linkname resetPolicy github.com/nats-io/nats-server/v2/server.(*fileStore).resetDurabilitySettingsLocked
 func resetPolicy(store unsafe.Pointer)
 
-// flushBlock writes a block's buffered records. The caller must hold the block's lock, as for the next three functions.
+// flushBlock writes a block's buffered records. The caller must hold the block's lock, as for the next function.
 //
 //go:linkname flushBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).flushPendingMsgsLocked
 func flushBlock(block unsafe.Pointer) (*server.LostStreamData, error)
@@ -207,18 +206,10 @@ func checkConsumer(cfg *server.ConsumerConfig, _ *server.JSLimitOpts, stream *se
 func checkConsumerUpdate(account *server.Account, old, next *server.ConsumerConfig) error
 
 // awaitsRedelivery reports whether a message is queued for redelivery. The caller must hold the consumer's lock, as for the
-// next three functions.
+// next function.
 //
 //go:linkname awaitsRedelivery github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
 func awaitsRedelivery(consumer unsafe.Pointer, seq uint64) bool
-
-//go:linkname queueRedeliveries github.com/nats-io/nats-server/v2/server.(*consumer).addToRedeliverQueue
-func queueRedeliveries(consumer unsafe.Pointer, seqs ...uint64)
-
-// resetAckTimer sets when a consumer next looks for expired ack waits.
-//
-//go:linkname resetAckTimer github.com/nats-io/nats-server/v2/server.(*consumer).resetPtmr
-func resetAckTimer(consumer unsafe.Pointer, delay time.Duration)
 
 // recordDelivery stores a delivery, or proposes it in a cluster. at is the start of its ack wait.
 //

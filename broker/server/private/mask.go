@@ -24,9 +24,12 @@ type mask struct {
 
 // MaskDeletion makes the deletion of a consumer in the next ten seconds look like a change of its leader, so that its clients
 // pull again. It returns ErrNotLeader if another server leads the consumer.
-func (c GroupConsumer) MaskDeletion() error {
+func (c StoredConsumer) MaskDeletion() error {
 	mu, _, err := c.Stream.outboundHook()
 	if err != nil {
+		return err
+	}
+	if err := c.Stream.hookOutbound(); err != nil {
 		return err
 	}
 	r, err := c.lockLeader()

@@ -18,7 +18,7 @@ func TestSnapshotRefusesALeaderThatHasNotLoadedItsState(t *testing.T) {
 	must.NoError(t, err)
 	must.Get(s.js.Publish(t.Context(), "events.a", nil))(t)
 	nextDelivery(t, c, 1)
-	consumer := GroupConsumer{Stream: s.Stream, Name: "c"}
+	consumer := StoredConsumer{Stream: s.Stream, Name: "c"}
 	if state, err := consumer.Snapshot(); err != nil || state.Last != 1 || len(state.Pending) != 1 {
 		t.Fatalf("the state is %+v, %v", state, err)
 	}
@@ -31,4 +31,16 @@ func TestSnapshotRefusesALeaderThatHasNotLoadedItsState(t *testing.T) {
 	if state, err := consumer.Snapshot(); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("the state is %+v, %v", state, err)
 	}
+}
+
+func nextDelivery(t *testing.T, c jetstream.Consumer, count uint64) jetstream.Msg {
+	t.Helper()
+	m, err := c.Next()
+	if err != nil {
+		t.Fatalf("waiting for delivery %d: %v", count, err)
+	}
+	if meta, err := m.Metadata(); err != nil || meta.NumDelivered != count {
+		t.Fatalf("got the delivery %+v, %v; want number %d", meta, err, count)
+	}
+	return m
 }

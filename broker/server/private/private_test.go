@@ -1,11 +1,8 @@
 package private
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -191,45 +188,6 @@ func TestServerMessageIDLayout(t *testing.T) {
 	for id, offset := range map[string]uint64{"recalled": 7, "own": 1} {
 		if ack, err := js.Publish(t.Context(), "events.b", nil, jetstream.WithMsgID(id)); err != nil || !ack.Duplicate || ack.Sequence != offset {
 			t.Errorf("%s is acknowledged as %+v, %v", id, ack, err)
-		}
-	}
-}
-
-// If this fails, group positions are not replicated. Update acked.go.
-func TestServerConsumerStateFormat(t *testing.T) {
-	dir := t.TempDir()
-	s, js := startServer(t, dir)
-	if err := writerOf(t, s).Write(unchanged{}, makeEntries(1, 10)); err != nil {
-		t.Fatal(err)
-	}
-	c, err := js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "READS", AckPolicy: jetstream.AckExplicitPolicy})
-	if err != nil {
-		t.Fatal(err)
-	}
-	batch, err := c.Fetch(5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for m := range batch.Messages() {
-		if meta, err := m.Metadata(); err != nil || meta.Sequence.Stream != 2 && m.DoubleAck(t.Context()) != nil {
-			t.Fatal(err)
-		}
-	}
-	dir = filepath.Join(dir, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	for {
-		acked, err := ReadAcked(dir, "READS")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if acked.Last == 5 && slices.Equal(acked.Open, []geo.Offset{2}) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("it is read %+v", acked)
-		case <-time.After(2 * time.Millisecond):
 		}
 	}
 }

@@ -199,7 +199,7 @@ func (q *Queues) pace(account string, queue reflect.Value, mu *sync.Mutex) error
 	mu.Lock()
 	defer mu.Unlock()
 	if *size == nil {
-		*size = outboundQueue{mu}.correct
+		*size = outboundQueue{mu}.observe
 	}
 	return nil
 }

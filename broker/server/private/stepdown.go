@@ -116,7 +116,7 @@ func PrepareStepDown(s Stream, consumer string) (LeavingConsumer, error) {
 	if c.Raft == nil {
 		return c, ErrNotLeader
 	}
-	r, err := GroupConsumer{Stream: s, Name: consumer}.lockLeader()
+	r, err := StoredConsumer{Stream: s, Name: consumer}.lockLeader()
 	if err != nil {
 		return c, err
 	}

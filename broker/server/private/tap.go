@@ -96,7 +96,7 @@ func (t Tap) Install(s Stream) error {
 			t.hold(m, sender, geo.Offset(stored.hook.last.Load()))
 		}
 		sampler.replied(m.Destination)
-		return outboundQueue{outMu}.correct(m)
+		return outboundQueue{outMu}.observe(m)
 	}
 	return nil
 }

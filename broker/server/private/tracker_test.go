@@ -1,7 +1,6 @@
 package private
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -119,35 +118,4 @@ func TestTruncatedStreamReusesNoSequence(t *testing.T) {
 		case <-time.After(100 * time.Millisecond):
 		}
 	})
-}
-
-func TestHeldConsumerWaits(t *testing.T) {
-	s := startFileServer(t, t.TempDir(), -1)
-	defer natstest.Stop(s.server)
-	r, js := s.track(t), s.connect(t, 20)
-	fetch := func(cfg jetstream.ConsumerConfig) <-chan jetstream.Msg {
-		c, err := js.CreateConsumer(t.Context(), stream, cfg)
-		must.NoError(t, err)
-		must.NoError(t, r.HoldConsumers(10, "exempt"))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		t.Cleanup(cancel)
-		batch, err := c.Fetch(1, jetstream.FetchContext(ctx))
-		must.NoError(t, err)
-		return batch.Messages()
-	}
-	held := fetch(jetstream.ConsumerConfig{Name: "behind"})
-	past := fetch(jetstream.ConsumerConfig{Name: "past", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 11})
-	exempt := fetch(jetstream.ConsumerConfig{Name: "exempt", Description: "exempt"})
-	if <-past == nil || <-exempt == nil {
-		t.Fatal("a consumer that is past the damage or exempt was held")
-	}
-	select {
-	case <-held:
-		t.Fatal("a consumer before the damage was not held: update hold.go")
-	case <-time.After(100 * time.Millisecond):
-	}
-	must.NoError(t, r.HoldConsumers(0, ""))
-	if <-held == nil {
-		t.Error("the consumer was not resumed")
-	}
 }

@@ -153,13 +153,6 @@ func (f Files) DropInvalid() error {
 	return nil
 }
 
-// ValidConsumerState reports whether data is the content of a consumer's state file. That file has no checksum, so a
-// valid one may still be wrong.
-func ValidConsumerState(data []byte) bool {
-	_, err := parseAcked(data)
-	return err == nil
-}
-
 // ValidSnapshot reports whether data is a snapshot of a Raft group, which ends with a checksum.
 func ValidSnapshot(group string, data []byte) bool {
 	end := len(data) - checksumSize

@@ -56,8 +56,7 @@ type GroupPart struct {
 	// Expired is a lower bound on the messages that retention removed before the group acknowledged
 	// them, since the last AcceptGroupLossRequest or reset.
 	Expired uint64 `json:"expired,omitempty"`
-	// Skipped describes the messages that the group may have skipped in a damaged block file, and how to replay them. It is
-	// empty after an AcceptGroupLossRequest or reset.
+	// Skipped is always empty, because a group waits at a damaged entry. It is part of the released API.
 	Skipped string `json:"skipped,omitempty"`
 	// Stuck is why the group is blocked or cannot store a dead letter, or empty.
 	Stuck string `json:"stuck,omitempty"`

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"geomq/broker/log/blocks"
 	"geomq/geo"
@@ -16,7 +15,6 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/logs"
-	"geomq/internal/sys"
 )
 
 // errWholeLogs is the reason why blocks are not repaired if the configuration says so.
@@ -81,13 +79,7 @@ func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect g
 	}
 	var result repairResult
 	if len(damaged) > 0 {
-		if len(geo.Minus(damaged, last.left)) > 0 {
-			files.HoldConsumers(damaged[len(damaged)-1].Last)
-		}
 		result = c.restore(ctx, files, damaged, holders)
-	}
-	if result.remedy != remedyRetry {
-		files.ReleaseConsumers()
 	}
 	if result.err == nil {
 		result.err = files.Repaired()
@@ -126,9 +118,6 @@ func (c *Copy) restore(ctx context.Context, files *blocks.Copy, damaged geo.Rang
 		c.Update(func(s *logs.State) { s.Incomplete = "" })
 		return result
 	}
-	if result.remedy == remedyRebuild || result.remedy == remedyWriteOff {
-		c.manager.Groups.NoteDamage(ctx, c.Log, result.left, false)
-	}
 	result.err = fmt.Errorf("offsets %s of %s are missing or corrupt in %s, and could not be restored: %w", result.left.Brief(), c.ID, c.holderName(), f.problem())
 	return result
 }
@@ -138,7 +127,6 @@ func (c *Copy) afterFetch(ctx context.Context, f *blockFetch) error {
 	if len(f.restored) == 0 {
 		return nil
 	}
-	c.manager.Groups.NoteDamage(ctx, c.Log, f.restored, true)
 	// A lost file may have held the tombstones of older entries, and an entry may have been deleted while it was fetched.
 	if err := c.eraseDeleted(ctx, f.files); err != nil {
 		return err
@@ -208,7 +196,6 @@ func (c *Copy) excise(files *blocks.Copy, at geo.Offset, check blocks.Check) {
 		return
 	}
 	c.Logger.Warn("rewriting a damaged block file; check the disk", "offset", at, "corrupt", check.Corrupt.Brief())
-	files.HoldConsumers(check.Last) // a consumer may be waiting at an unreadable file
 	if err := files.Excise(at); err != nil {
 		c.Logger.Warn("could not remove the corrupt entries from a block file", "offsets", check.Corrupt.Brief(), "error", err)
 	}
@@ -333,17 +320,6 @@ func (c *Copy) Replace(ctx context.Context, entries []entry.Entry) bool {
 		return false
 	}
 	restored, n := offsetsOf(entries), len(entries)
-	c.manager.Groups.NoteDamage(ctx, c.Log, restored, true) // their checksums may have been wrong too
 	c.recordRepaired(fmt.Sprintf("%s of %s did not match the seal in %s, and %s restored: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), restored.Offsets()), restored)
 	return true
-}
-
-// AwaitBlocks blocks while the copy's consumers wait for a repair. A consumer that is created meanwhile could skip entries before it
-// is held too.
-func (c *Copy) AwaitBlocks(ctx context.Context) {
-	files, err := c.manager.Broker.Blocks().Copy(c.ID)
-	if err != nil {
-		return
-	}
-	sys.Poll(ctx, 20*time.Millisecond, func() bool { return !files.Holding() })
 }

@@ -114,7 +114,7 @@ func (f *blockFetch) restore(ctx context.Context, s source, want geo.Ranges) (er
 	return errors.Join(err, flush())
 }
 
-// fill writes entries from a source. Consumers keep waiting as long as the repair makes progress.
+// fill writes entries from a source.
 func (f *blockFetch) fill(s source, entries []entry.Entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -122,7 +122,6 @@ func (f *blockFetch) fill(s source, entries []entry.Entry) error {
 	if err := s.fill(entries); err != nil {
 		return err
 	}
-	f.files.HoldConsumers(f.damaged[len(f.damaged)-1].Last)
 	f.restored = geo.Union(f.restored, offsetsOf(entries))
 	if !slices.Contains(f.sources, s.name) {
 		f.sources = append(f.sources, s.name)

@@ -89,7 +89,7 @@ func (w *blockWatch) due(files *blocks.Copy) bool {
 		w.polled = true
 		grew = grew || files.Salvaged()
 	}
-	return grew || len(w.suspect) > 0 || files.Holding() || (!w.started && files.Replicated())
+	return grew || len(w.suspect) > 0 || (!w.started && files.Replicated())
 }
 
 // check repairs the copy if necessary.
@@ -106,7 +106,7 @@ func (w *blockWatch) check(ctx context.Context, files *blocks.Copy) {
 	}
 	w.started = true
 	// A replica removes an entry just before it records the deletion.
-	if len(missing) > 0 && !first && !w.confirmed && !files.Holding() {
+	if len(missing) > 0 && !first && !w.confirmed {
 		w.confirmed = true
 		w.retry = time.Now()
 		return

@@ -19,14 +19,7 @@ type Deps struct {
 	Master       Master             // used only on a slave
 	ScrubLimiter *scrub.RateLimiter // nil disables scrubbing
 	Workers      Workers
-	Groups       Groups
 	Tuning       *Tuning
-}
-
-// Groups are the node's consumer groups.
-type Groups interface {
-	// NoteDamage reports offsets that consumers could not read in this broker's copy, and whether they are restored.
-	NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool)
 }
 
 // Workers provides the node's running logs.

@@ -14,7 +14,7 @@ type remedy int
 const (
 	// remedyNone means that nothing is missing.
 	remedyNone remedy = iota
-	// remedyRetry means that a holder has or may have the entries. Consumers wait for them.
+	// remedyRetry means that a holder has or may have the entries.
 	remedyRetry
 	// remedyRebuild means that the files cannot take the entries. The scrubber patches the sealed blocks, and the next recovery
 	// fetches the whole log.

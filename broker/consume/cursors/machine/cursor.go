@@ -1,4 +1,4 @@
-// Package machine is the state machine of a cursor: the position of one consumer group in one part of a log.
+// Package machine is the state machine of a cursor: the position of one consumer in one part of a log.
 //
 // A [Cursor] leases offsets to members, takes their acknowledgements, and times redeliveries. It performs no I/O and reads
 // no clock, and is not safe for concurrent use. Times are Unix nanoseconds.
@@ -32,8 +32,14 @@ type Settings struct {
 	Paused bool   `json:"paused,omitempty"`
 	// Limit is the last offset that may be delivered for the first time, or 0.
 	Limit geo.Offset `json:"limit,omitempty"`
-	// Inherited is the last offset that a JetStream consumer had passed when the cursor replaced it.
-	Inherited geo.Offset `json:"inherited,omitempty"`
+	// Latest is the offset up to which only the last message of each subject is delivered, or 0.
+	Latest geo.Offset `json:"latest,omitempty"`
+	// ReplayOriginal delivers a backlog at the pace at which it was stored.
+	ReplayOriginal bool `json:"replay_original,omitempty"`
+	// SamplePercent is the share of acknowledgements that are reported as metrics.
+	SamplePercent int `json:"sample_percent,omitempty"`
+	// Client is the whole configuration of a consumer that a client has created, in JetStream's format. It is empty for a group.
+	Client string `json:"client,omitempty"`
 }
 
 // State is the state of a lease. The values are stored.
@@ -68,7 +74,7 @@ func (l Lease) isRedelivered() bool {
 	return l.State == Exhausted || (l.isOpen() && l.Deliveries > 1)
 }
 
-// Cursor is the state of one group on one part.
+// Cursor is the state of one consumer on one part.
 type Cursor struct {
 	settings Settings
 	last     geo.Offset

@@ -13,7 +13,8 @@
 //
 // A record has a version byte, a byte of flags, the epoch and its index in the epoch as 8 bytes each, and a piece of a batch.
 // A reader ignores an incomplete batch. After a missing or unknown record, it ignores everything before the next snapshot.
-// A damaged log thus yields an earlier state, from which messages are delivered again.
+// A damaged log thus yields an earlier state, from which messages are delivered again. An exclusive log has no copy at another
+// broker, so it keeps its last two snapshots.
 package statelog
 
 import (
@@ -82,7 +83,8 @@ type Log struct {
 	index    uint64 // of the next record
 	sequence uint64 // of the last record
 	budget   int    // the bytes until a snapshot is due
-	snapshot uint64 // the sequence of the last snapshot's first record
+	// snapshot is the sequence of the last snapshot's first record, and previous that of the one before it.
+	snapshot, previous uint64
 }
 
 // Open takes over a log, and returns its last snapshot and the later batches.
@@ -108,6 +110,9 @@ func Open(ctx context.Context, cfg Config) (*Log, [][]byte, error) {
 			return nil, nil, ErrFenced
 		}
 		r.add(record.Data)
+		if len(record.Data) >= headerSize && record.Data[1]&beginsSnapshot != 0 {
+			l.snapshot = record.Sequence
+		}
 		after = record.Sequence
 	}
 	return l, r.batches, nil
@@ -134,6 +139,7 @@ func (l *Log) Write(ctx context.Context, batch []byte, isSnapshot bool) error {
 			return err
 		}
 		if flags&beginsSnapshot != 0 {
+			l.previous = l.snapshot
 			l.snapshot = l.sequence
 		}
 		if flags&endsBatch != 0 {
@@ -145,7 +151,15 @@ func (l *Log) Write(ctx context.Context, batch []byte, isSnapshot bool) error {
 }
 
 // Obsolete returns the sequence before which the stream may be trimmed.
-func (l *Log) Obsolete() uint64 { return l.snapshot }
+func (l *Log) Obsolete() uint64 {
+	if l.cfg.Exclusive {
+		return max(l.previous, 1)
+	}
+	return l.snapshot
+}
+
+// NeedsSpare reports whether the writer should end with a snapshot, so that no single damaged record loses what it has written.
+func (l *Log) NeedsSpare() bool { return l.cfg.Exclusive && l.index > 0 }
 
 // append retries until it knows whether the record is committed.
 func (l *Log) append(ctx context.Context, flags byte, piece []byte) error {

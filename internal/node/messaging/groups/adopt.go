@@ -15,12 +15,8 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-const (
-	// recordTimeout bounds how long the other groups of a log wait while an adopted position is written.
-	recordTimeout = 3 * time.Second
-	// settleDelay is how long a client's consumer must be paused before its stored state is accurate.
-	settleDelay = 250 * time.Millisecond
-)
+// recordTimeout bounds how long the other groups of a log wait while an adopted position is written.
+const recordTimeout = 3 * time.Second
 
 // adoptionState tracks the conversion of a client's consumer on one log.
 type adoptionState struct {
@@ -56,21 +52,12 @@ func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consu
 		state.adoption.pausedAt = time.Now()
 		return true, w.held.PauseConsumer(ctx, old.Settings.Name)
 	}
-	acked, current, err := w.held.DurableAcked(&old)
-	if err != nil {
-		return true, err
-	}
 	// A consumer that is converted in place keeps its messages in flight. A replaced one would lose their acknowledgements.
-	settled := current && (old.InPlace || old.InFlight == 0)
-	waited := time.Since(state.adoption.pausedAt)
-	finishing := !settled && waited < finishTimeout
-	if waited < settleDelay || finishing {
+	settled := old.InPlace || len(old.Acked.Open) == 0
+	if !settled && time.Since(state.adoption.pausedAt) < finishTimeout {
 		return true, nil
 	}
-	done := group.Except(acked.Last, acked.Open) // messages that reached the delivery limit would not have come again either
-	if !current || acked.Deliveries == 0 {
-		done = done.Union(group.UpTo(old.Floor))
-	}
+	done := group.Except(old.Acked.Last, old.Acked.Open) // messages that reached the delivery limit would not have come again either
 	if err := w.recordAdopted(ctx, g, done); err != nil {
 		return true, err
 	}
@@ -85,7 +72,7 @@ func (w *logWorker) adopt(ctx context.Context, g *group.Definition, state *consu
 		marks.Turn = progress.Turn.Number // it only needs to be resumed
 	}
 	state.paused = state.adoption.pausedAt
-	return true, w.held.ConvertDurable(ctx, consumerConfig(g, w.ID.Log), marks)
+	return true, w.held.ConvertDurable(ctx, w.consumerConfig(g), marks)
 }
 
 // topicsOf returns the topics of log that a consumer with this filter receives.

@@ -53,7 +53,7 @@ func (o Operations) Durables(ctx context.Context, q api.DurableQuery) (found []a
 		found = append(found, api.Durable{
 			Region: o.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
 			MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending, Config: d.JSON, Created: d.Created, DeliverSubject: d.DeliverSubject,
-			Floor: d.Floor, Unsupported: d.Unsupported, InPlace: d.InPlace, Paused: d.Paused, InFlight: d.InFlight,
+			Floor: d.Floor, Unsupported: d.Unsupported, InPlace: d.InPlace, Paused: d.Paused, InFlight: len(d.Acked.Open),
 		})
 	}
 	return found, nil

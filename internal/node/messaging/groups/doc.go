@@ -79,14 +79,4 @@
 //
 // A region that fails during an adoption converts its consumers when it returns. Until then, a new group continues on
 // that region's log at the ack floor that the plan showed.
-//
-// # Damaged files
-//
-// When a broker restores entries, Coordinator.NoteDamage marks each group that has passed them with a JetStream consumer,
-// before that was imported as a cursor. The mark is replicated with the position. The time of the damage is unknown, so a group
-// is also marked if it received the entries before the damage, from another broker, or just after the repair. It is not
-// rewound automatically, because an old damaged file would make it process most of the log again.
-//
-// Nothing is marked if retention removes the entries before the damage is found, or if the node is killed between the
-// repair and the next save of the positions.
 package groups

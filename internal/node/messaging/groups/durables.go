@@ -1,11 +1,13 @@
 package groups
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/logs"
@@ -75,7 +77,9 @@ func (c *Coordinator) listDurables() (names []api.DurableName) {
 	for _, log := range replicas {
 		replicated[log.ID.Log] = true
 	}
-	all, err := replicas[0].Store.Broker.LocalDurables()
+	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
+	defer cancel()
+	all, err := replicas[0].Store.Broker.LocalDurables(ctx)
 	if err != nil {
 		c.Log.Debug("could not list durable consumers", "error", err)
 	}

@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -265,33 +264,22 @@ func (o Operations) AcceptGroupLoss(ctx context.Context, op api.AcceptGroupLossR
 	g := *known
 	g.Starts = map[group.Part]group.Start{}
 	maps.Copy(g.Starts, known.Starts)
-	var total, possible uint64
+	var total uint64
 	for _, s := range o.shares(g.Name) {
-		if lost, skipped := unacceptedLoss(known, s), unacceptedSkips(known, s); lost > 0 || len(skipped) > 0 {
+		if lost := unacceptedLoss(known, s); lost > 0 {
 			start := known.Start(s.Part)
 			start.AcceptedLoss += lost
-			if len(skipped) > 0 {
-				accepted := geo.Union(skipped, *cmp.Or(start.AcceptedSkips, &geo.Ranges{}))
-				start.AcceptedSkips = &accepted
-			}
 			g.Starts[s.Part] = start
 			total += lost
-			possible += skipped.Len()
 		}
 	}
-	if total+possible == 0 {
+	if total == 0 {
 		return api.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
 	}
 	verb := "is"
 	if op.DryRun {
 		verb = "would be"
 	}
-	loss := "loss of at least " + geo.Entries(total)
-	if total == 0 {
-		loss = "possible loss of " + geo.Entries(possible)
-	} else if possible > 0 {
-		loss += fmt.Sprintf(", and possibly %d more,", possible)
-	}
-	outcome := api.Outcome{Entries: total + possible, Text: fmt.Sprintf("the %s of group %s %s accepted", loss, g.Name, verb)}
+	outcome := api.Outcome{Entries: total, Text: fmt.Sprintf("the loss of at least %s of group %s %s accepted", geo.Entries(total), g.Name, verb)}
 	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text)
 }

@@ -217,7 +217,6 @@ func (r reconciler) staysIdle(ctx context.Context, index int) bool {
 
 // forReconciling removes the details of a consumer's state that do not affect its next step or its report.
 func forReconciling(c consumers.Consumer) consumers.Consumer {
-	c.Inside = 0
 	c.Waiting = min(c.Waiting, 1)
 	if c.Paused {
 		c.Pending = 0

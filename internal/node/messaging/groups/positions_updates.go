@@ -151,7 +151,7 @@ func (pos *Positions) page(shares []Share) Update {
 		if size > maxUpdateBytes {
 			return Update{From: pos.self, Shares: shares[:i], More: true}
 		}
-		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done) + 50*len(s.Skipped) + 200*len(s.Fingerprints) + s.EncodedSize()
+		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done) + 200*len(s.Fingerprints) + s.EncodedSize()
 		if s.Carried != nil {
 			size += 20 * len(s.Carried.Pending)
 		}

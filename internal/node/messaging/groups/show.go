@@ -37,9 +37,6 @@ func (c *Coordinator) Problems() (all []api.Problem) {
 			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == c.Config.Region {
 				add(log, lossText(g.Name, s.Part, lost))
 			}
-			if text := skipText(g, s); text != "" && s.Turn.Region == c.Config.Region {
-				add(log, text)
-			}
 			if text := awaitingFailback(c.Config.Region, s, table); text != "" && g.Scope == group.Once {
 				all = append(all, api.Problem{Kind: api.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
 			}
@@ -111,7 +108,6 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 		part := api.GroupPart{
 			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Lag, Repeats: s.Repeats, Twice: s.Twice,
 			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
-			Skipped: skipText(g, s),
 		}
 		switch worker := s.Turn.Region; {
 		case slices.Contains(silent, worker) || table.Of(worker).State == states.Down || table.Of(worker).Impairment != "":
@@ -124,7 +120,7 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) api.Gro
 		if d != nil && (own == "" || own == string(c.Config.Region)) {
 			c.of(d).status.annotate(g.Name, &part)
 		}
-		if d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
+		if d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
 			continue // no retries are waiting
 		}
 		if d != nil && part.Left > 0 {

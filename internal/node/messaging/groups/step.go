@@ -158,11 +158,9 @@ func (w *logWorker) withPipeline(ctx context.Context, p *group.Progress) context
 func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, state *consumer) error {
 	w.Store.Broker.Gate().Protect(g.Name)
 	if g.Scope == group.Once {
-		if err := w.Store.Broker.Gate().HoldMembers(g.Name); err != nil {
-			return err
-		}
+		w.Store.Broker.Gate().HoldMembers(g.Name)
 	}
-	cfg := consumerConfig(g, w.ID.Log)
+	cfg := w.consumerConfig(g)
 	if cfg.MaxDeliver > 0 {
 		cfg.MaxDeliver += state.extra()
 	}
@@ -173,10 +171,18 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 	return err
 }
 
-func consumerConfig(g *group.Definition, log geo.LogName) consumers.Config {
-	return consumers.Config{
-		Name: g.Name, Topics: g.FilterOn(log), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
+func (w *logWorker) consumerConfig(g *group.Definition) consumers.Config {
+	cfg := consumers.Config{
+		Name: g.Name, Topics: g.FilterOn(w.ID.Log), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.DeliveryLimit(), MaxAckPending: g.InFlight(),
 	}
+	if g.Client == nil {
+		return cfg
+	}
+	cfg.Requested = g.Client.Config
+	if wasReset := g.Start(g.PartOf(w.ID, w.Region)).Life != g.Life; !wasReset {
+		cfg.Latest = g.Client.Latest[w.ID.Stream()]
+	}
+	return cfg
 }
 
 // compare counts the messages that both this region and another one have processed since this region was declared down.

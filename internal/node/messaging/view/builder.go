@@ -45,6 +45,8 @@ type Config struct {
 	Open func(context.Context) (mirror.Replica, error)
 	// Remove deletes the view's entries before first, and those at offsets.
 	Remove func(ctx context.Context, first geo.Offset, offsets []geo.Offset) error
+	// Inspect finds the entries that the view has lost.
+	Inspect func(context.Context) (*inspection, error)
 	// Position returns the value that SetPosition last stored with the view, or "".
 	Position    func(context.Context) (string, error)
 	SetPosition func(context.Context, string) error
@@ -70,11 +72,12 @@ type Builder struct{ Config }
 func (b *Builder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { b.prune(ctx) })
+	restores := make(chan restoreRequest)
+	wg.Go(func() { b.prune(ctx, restores) })
 	defer b.Report("")
 	lastErr := ""
 	for ctx.Err() == nil {
-		err := b.merge(ctx)
+		err := b.merge(ctx, restores)
 		if ctx.Err() != nil {
 			return
 		}
@@ -116,7 +119,7 @@ type batch struct {
 	done    chan struct{}
 }
 
-func (b *Builder) merge(ctx context.Context) error {
+func (b *Builder) merge(ctx context.Context, restores <-chan restoreRequest) error {
 	m := &merger{Builder: b, epochs: map[geo.CommitLog]geo.Epochs{}, applied: &watermark{}, horizon: dedupe.NewHorizon(dedupe.HorizonConfig{})}
 	if err := m.begin(ctx); err != nil {
 		return err
@@ -145,6 +148,8 @@ func (b *Builder) merge(ctx context.Context) error {
 			if err := errors.Join(m.settle(), m.saveCheckpoint(ctx), m.trim(ctx)); err != nil {
 				return err
 			}
+		case request := <-restores:
+			request.done <- m.restore(ctx, request.inspection)
 		case next := <-batches:
 			err := m.mergeBatch(ctx, next)
 			close(next.done)
@@ -197,10 +202,12 @@ func (m *merger) begin(ctx context.Context) error {
 		return m.Settle()
 	}
 	m.Logger.Warn("the newest entries of the merged view may have been lost; they are merged again at new offsets", "last", m.last)
-	if err := m.appender.Skip(ctx, used+skipMargin); err != nil {
+	margins := (used-m.last+skipMargin-1)/skipMargin + 1 // only whole margins are recognized as skipped
+	through := m.last + margins*skipMargin
+	if err := m.appender.Skip(ctx, through); err != nil {
 		return errors.Join(err, m.appender.Close())
 	}
-	m.last = used + skipMargin
+	m.last = through
 	return nil
 }
 
@@ -302,10 +309,19 @@ func (m *merger) keys(ctx context.Context, stretch dedupe.Span, each func(dedupe
 
 // prune removes entries from the view that were deleted, purged or expired in its logs, until ctx is cancelled. Its
 // progress is not persisted, so it starts with all known removals, which is idempotent.
-func (b *Builder) prune(ctx context.Context) {
+//
+// Lost entries are restored first, because trimming the view could remove their holes.
+func (b *Builder) prune(ctx context.Context, restores chan<- restoreRequest) {
 	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
 	for ctx.Err() == nil {
-		err := f.runOnce(ctx)
+		began := time.Now()
+		err := b.repair(ctx, restores)
+		sys.Task{Name: "restore the lost entries of a merged view", Log: b.View.Stream()}.Report(ctx, err)
+		if err != nil {
+			sys.Sleep(ctx, pruneInterval+min(5*time.Since(began), time.Minute)) // an attempt interrupts merging
+			continue
+		}
+		err = f.runOnce(ctx)
 		more := err == nil && f.busy
 		if errors.Is(err, mirror.ErrNoLog) {
 			err = nil // the view or a replica has yet to be created

@@ -7,7 +7,8 @@
 // Merging resumes from the last entry's vector, so a crash neither skips nor duplicates an entry. Like a replica, the
 // view is written with an expected sequence on each message, which rejects a second or stale builder.
 //
-// The order within a CommitLog is preserved. The order between CommitLogs is undefined, and differs between regions.
+// The order within a CommitLog is preserved, except for entries that were lost and written again. The order between CommitLogs is
+// undefined, and differs between regions.
 //
 // The Vector is in the header Merged. It has the source of the entry, followed by the positions in the other logs:
 //
@@ -22,7 +23,13 @@
 // offset that a reader has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too
 // new, the builder rereads the logs' keys.
 //
-// At an entry that is missing or corrupt, merging of that log waits for the repair or the recorded loss.
+// At a log's entry that is missing or corrupt, merging of that log waits for the repair or the recorded loss.
+//
+// Entries that the view's own files have lost are appended again from the logs, after a gap of a million offsets. Consumers wait
+// at the hole until it is then recorded as an accepted gap. The entries arrive out of
+// order, and twice at a consumer that had read them. Pruning and skipping leave no record, so their holes are recognized by their length
+// and by the vectors on their sides. A repair reads the view up to twice. Merging pauses meanwhile, and pruning waits until it has
+// succeeded. Each broker scrubs its copy to turn corrupt records into holes, and a follower fills its own from the leader.
 //
 // Before a log is read, it is compared with the last entry that was merged from it. If it has another history, it is not
 // merged and that is reported, until an operator rebuilds the view. The other logs continue.

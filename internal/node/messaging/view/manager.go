@@ -17,6 +17,7 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
+	"geomq/internal/node/service/scrub"
 	"geomq/internal/sys"
 	"geomq/mirror"
 )
@@ -24,6 +25,8 @@ import (
 // Deps are the dependencies of a Manager.
 type Deps struct {
 	*service.Shared
+	// ScrubLimiter is nil if scrubbing is off.
+	ScrubLimiter *scrub.RateLimiter
 	// NewLog creates the handle of a merged view.
 	NewLog func(id geo.CommitLog, log configs.Log) *logs.Log
 }
@@ -32,6 +35,7 @@ type Deps struct {
 type Manager struct {
 	Deps
 	problems stalls
+	holes    sync.Map // of *holeCache, by geo.CommitLog
 }
 
 // New returns a Manager.
@@ -124,6 +128,9 @@ func (m *Manager) checkpointFile(id geo.CommitLog) string {
 func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
 	view := m.NewLog(id, log)
+	var scrubber sync.WaitGroup
+	defer scrubber.Wait()
+	scrubber.Go(func() { m.scrub(ctx, id) })
 	may := func() bool {
 		hasSpace, _ := m.Disk.CanReplicate()
 		return hasSpace && m.Role.Writes(ctx, view)
@@ -199,15 +206,17 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return view, err
 		},
 		Remove: func(ctx context.Context, first geo.Offset, offsets []geo.Offset) error {
-			held, err := store.Lookup(ctx, id)
+			in, err := m.newInspection(ctx, id)
 			if err == nil {
-				err = held.Trim(ctx, first)
+				err = in.view.Trim(ctx, first)
 			}
 			if err != nil {
 				return err
 			}
-			return held.DeleteEntries(ctx, offsets)
+			in.explain(geo.RangesOf(offsets))
+			return in.view.DeleteEntries(ctx, offsets)
 		},
+		Inspect: func(ctx context.Context) (*inspection, error) { return m.inspect(ctx, id) },
 		Position: func(ctx context.Context) (string, error) {
 			held, err := store.Lookup(ctx, id)
 			if err != nil {

@@ -138,11 +138,24 @@ func (p *pruner) remove(ctx context.Context, s *search, extent geo.Extent) error
 		return nil
 	}
 	last, err := p.lastEntry(ctx, extent)
-	if err == nil && last.Offset == s.last.offset { // merging resumes from this position
-		err = p.SetPosition(ctx, s.last.String())
+	if err == nil && last.Offset == s.last.offset {
+		err = p.keepPosition(ctx, *s.last)
 	}
 	if err != nil {
 		return err
 	}
 	return p.Remove(ctx, s.front+1, s.offsets)
+}
+
+// keepPosition stores the position from which merging resumes. A restored entry has an older one than is stored for it already.
+func (p *pruner) keepPosition(ctx context.Context, last position) error {
+	text, err := p.Position(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := parsePosition(text)
+	if err != nil || stored.offset >= last.offset {
+		return err
+	}
+	return p.SetPosition(ctx, last.String())
 }

@@ -31,5 +31,9 @@ func (m *merger) trim(ctx context.Context) error {
 	if first <= extent.First {
 		return nil
 	}
+	// A failed inspection is reported by prune. Lost entries before first may be younger than the limit.
+	if in, err := m.Inspect(ctx); err != nil || len(in.losses) > 0 {
+		return nil
+	}
 	return m.view.Trim(ctx, first) // the last entry stays, because merging resumes from it
 }

@@ -12,12 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/testkit/must"
@@ -31,7 +33,9 @@ func withBroker(t *testing.T, data string, use func(*broker.Broker, jetstream.Je
 	b, err := broker.Open(t.Context(), broker.Config{Name: "us-east-1", Cluster: "us-east", Data: data, Listen: "127.0.0.1:0", Secret: []byte("secret")})
 	must.NoError(t, err)
 	defer b.Close()
-	js, err := jetstream.New(b.Conn())
+	nc := must.Get(nats.Connect(b.URL()))(t)
+	defer nc.Close()
+	js, err := jetstream.New(nc)
 	must.NoError(t, err)
 	use(b, js)
 }
@@ -65,17 +69,20 @@ func decay(t *testing.T, path string, edit func([]byte) []byte) {
 	must.NoError(t, writeVersion(path, v))
 }
 
-// createConsumer creates a log with ten messages, and a consumer that has acknowledged some of them.
-func createConsumer(t *testing.T, data string, acknowledged int) (dir string) {
+// ownStream is a client's stream, whose consumers are JetStream's.
+const ownStream = "OWN"
+
+// createConsumer creates a log and a client's stream with ten messages each, and a consumer on one of them that has acknowledged some.
+func createConsumer(t *testing.T, data, stream string, acknowledged int) (dir string) {
 	t.Helper()
 	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
-		_, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
-		must.NoError(t, err)
+		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}))(t)
+		must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: ownStream, Subjects: []string{"own"}}))(t)
 		for i := range 10 {
-			_, err = js.Publish(t.Context(), "orders.created", nil, jetstream.WithMsgID(fmt.Sprint(i)))
-			must.NoError(t, err)
+			must.Get(js.Publish(t.Context(), "orders.created", nil, jetstream.WithMsgID(fmt.Sprint(i))))(t)
+			must.Get(js.Publish(t.Context(), "own", nil, jetstream.WithMsgID(fmt.Sprint(i))))(t)
 		}
-		consumer, err := js.CreateConsumer(t.Context(), orders.Stream(), jetstream.ConsumerConfig{Durable: "AUDIT"})
+		consumer, err := js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "AUDIT"})
 		must.NoError(t, err)
 		for range acknowledged {
 			m, err := consumer.Next()
@@ -83,13 +90,13 @@ func createConsumer(t *testing.T, data string, acknowledged int) (dir string) {
 			must.NoError(t, m.DoubleAck(t.Context()))
 		}
 	})
-	return filepath.Join(datadir.Stream(data, orders.Stream()), "obs", "AUDIT")
+	return filepath.Join(datadir.Stream(data, stream), "obs", "AUDIT")
 }
 
-func nextOffset(t *testing.T, data string) (offset uint64) {
+func nextOffset(t *testing.T, data, stream string) (offset uint64) {
 	t.Helper()
 	withBroker(t, data, func(_ *broker.Broker, js jetstream.JetStream) {
-		consumer, err := js.Consumer(t.Context(), orders.Stream(), "AUDIT")
+		consumer, err := js.Consumer(t.Context(), stream, "AUDIT")
 		must.NoError(t, err)
 		offset = consumer.CachedInfo().Delivered.Stream + 1
 	})
@@ -106,7 +113,7 @@ func TestConsumerFilesAreRestored(t *testing.T) {
 		"removed": func(t *testing.T, path string) { must.NoError(t, os.Remove(path)) },
 	}
 	data := t.TempDir()
-	dir := createConsumer(t, data, 3)
+	dir := createConsumer(t, data, ownStream, 3)
 	newChecker(t, data).Close()
 	for _, file := range consumerFiles {
 		for name, damage := range damages {
@@ -114,7 +121,7 @@ func TestConsumerFilesAreRestored(t *testing.T) {
 				damage(t, filepath.Join(dir, file))
 				newChecker(t, data).Close() // must not copy the damage
 				repair(t, newChecker(t, data), 1)
-				if next := nextOffset(t, data); next != 4 {
+				if next := nextOffset(t, data, ownStream); next != 4 {
 					t.Errorf("the consumer continues at offset %d, not 4", next)
 				}
 				newChecker(t, data).Close()
@@ -123,22 +130,40 @@ func TestConsumerFilesAreRestored(t *testing.T) {
 	}
 }
 
+// Unlike a group, a client's consumer has its position nowhere else.
+func TestCursorSurvivesAnyDamagedRecord(t *testing.T) {
+	for name, find := range map[string]func(s, sep []byte) int{"first": bytes.Index, "last": bytes.LastIndex} {
+		t.Run(name, func(t *testing.T) {
+			data := t.TempDir()
+			createConsumer(t, data, orders.Stream(), 3)
+			decay(t, filepath.Join(datadir.Stream(data, jsapi.CursorsStream), "msgs", "1.blk"), func(block []byte) []byte {
+				block[find(block, []byte("AUDIT"))] ^= 1
+				return block
+			})
+			repair(t, newChecker(t, data), 1)
+			if next := nextOffset(t, data, orders.Stream()); next != 4 {
+				t.Errorf("the consumer continues at offset %d, not 4", next)
+			}
+		})
+	}
+}
+
 func TestRecreatedConsumerDoesNotGetStateOfItsPredecessor(t *testing.T) {
 	data := t.TempDir()
-	dir := createConsumer(t, data, 3)
+	dir := createConsumer(t, data, ownStream, 3)
 	newChecker(t, data).Close()
 	must.NoError(t, os.RemoveAll(dir))
-	createConsumer(t, data, 0)
+	createConsumer(t, data, ownStream, 0)
 	must.NoError(t, os.RemoveAll(filepath.Join(dir, datadir.ConsumerStateFile)))
 	repair(t, newChecker(t, data), 0)
-	if next := nextOffset(t, data); next != 1 {
+	if next := nextOffset(t, data, ownStream); next != 1 {
 		t.Errorf("the new consumer starts at offset %d", next)
 	}
 }
 
 func TestSpareCopiesOfDeletedConsumersAreRemoved(t *testing.T) {
 	data := t.TempDir()
-	dir := createConsumer(t, data, 1)
+	dir := createConsumer(t, data, ownStream, 1)
 	c := newChecker(t, data)
 	c.Close()
 	before, _ := os.ReadDir(c.spares.dir)
@@ -154,7 +179,7 @@ var journalKeys = []string{"first", "second", "third"}
 // damageJournal writes three records to the deletion journal, and flips a bit in the second.
 func damageJournal(t *testing.T, data string) {
 	t.Helper()
-	createConsumer(t, data, 0)
+	createConsumer(t, data, ownStream, 0)
 	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
 		journal, err := b.OpenJournal(t.Context(), storage.JournalConfig{Name: "DELETIONS"})
 		must.NoError(t, err)

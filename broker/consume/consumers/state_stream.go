@@ -1,4 +1,4 @@
-package cursors
+package consumers
 
 import (
 	"cmp"
@@ -21,9 +21,6 @@ import (
 const (
 	// recordPrefix, followed by a part's stream name, is the stored subject of its records.
 	recordPrefix = "geomq.j."
-	maxRecord    = 256 << 10
-	// headerReserve leaves space for the headers of a record.
-	headerReserve = 512
 	// minAppendTimeout is the timeout of a first attempt. A record that is sent to a failed leader is never answered.
 	minAppendTimeout = 250 * time.Millisecond
 )
@@ -32,19 +29,17 @@ const (
 type stateStream struct {
 	api    *jsapi.Client
 	config server.StreamConfig
-	ingest string // the prefix of the subjects on which it receives records
-
-	seen     atomic.Bool // it exists
-	prepared atomic.Bool // it also has config
+	ingest string      // the prefix of the subjects on which it receives records
+	seen   atomic.Bool // it exists
 }
 
-func (s *stateStream) init(api *jsapi.Client, cfg *Config) {
+func (s *stateStream) init(api *jsapi.Client, token string, brokers int) {
 	s.api = api
-	s.ingest = recordPrefix + cfg.Token + "."
+	s.ingest = recordPrefix + token + "."
 	s.config = server.StreamConfig{
 		Name: jsapi.CursorsStream, Subjects: []string{s.ingest + "*"},
 		SubjectTransform: &server.SubjectTransformConfig{Source: s.ingest + "*", Destination: recordPrefix + "{{wildcard(1)}}"},
-		Storage:          server.FileStorage, Replicas: jsapi.StateReplicas(cfg.Brokers), Duplicates: jsapi.MinDuplicateWindow,
+		Storage:          server.FileStorage, Replicas: jsapi.StateReplicas(brokers), Duplicates: jsapi.MinDuplicateWindow,
 		Metadata: map[string]string{jsapi.MetaRole: storage.JournalRole, jsapi.MetaVersion: jsapi.FormVersion},
 	}
 }
@@ -61,15 +56,20 @@ func (s *stateStream) prepare(ctx context.Context) error {
 		return fmt.Errorf("open the stream %s: %w", s.config.Name, err)
 	}
 	s.seen.Store(true)
-	s.prepared.Store(true)
 	return nil
+}
+
+// exists reports whether the stream is known to exist.
+func (s *stateStream) exists() bool {
+	_, err := s.api.LocalStore(jsapi.CursorsStream)
+	return err == nil || s.seen.Load()
 }
 
 func (s *stateStream) of(id geo.CommitLog) *records {
 	return &records{stream: s, ingest: s.ingest + id.Stream(), subject: recordPrefix + id.Stream(), timeout: minAppendTimeout}
 }
 
-// records implements statelog.Stream for one part.
+// records implements cursors.StateLog for one part.
 type records struct {
 	stream          *stateStream
 	ingest, subject string
