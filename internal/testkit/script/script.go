@@ -12,11 +12,14 @@ package script
 import (
 	"flag"
 	"fmt"
+	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/geo"
@@ -29,6 +32,20 @@ type Handler func(Line) []string
 
 // Play runs the scripts testdata/dir/*.txt, each with a new Handler.
 func Play(t *testing.T, dir string, begin func() Handler) {
+	t.Helper()
+	playAll(t, dir, func(_ *testing.T, script string) string { return play(script, begin()) })
+}
+
+// PlayWithFakeClock is like Play, but runs each script in a synctest bubble. begin may register cleanups, which run in the bubble.
+func PlayWithFakeClock(t *testing.T, dir string, begin func(*testing.T) Handler) {
+	t.Helper()
+	playAll(t, dir, func(t *testing.T, script string) (got string) {
+		synctest.Test(t, func(t *testing.T) { got = play(script, begin(t)) })
+		return got
+	})
+}
+
+func playAll(t *testing.T, dir string, run func(t *testing.T, script string) string) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join("testdata", dir, "*.txt"))
 	if err != nil || len(paths) == 0 {
@@ -43,7 +60,7 @@ func Play(t *testing.T, dir string, begin func() Handler) {
 			if !strings.HasPrefix(string(script), "# ") {
 				t.Error("the script does not begin with a comment that describes it")
 			}
-			got := play(string(script), begin())
+			got := run(t, string(script))
 			if *update {
 				if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
@@ -113,6 +130,9 @@ func (l Line) At(i int) string {
 
 // From returns the words from index i on, joined by spaces.
 func (l Line) From(i int) string { return strings.Join(l.Words[min(i, len(l.Words)):], " ") }
+
+// Named yields the name=value pairs in any order.
+func (l Line) Named() iter.Seq2[string, string] { return maps.All(l.named) }
 
 // Text returns a named value, or fallback.
 func (l Line) Text(name, fallback string) string {
