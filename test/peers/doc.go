@@ -22,7 +22,7 @@
 //   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback. Kafka stores compressed
 //     batches, so geomq also runs with compress: true.
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
-//     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements.
+//     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements, and all with an ordered consumer.
 //   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
 //   - groups creates 100 durable consumers (-groups) on such clusters, each with a topic and a member of its own. geomq's
 //     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per

@@ -21,6 +21,7 @@ const (
 	consumeCallback workload = "`Consume`"
 	fetchBatches    workload = "`Fetch(100)`"
 	confirmEach     workload = "`Next` and `DoubleAck`"
+	readOrdered     workload = "An ordered consumer"
 )
 
 // compareDurableConsumers reads ORDERS in one of three regions, where it is a virtual stream, and on plain servers.
@@ -48,7 +49,26 @@ func (server streamServer) readBacklog(ctx context.Context, t turn) error {
 	if err := server.measure(ctx, t, fetchBatches, server.messages, fetchAll); err != nil {
 		return err
 	}
-	return server.measure(ctx, t, confirmEach, server.messages/100, confirmAll)
+	if err := server.measure(ctx, t, confirmEach, server.messages/100, confirmAll); err != nil {
+		return err
+	}
+	return server.measureOrdered(ctx, t)
+}
+
+// measureOrdered reads the backlog with an ordered consumer.
+func (server streamServer) measureOrdered(ctx context.Context, t turn) error {
+	consumer, err := server.client.OrderedConsumer(ctx, lab.Log, jetstream.OrderedConsumerConfig{FilterSubjects: []string{"orders.backlog.>"}})
+	if err != nil {
+		return err
+	}
+	b := newBacklog(t.session.bodies[:server.messages])
+	work := func() (float64, error) {
+		if err := consume(ctx, consumer, b, func(m jetstream.Msg) error { return b.remove(m.Data()) }); err != nil {
+			return 0, err
+		}
+		return perSecond(server.messages-1, time.Since(b.began)), nil
+	}
+	return t.throughput(ctx, server.messages, work, readOrdered)
 }
 
 func (server streamServer) fill(ctx context.Context, s *session) error {
@@ -137,13 +157,18 @@ func (b *backlog) acknowledge(m jetstream.Msg) error {
 }
 
 func consumeAll(ctx context.Context, consumer jetstream.Consumer, b *backlog) error {
+	return consume(ctx, consumer, b, b.acknowledge)
+}
+
+// consume calls handle for each message until the backlog is empty.
+func consume(ctx context.Context, consumer jetstream.Consumer, b *backlog, handle func(jetstream.Msg) error) error {
 	result := make(chan error, 1)
 	finished := false
 	consuming, err := consumer.Consume(func(m jetstream.Msg) {
 		if finished {
 			return
 		}
-		if err := b.acknowledge(m); err != nil || b.left == 0 {
+		if err := handle(m); err != nil || b.left == 0 {
 			finished = true
 			result <- err
 		}
