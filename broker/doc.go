@@ -35,12 +35,11 @@
 // # Concurrency
 //
 // Broker, CommitLog and Appender are safe for concurrent use. Calls of OnApplied are serialized and must not block. A
-// Reader belongs to one goroutine, except for Close. Each Reader and Appender has its own connection, so a slow one
-// does not block others.
+// Reader belongs to one goroutine, except for Close. A slow Reader or Appender does not block others.
 //
 // # Failure
 //
-// Readers and Appenders do not reconnect. One that loses its connection, consumer, leader or ordering fails, and the
+// Readers and Appenders do not reconnect. One that loses its connection, leader or ordering fails, and the
 // caller opens a new one from the last entry returned or from the replica's Extent. Packages storage and jsapi have
 // the sentinel errors. If a server fails to start, the error contains its last logged error.
 //

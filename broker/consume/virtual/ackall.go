@@ -8,8 +8,8 @@ import (
 	"geomq/geo/group"
 )
 
-// With the ack policy all, an acknowledgement also covers the earlier deliveries, which may be on any part. The backing
-// consumers have the policy explicit. The session observes their acknowledgements, and sends one for each earlier delivery.
+// With the ack policy all, an acknowledgement also covers the earlier deliveries, which may be on any part. The
+// cursors have the policy explicit. The session observes their acknowledgements, and sends one for each earlier delivery.
 // If it ends first, those messages are redelivered.
 
 // ackAllGrace is how long after the ack wait an idle session still waits for an acknowledgement.

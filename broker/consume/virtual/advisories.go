@@ -92,7 +92,7 @@ func (s *advisoryRelay) repeat(a advisory) {
 	}
 }
 
-// consumerOf returns the stored name under which a stream shows a backing consumer on a part. It returns "" if the
+// consumerOf returns the stored name under which a stream shows a cursor on a part. It returns "" if the
 // stream does not, or if another broker repeats that consumer's advisories.
 func (s *advisoryRelay) consumerOf(stream *Stream, part geo.CommitLog, backing string) string {
 	source, _ := part.Log.CutDeadLetter() // a group consumes its retries from the dead-letter log

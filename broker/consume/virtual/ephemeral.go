@@ -36,7 +36,7 @@ type ephemerals struct {
 
 // ephemeral describes an ephemeral consumer. Its configuration does not change after creation.
 type ephemeral struct {
-	manager *ephemerals // maintains the backing consumers
+	manager *ephemerals // maintains the cursors
 	cfg     server.ConsumerConfig
 	topics  geo.Topics
 	created time.Time
@@ -44,7 +44,7 @@ type ephemeral struct {
 	pausedUntil time.Time
 	// cursor is nil if the consumer acknowledges messages.
 	cursor *cursor
-	// adding is held while a backing consumer is added.
+	// adding is held while a cursor is added.
 	adding sync.Mutex
 	// start is nil unless the consumer, or the one that it continues, starts at a point in time.
 	start *start
@@ -148,7 +148,7 @@ func (s *ephemerals) localPosition(ctx context.Context, parts []geo.CommitLog, s
 	return p, err
 }
 
-// openEphemeral creates the backing consumers and the session.
+// openEphemeral creates the cursors and the session.
 func (s *ephemerals) openEphemeral(
 	ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, first sequence.Position,
 ) (*session, error) {
@@ -295,7 +295,7 @@ func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.C
 	showPause(total, one.pausedUntil)
 	total.PriorityGroups = one.priority.States(&cfg)
 	total.PushBound = e.cfg.DeliverSubject != "" && one.sender.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
-	if e.cursor != nil { // the backing consumers count messages that the session has read ahead
+	if e.cursor != nil { // the cursors count messages that the session has read ahead
 		total.NumPending += total.Delivered.Consumer - min(one.delivered, total.Delivered.Consumer)
 		total.Delivered.Consumer, total.Delivered.Stream = one.delivered, e.cursor.last
 		total.AckFloor = total.Delivered
@@ -303,7 +303,7 @@ func (s *ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.C
 	return total, nil
 }
 
-// refreshEphemeral checks that the backing consumers still exist, creates the missing ones, and renews the bookmark.
+// refreshEphemeral checks that the cursors still exist, creates the missing ones, and renews the bookmark.
 func (s *ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
 	if suspect {
 		short, cancel := context.WithTimeout(ctx, partTimeout)
@@ -328,7 +328,7 @@ func (s *ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect
 	one.ephemeral.start.saveAgainIn(delay)
 }
 
-// addMissing creates the backing consumer on a part that has none yet. After a failure it is called again later.
+// addMissing creates the cursor on a part that has none yet. After a failure it is called again later.
 func (s *ephemerals) addMissing(ctx context.Context, one *session, part geo.CommitLog) {
 	e := one.ephemeral
 	e.adding.Lock()
@@ -348,7 +348,7 @@ func (s *ephemerals) addMissing(ctx context.Context, one *session, part geo.Comm
 // unavailableTimeout is how long a cursor may be unavailable. The broker with the only copy of its part may be gone for good.
 const unavailableTimeout = 5 * time.Second
 
-// cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
+// cleanUp deletes the cursors of a closed session, unless the name is in use again.
 func (s *ephemerals) cleanUp(one *session) {
 	defer s.locks.Lock(one.name)()
 	if !s.inUse(&one.stream, one.name) {

@@ -324,7 +324,7 @@ func (s *session) sourceOf(part geo.CommitLog) *source {
 	return nil
 }
 
-// addSources adds the backing consumers of an ephemeral consumer.
+// addSources adds the cursors of an ephemeral consumer.
 func (s *session) addSources(sources []*source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -421,7 +421,7 @@ func (s *session) countBacklog(progress []Progress, now time.Time) {
 			if !first {
 				return
 			}
-			// The source's probe may still be in flight. If it had to wait for that, a faster source would take all the demand.
+			// The source's first call may still be in flight. If it had to wait for that, a faster source would take all the demand.
 			if p.Assigned && src.counted > 0 && src.checkedAt.IsZero() {
 				src.ready = true
 			}

@@ -95,7 +95,7 @@ func (o *logOrder) skipUnwanted(ctx context.Context, c *partCopy, topics geo.Top
 }
 
 // findWanted returns the offset up to which a part has no message after another offset that matches the topics, and
-// whether one follows. A backing consumer cannot prove that, because its copy may lag behind the one that was ordered.
+// whether one follows. A cursor cannot prove that, because its reply may lag behind the one that was ordered.
 // blocked is the step at which the reader has stopped. The offset is also valid with an error.
 func (o *logOrder) findWanted(ctx context.Context, c *partCopy, topics geo.Topics, after geo.Offset, blocked sequence.Step) (through geo.Offset, found bool, err error) {
 	var needed geo.Offset

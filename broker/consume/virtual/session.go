@@ -272,7 +272,7 @@ func (s *session) advance() {
 	if len(s.waiting) > 0 {
 		s.lastActive = now
 		s.pullFromSources(now)
-		s.probeSources(now)
+		s.watchSources(now)
 		s.serveDeadlines(now) // a source may have failed at once
 	} else if s.servesFetches() || s.cancelled { // the member's next request may go to another broker
 		for _, src := range s.sources {
@@ -385,8 +385,8 @@ func (s *session) pullFromSources(now time.Time) {
 	}
 }
 
-// probeSources makes sure that the session learns of the next message of every source that has none now.
-func (s *session) probeSources(now time.Time) {
+// watchSources makes sure that the session learns of the next message of every source that has none now.
+func (s *session) watchSources(now time.Time) {
 	var needed time.Time // the session must know the state of its sources as of this time
 	comparesLoad := s.cfg.PriorityPolicy == server.PriorityOverflow
 	if comparesLoad {
