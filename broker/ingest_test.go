@@ -156,6 +156,7 @@ func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 func TestIdleAppenderHoldsNoResources(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
+	await(t, b.virtual.Ready) // it connects in the background
 	before, clients := capturedBy(t, l), b.server().NumClients()
 	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {

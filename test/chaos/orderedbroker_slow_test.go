@@ -20,7 +20,7 @@ func TestSlowOrderedConsumerOfAKilledBrokerIsNotFound(t *testing.T) {
 	awaitJoined(t, r, "us-east", "eu-west")
 	owner, other := connect(t, r.site(t, "us-east-1").Region), connect(t, r.site(t, "us-east-2").Region)
 	var names []string
-	for i := range 12 { // JetStream places backing consumers at random, and some must be on the killed broker
+	for i := range 12 {
 		cfg := jetstream.ConsumerConfig{Name: fmt.Sprintf("%022d_1", i), AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: failbackTimeout}
 		names = append(names, must.Get(owner.CreateConsumer(t.Context(), Log, cfg))(t).CachedInfo().Name)
 	}
