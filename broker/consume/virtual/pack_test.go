@@ -62,7 +62,7 @@ func (s packingSession) request(inbox, body string) {
 }
 
 func (s packingSession) arrive(sizes ...int) {
-	b := &cursors.Batch{ID: s.sources[0].call.id}
+	b := &cursors.Batch{ID: s.lastCall().id}
 	for _, size := range sizes {
 		m := group.Packed{Subject: []byte("orders"), Reply: []byte("$JS.ACK.s.c.1.1.1.1.9"), Body: make([]byte, size)}
 		b.Data = m.Append(b.Data)

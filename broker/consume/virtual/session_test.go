@@ -51,7 +51,7 @@ func TestNoticeThatOvertakesItsReplyIsKept(t *testing.T) {
 		s := newPackingSession(&group.Definition{})
 		src := s.sources[0]
 		s.request("a", `{"batch":5}`)
-		s.receive(src, &cursors.Batch{ID: src.call.id, Notice: true, More: true})
+		s.receive(src, &cursors.Batch{ID: s.lastCall().id, Notice: true, More: true})
 		s.arrive(1, 2)
 		if fetches := src.feed.(*recordingFeed).fetches; len(fetches) != 2 || fetches[1].Messages != 3 {
 			t.Errorf("the requests are %+v, want a second one for 3 messages", fetches)
@@ -64,7 +64,7 @@ func TestLateBatchOfAGroupIsDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newPackingSession(&group.Definition{})
 		s.request("a", `{"batch":1}`)
-		late := &cursors.Batch{ID: s.sources[0].call.id}
+		late := &cursors.Batch{ID: s.lastCall().id}
 		late.Data = (&group.Packed{Subject: []byte("orders"), Reply: []byte("$JS.ACK.s.c.1.1.1.1.0"), Body: []byte("x")}).Append(nil)
 		time.Sleep(2 * cursors.FetchTimeout)
 		synctest.Wait()
@@ -79,9 +79,9 @@ func TestIdleSessionRenewsItsWatchRarely(t *testing.T) {
 		s.request("a", `{"batch":1}`)
 		var pauses []time.Duration
 		for range 6 {
-			answered := s.sources[0].call
+			answered := s.lastCall()
 			s.arrive()
-			for s.lastCall() == answered.id {
+			for s.lastCall().id == answered.id {
 				time.Sleep(time.Second)
 				synctest.Wait()
 			}
@@ -94,8 +94,8 @@ func TestIdleSessionRenewsItsWatchRarely(t *testing.T) {
 	})
 }
 
-func (s packingSession) lastCall() uint64 {
+func (s packingSession) lastCall() call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sources[0].call.id
+	return s.sources[0].call
 }
