@@ -14,6 +14,14 @@ import (
 // Priority groups choose between all clients of a consumer, so one session must see all their requests. For a group, that is the
 // session at the region's leader.
 
+// loadInterval is how often a session reads the load of its sources while requests wait for their thresholds.
+const loadInterval = 25 * time.Millisecond
+
+// awaitsLoad reports whether requests may be waiting for the consumer's load to grow.
+func (s *session) awaitsLoad() bool {
+	return s.cfg.PriorityPolicy == server.PriorityOverflow && len(s.waiting) > 0
+}
+
 func (s *session) hasPriority() bool { return s.cfg.PriorityPolicy != server.PriorityNone }
 
 // prioritizesElsewhere reports whether another broker has to serve the session's requests.

@@ -388,9 +388,9 @@ func (s *session) pullFromSources(now time.Time) {
 // watchSources makes sure that the session learns of the next message of every source that has none now.
 func (s *session) watchSources(now time.Time) {
 	var needed time.Time // the session must know the state of its sources as of this time
-	comparesLoad := s.cfg.PriorityPolicy == server.PriorityOverflow
+	comparesLoad := s.awaitsLoad()
 	if comparesLoad {
-		needed = now.Add(-tickInterval)
+		needed = now.Add(-loadInterval)
 	}
 	for _, r := range s.waiting {
 		if (comparesLoad || r.endsWhenDrained(now)) && r.Arrived.After(needed) {
@@ -413,6 +413,9 @@ func (s *session) nextDeadline(now time.Time) (next time.Time) {
 		}
 	}
 	consider(s.priority.Deadline())
+	if s.awaitsLoad() {
+		consider(now.Add(loadInterval))
+	}
 	for _, r := range s.waiting {
 		consider(r.NextDeadline(now))
 		consider(s.pausedUntil)
