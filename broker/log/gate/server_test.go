@@ -92,11 +92,6 @@ func (s *gatedServer) createQueues(spread geo.Spread) {
 	}
 }
 
-func (s *gatedServer) request(subject, body string) *nats.Msg {
-	s.t.Helper()
-	return must.Get(s.nc.Request(subject, []byte(body), testkit.RequestTimeout))(s.t)
-}
-
 // noStream stands for "no responders" in wantStoredIn.
 const noStream = "no stream"
 
