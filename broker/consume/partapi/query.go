@@ -108,20 +108,20 @@ func (c *Copy) execute(ctx context.Context, q *query) (res result, err error) {
 
 // state lists the absent offsets only if there are at most jsapi.MaxListedGaps.
 func (c *Copy) state(request server.JSApiStreamInfoRequest) (State, error) {
-	totals := c.store.Totals()
+	extent := c.store.Extent()
 	state := State{
-		Msgs: totals.Entries, Bytes: totals.Bytes, NumSubjects: totals.Subjects, NumDeleted: int(totals.Absent),
-		FirstTime: totals.FirstTime, LastSeq: uint64(totals.Last), LastTime: totals.LastTime,
+		Msgs: extent.Entries, Bytes: extent.Bytes, NumSubjects: extent.Subjects, NumDeleted: int(extent.Absent),
+		FirstTime: extent.FirstTime, LastSeq: uint64(extent.Last), LastTime: extent.LastTime,
 	}
-	if totals.Last > 0 {
-		state.FirstSeq = uint64(totals.First)
+	if extent.Last > 0 {
+		state.FirstSeq = uint64(extent.First)
 	}
 	if request.SubjectsFilter != "" {
 		counts := c.store.CountBySubject(geo.Topic(request.SubjectsFilter))
 		state.MatchingSubjects = len(counts)
 		state.Subjects = pageOf(counts, max(request.Offset, 0))
 	}
-	if !request.DeletedDetails || totals.Absent > jsapi.MaxListedGaps {
+	if !request.DeletedDetails || extent.Absent > jsapi.MaxListedGaps {
 		return state, nil
 	}
 	holes, err := c.store.Holes()

@@ -23,7 +23,8 @@ type batchLoader struct {
 	entries, bytes int
 }
 
-func (s *store) BypassCache() {
+// readFiles makes batches bypass the server's cache, until one reaches the log's end.
+func (s *store) readFiles() {
 	if files, err := private.OpenStore(s.local.Store); err == nil { // otherwise it is not a file store
 		s.batches.files = private.NewFileLoader(files)
 		s.batches.recent = nil // it keeps the store's lock between messages, which the other takes
@@ -33,8 +34,8 @@ func (s *store) BypassCache() {
 func (s *store) ReadBatch(from geo.Offset, maxBytes int, b *part.Batch) error {
 	l := &s.batches
 	scanning := l.entries >= scanEntries || l.bytes >= scanBytes
-	if scanning && l.recent == nil && l.files == nil {
-		s.BypassCache()
+	if (scanning || b.Uncached) && l.recent == nil && l.files == nil {
+		s.readFiles()
 	}
 	b.Reset()
 	if cap(b.Buffer) > 2*maxBytes { // grown by a large entry

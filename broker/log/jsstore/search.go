@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
-	"geomq/broker/log/part"
 	"geomq/broker/server/private"
 	"geomq/geo"
 )
@@ -90,23 +89,6 @@ func (s *store) CountBySubject(topic geo.Topic) map[string]uint64 {
 		delete(counts, filler)
 	}
 	return counts
-}
-
-func (s *store) Totals() part.Totals {
-	var state server.StreamState
-	s.local.Store.FastState(&state)
-	totals := part.Totals{
-		Extent: s.Extent(), Entries: state.Msgs, Bytes: state.Bytes, Subjects: state.NumSubjects, FirstTime: state.FirstTime, LastTime: state.LastTime,
-	}
-	if appended := totals.Last > geo.Offset(state.LastSeq); appended { // the count must agree with the extent
-		totals.Last = geo.Offset(state.LastSeq)
-		totals.First = min(totals.First, max(geo.Offset(state.FirstSeq), 1))
-	}
-	for _, n := range s.local.Store.SubjectsTotals(string(fillers)) {
-		totals.Entries -= min(n, totals.Entries)
-		totals.Subjects = max(totals.Subjects-1, 0)
-	}
-	return totals
 }
 
 // Visited notes a read at an offset. The server caches the block that has it, and only the most recent of those are kept.

@@ -77,7 +77,14 @@ func (s *store) Extent() part.Extent {
 	var state server.StreamState
 	s.local.Store.FastState(&state)
 	first := geo.Offset(max(state.FirstSeq, 1))
-	extent := part.Extent{First: first, Last: geo.Offset(state.LastSeq), Absent: uint64(state.NumDeleted)}
+	extent := part.Extent{
+		First: first, Last: geo.Offset(state.LastSeq), Absent: uint64(state.NumDeleted),
+		Entries: state.Msgs, Bytes: state.Bytes, Subjects: state.NumSubjects, FirstTime: state.FirstTime, LastTime: state.LastTime,
+	}
+	for _, n := range s.local.Store.SubjectsTotals(string(fillers)) {
+		extent.Entries -= min(n, extent.Entries)
+		extent.Subjects = max(extent.Subjects-1, 0)
+	}
 	if lost := s.stores.LostFront(s.id, first); lost.Len() > 0 {
 		extent.First = lost.First
 		extent.Absent += lost.Len()

@@ -34,8 +34,6 @@ type Store interface {
 	// cheaper than Read for a reader of all entries. After an error, b has what preceded it. The error wraps entry.ErrStored for a
 	// message that no link has written to a replica.
 	ReadBatch(from geo.Offset, maxBytes int, b *Batch) error
-	// BypassCache makes ReadBatch keep no blocks in memory, until it reaches the copy's end.
-	BypassCache()
 	// Holes returns the offsets of the extent that are known to have no entry. A corrupt entry is found only by reading it.
 	Holes() (geo.Ranges, error)
 
@@ -51,17 +49,6 @@ type Store interface {
 	Count(topics geo.Topics, after geo.Offset) (n uint64, through geo.Offset, err error)
 	// CountBySubject returns the number of entries of each subject that matches a topic.
 	CountBySubject(topic geo.Topic) map[string]uint64
-	// Totals is like Extent, but also has what a stream info reports.
-	Totals() Totals
-}
-
-// Totals describes the entries of a copy for its clients.
-type Totals struct {
-	Extent
-	Entries, Bytes uint64
-	Subjects       int
-	// FirstTime and LastTime are when the entries at the ends of the extent were stored.
-	FirstTime, LastTime time.Time
 }
 
 // Extent describes the entries of a copy.
@@ -70,6 +57,11 @@ type Extent struct {
 	geo.Range
 	// Absent is the number of offsets in that range without an entry.
 	Absent uint64
+	// Entries, Bytes and Subjects count what is stored in that range.
+	Entries, Bytes uint64
+	Subjects       int
+	// FirstTime and LastTime are when the entries at the ends of the range were stored.
+	FirstTime, LastTime time.Time
 }
 
 // Form selects how an entry is represented.

@@ -125,11 +125,7 @@ func (r *Reader) StopAtDamage(reasons part.Reasons) {
 
 // BypassCache makes the Reader read the local block files where it can, until it reaches the log's end. A slow scan then does not
 // keep whole blocks in the server's memory.
-func (r *Reader) BypassCache() {
-	if r.local != nil {
-		r.local.BypassCache()
-	}
-}
+func (r *Reader) BypassCache() { r.batch.Uncached = true }
 
 // Next waits for entries and returns some. They are valid until the next call. An error of ctx leaves the Reader usable. After
 // ErrReader, entry.ErrStored or ErrClosed, open a new Reader after the last entry received.
