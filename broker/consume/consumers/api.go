@@ -1,12 +1,10 @@
 package consumers
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -44,21 +42,6 @@ const (
 
 // Creates reports whether the request creates or updates a consumer.
 func (r *Request) Creates() bool { return r.Verb == verbCreate || r.Verb == verbCreateDurable }
-
-// Decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
-func Decode(body []byte, into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields()
-	for {
-		err := decoder.Decode(into)
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return server.NewJSInvalidJSONError(err)
-		}
-	}
-}
 
 // Answer serves a request. It returns false if the request is not about the consumers of a part.
 func (m *Manager) Answer(r Request) (response *nats.Msg, ok bool) {
@@ -130,7 +113,7 @@ func UnpinGroup(body []byte) (string, error) {
 func (m *Manager) page(ctx context.Context, id geo.CommitLog, body []byte, limit int) ([]*server.ConsumerInfo, server.ApiPaged, error) {
 	var request server.JSApiConsumersRequest
 	var all []*server.ConsumerInfo
-	err := Decode(body, &request)
+	err := jsapi.Decode(body, &request)
 	if err == nil {
 		p := m.partOf(id)
 		err = p.retry(ctx, func() error { return p.checkImported(ctx, anyName) })

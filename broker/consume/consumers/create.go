@@ -26,7 +26,7 @@ const maxFilters = 256
 // ParseCreate decodes a request that creates a consumer, and checks it against its subject. It gives the consumer a name if it has none.
 func ParseCreate(r *Request) (*server.CreateConsumerRequest, error) {
 	request := new(server.CreateConsumerRequest)
-	if err := Decode(r.Body, request); err != nil {
+	if err := jsapi.Decode(r.Body, request); err != nil {
 		return nil, err
 	}
 	cfg := &request.Config
@@ -93,7 +93,7 @@ func (m *Manager) create(ctx context.Context, id geo.CommitLog, r *Request, head
 			return nil, err
 		}
 	}
-	if cfg.Direct && cfg.Sourcing { // the stream uses one name for all its attempts, and tells their messages apart by this one
+	if cfg.Direct && cfg.Sourcing { // the stream uses one name for all its attempts, and distinguishes their messages by this one
 		cfg.Name += "-" + rand.Text()[:8]
 	}
 	info, _, err := m.Define(ctx, id, cursors.Definition{Config: *cfg, Action: request.Action})
@@ -128,7 +128,7 @@ func (m *Manager) CheckReplicas(ctx context.Context, id geo.CommitLog, cfg *serv
 	return err
 }
 
-// identify tells a stream that sources a part which incarnation of the part it reads. If the stream expects an earlier one, it is
+// identify reports to a stream that sources a part which incarnation of the part it reads. If the stream expects an earlier one, it is
 // refused, and then starts over.
 func (m *Manager) identify(ctx context.Context, id geo.CommitLog, r *Request, header nats.Header) error {
 	info, err := m.api.Seen(ctx, id.Stream())

@@ -63,7 +63,7 @@ func (p *partClient) checkExists(ctx context.Context) error {
 // onCursor is like retry for an operation on one cursor. If there is none, the error wraps both cursors.ErrNoConsumer and JetStream's.
 func (p *partClient) onCursor(ctx context.Context, name string, operation func() error) error {
 	return p.retry(ctx, func() error {
-		if p.manager.imports.PendingHere(p.id, name) { // a cursor of that name is stale, or may lack acknowledgements
+		if p.manager.imports.PendingHere(p.id, name) { // a cursor of that name is stale, or may be missing acknowledgements
 			return ErrImporting
 		}
 		err := operation()

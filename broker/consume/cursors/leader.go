@@ -208,7 +208,7 @@ func (p *leader) remove(c *consumer) {
 	p.listen()
 }
 
-// listen subscribes to the subjects of clients, unless the part has no cursors and the other brokers would have to be told.
+// listen subscribes to the subjects of clients, unless the part has no cursors and the other brokers would have to be notified.
 func (p *leader) listen() { p.intake.listen(len(p.consumers) > 0 || !p.service.clustered()) }
 
 // serve takes turns until the part stops.

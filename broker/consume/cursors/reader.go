@@ -56,7 +56,7 @@ func (r *reader) restart() {
 	r.wake()
 }
 
-// fallBehind tells the reader that the messages after an offset will not be added. One that is still loading a backlog continues
+// fallBehind notifies the reader that the messages after an offset will not be added. One that is still loading a backlog continues
 // with those, because searching and counting from its position would take longer the further it is behind.
 func (r *reader) fallBehind(scanned geo.Offset) {
 	if r.passed >= r.unknown.Last {
@@ -161,8 +161,8 @@ func (r *reader) passOthers(offset geo.Offset, budget *int) (through geo.Offset)
 	return through
 }
 
-// passRemoved tells the reader that its cursor has passed offsets without entries. If retention has removed them since the last count,
-// pending could no longer tell that the backlog includes them.
+// passRemoved notifies the reader that its cursor has passed offsets without entries. If retention has removed them since the last count,
+// pending could no longer detect that the backlog includes them.
 func (r *reader) passRemoved(through geo.Offset) {
 	if through >= r.first && through < r.source.log.Extent().First {
 		r.counted = false

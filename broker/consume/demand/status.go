@@ -37,7 +37,7 @@ func (r *Request) Excess(backlog uint64) string {
 	return MaxWaiting
 }
 
-// FinalStatus returns the header that ends a request, or nil if its client is told nothing.
+// FinalStatus returns the header that ends a request, or nil if its client receives no status.
 func (r *Request) FinalStatus(status string) []byte {
 	switch status {
 	case "":

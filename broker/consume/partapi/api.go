@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"strconv"
 	"strings"
@@ -78,24 +77,9 @@ func requiresNewerServer(header nats.Header) bool {
 	return err != nil || level > server.JSApiLevel
 }
 
-// Decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
-func Decode(body []byte, into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields()
-	for {
-		err := decoder.Decode(into)
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return server.NewJSInvalidJSONError(err)
-		}
-	}
-}
-
 func (a *API) get(ctx context.Context, id geo.CommitLog, body []byte) (any, error) {
 	var request server.JSApiMsgGetRequest
-	if err := Decode(body, &request); err != nil {
+	if err := jsapi.Decode(body, &request); err != nil {
 		return nil, err
 	}
 	if err := CheckGet(&request); err != nil {
@@ -114,7 +98,7 @@ func (a *API) get(ctx context.Context, id geo.CommitLog, body []byte) (any, erro
 func (a *API) info(ctx context.Context, id geo.CommitLog, body []byte) (any, error) {
 	var request server.JSApiStreamInfoRequest
 	if text := bytes.TrimSpace(body); bytes.HasPrefix(text, []byte("{")) || bytes.HasPrefix(text, []byte("[")) { // JetStream ignores other bodies
-		if err := Decode(body, &request); err != nil {
+		if err := jsapi.Decode(body, &request); err != nil {
 			return nil, err
 		}
 	}

@@ -229,7 +229,7 @@ func (g *directGet) sendOne() error {
 	return nil
 }
 
-// describe returns a message's headers, followed by those that describe it. The block lacks its final blank line.
+// describe returns a message's headers, followed by those that describe it. The block omits its final blank line.
 func (g *directGet) describe(m *server.StoredMsg) []byte {
 	header := []byte(entry.HeaderStart)
 	if len(m.Header) > 0 {

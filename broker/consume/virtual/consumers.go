@@ -248,7 +248,7 @@ const listPage = 64
 // listConsumers serves CONSUMER.NAMES and CONSUMER.LIST.
 func (s *consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumersRequest
-	if err := consumers.Decode(r.Body, &request); err != nil {
+	if err := jsapi.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	names, err := s.consumerNames(ctx, r)

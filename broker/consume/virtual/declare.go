@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
@@ -54,7 +54,7 @@ func (d *declaration) applyTo(cfg *server.StreamConfig) {
 // declareStream serves a create or an update. It succeeds if the log behaves as requested, and does not change the log.
 func (s *streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, error) {
 	var want server.StreamConfigRequest
-	if err := consumers.Decode(r.Body, &want); err != nil {
+	if err := jsapi.Decode(r.Body, &want); err != nil {
 		return nil, err
 	}
 	if found := r.Stream.differences(&want.StreamConfig, s.maxPayload); len(found) > 0 {

@@ -8,17 +8,17 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/sequence"
 	"geomq/broker/log/part"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
 // getMessage serves STREAM.MSG.GET.
 func (s *streamAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiMsgGetRequest
-	if err := consumers.Decode(r.Body, &request); err != nil {
+	if err := jsapi.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	if err := partapi.CheckGet(&request); err != nil {

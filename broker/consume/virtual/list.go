@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
@@ -22,7 +22,7 @@ func (s *streamAPI) addToList(c Caller, endpoint string, body, response []byte) 
 	var request server.JSApiStreamNamesRequest
 	var page streamPage
 	r := &apiRequest{Body: body, Stream: Stream{Name: "the list of streams"}}
-	if consumers.Decode(r.Body, &request) != nil || json.Unmarshal(response, &page) != nil || page.Error != nil || strings.HasPrefix(c.Program, importerName) {
+	if jsapi.Decode(r.Body, &request) != nil || json.Unmarshal(response, &page) != nil || page.Error != nil || strings.HasPrefix(c.Program, importerName) {
 		return response
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)

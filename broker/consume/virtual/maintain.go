@@ -222,7 +222,7 @@ func (s *session) refreshDurable(ctx context.Context) {
 	case t.native != nil && canRelay(t.native.Config):
 		s.setParts([]geo.CommitLog{t.nativePart()}, s.name)
 	case t.native != nil && t.native.Paused && t.native.Config.DeliverSubject == "" && s.hasGroup():
-		// An adoption pauses the consumer, and then makes it the group's. A forwarded request would go on to read only that
+		// An adoption pauses the consumer, and then makes it the group's. A forwarded request would continue to read only that
 		// part. So the requests wait here, and tick repeats the lookup.
 		s.resolved = false
 		return

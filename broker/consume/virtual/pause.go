@@ -7,14 +7,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
+	"geomq/broker/server/jsapi"
 	"geomq/geo/group"
 )
 
 // pauseConsumer serves CONSUMER.PAUSE. A time that has passed resumes the consumer.
 func (s *consumerAPI) pauseConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumerPauseRequest
-	if err := consumers.Decode(r.Body, &request); err != nil {
+	if err := jsapi.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	until := request.PauseUntil.UTC()

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
 )
@@ -15,7 +15,7 @@ import (
 // resetConsumer serves CONSUMER.RESET. Without a sequence the consumer returns to its ack floor.
 func (s *consumerAPI) resetConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumerResetRequest
-	if err := consumers.Decode(r.Body, &request); err != nil {
+	if err := jsapi.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	t, err := s.resolveFor(ctx, r)

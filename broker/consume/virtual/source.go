@@ -121,7 +121,7 @@ func (s *session) receive(src *source, b *cursors.Batch) {
 	if current && !src.closed {
 		s.noteReply(src, b, now)
 	}
-	if current || !s.merges() { // otherwise the cursor has been told to send these messages again
+	if current || !s.merges() { // otherwise the cursor has been asked to send these messages again
 		s.buffer(src, b, now)
 	}
 	if !src.closed {

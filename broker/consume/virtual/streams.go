@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/consumers"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -38,7 +37,7 @@ func (s *streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 		server.JSApiStreamInfoRequest
 		geo.MomentRequest
 	}
-	if err := consumers.Decode(r.Body, &request); err != nil {
+	if err := jsapi.Decode(r.Body, &request); err != nil {
 		return nil, err
 	}
 	if request.Now {

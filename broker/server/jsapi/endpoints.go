@@ -1,9 +1,14 @@
 package jsapi
 
 import (
+	"bytes"
 	"crypto/rand"
+	"encoding/json"
+	"io"
 	"slices"
 	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/rpc"
 	"geomq/geo"
@@ -65,4 +70,19 @@ func IsIntercepted(endpoint string) bool {
 		}
 	}
 	return false
+}
+
+// Decode parses the body of a request, which may be empty. Like JetStream, it refuses unknown fields.
+func Decode(body []byte, into any) error {
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields()
+	for {
+		err := decoder.Decode(into)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return server.NewJSInvalidJSONError(err)
+		}
+	}
 }

@@ -21,7 +21,7 @@ type holeCache struct {
 	explained geo.Ranges
 }
 
-// inspection tells the pruned entries and skipped offsets of this broker's copy of a view from lost entries.
+// inspection distinguishes the pruned entries and skipped offsets of this broker's copy of a view from lost entries.
 type inspection struct {
 	view    logs.Stored
 	files   *blocks.Copy
