@@ -29,15 +29,8 @@ func Replace(fsys FS, name string, data []byte) error {
 	if err := RemoveAll(fsys, temporary); err != nil {
 		return err
 	}
-	f, err := fsys.Create(temporary)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(data, 0)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
+	if err := writeFile(fsys, temporary, data); err != nil {
+		_ = fsys.Remove(temporary) // only to free its space, since the next call removes it too
 		return err
 	}
 	if err := fsys.Rename(temporary, name); err != nil {
@@ -46,10 +39,35 @@ func Replace(fsys FS, name string, data []byte) error {
 	return fsys.SyncDir(path.Dir(name))
 }
 
-// EnsureDir creates a directory unless it exists, and makes its name durable. Its parent must exist.
-func EnsureDir(fsys FS, dir string) error {
-	if err := fsys.Mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
+// writeFile creates a file, and makes its content durable.
+func writeFile(fsys FS, name string, data []byte) error {
+	f, err := fsys.Create(name)
+	if err != nil {
 		return err
+	}
+	_, err = f.WriteAt(data, 0)
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// EnsureDir creates a directory unless it exists, and makes its name durable. Its parent must exist.
+//
+// An empty directory may be left from a call whose sync failed, and another sync would not store its name. So EnsureDir removes
+// it and creates it again. A crash in between loses the empty directory, and nothing else may use it during the call.
+func EnsureDir(fsys FS, dir string) error {
+	children, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(children) == 0 && dir != "." {
+		if err := RemoveAll(fsys, dir); err != nil {
+			return err
+		}
+		if err := fsys.Mkdir(dir); err != nil {
+			return err
+		}
 	}
 	return fsys.SyncDir(path.Dir(dir))
 }

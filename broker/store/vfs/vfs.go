@@ -2,6 +2,7 @@
 //
 // A file's bytes are durable after File.Sync, and a name is durable after SyncDir of its directory. Neither implies the other.
 // After a failed Sync, the unsynced bytes may be lost although they can still be read, and although a later Sync succeeds.
+// The same holds for names after a failed SyncDir. Only writing the bytes again, or creating the name again, repairs that.
 package vfs
 
 import (
