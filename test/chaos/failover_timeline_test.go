@@ -79,8 +79,8 @@ func TestSlowFailoverTimeline(t *testing.T) {
 	}
 }
 
-// awaitBackends waits until a region's gateway considers all brokers up. If west became ready first, it would otherwise
-// move early clients there for home_after, and they would not notice the outage.
+// awaitBackends waits until a region's gateway considers all brokers up. If it saw the other region become ready first, it
+// would otherwise move early clients there for home_after, and move them back in the middle of a measurement.
 func (g *generated) awaitBackends(region string) {
 	brokers := len(g.nodes("east")) + len(g.nodes("west"))
 	testkit.Await(g.t, time.Minute, func(context.Context) error {

@@ -64,6 +64,8 @@ func (op plannedOperation) measure(t *testing.T, clients []plannedClient) (rows 
 		options.binary = testkit.Released(t, op.from)
 	}
 	g := startGenerated(t, options)
+	g.awaitBackends("east")
+	g.awaitBackends("west")
 	byClient := map[string][]*trackedApp{}
 	var apps []*trackedApp
 	for _, client := range clients {
