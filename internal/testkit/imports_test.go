@@ -65,6 +65,7 @@ var foreign = map[string][]string{
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"tool"},
 	"gopkg.in/ini":                     {"tool"},
+	"go.etcd.io/raft":                  {"broker"},
 	"go.yaml.in/yaml":                  {"configs"},
 	"github.com/spf13/cobra":           {"cmd"},
 	"github.com/klauspost/compress":    {"mirror", "tool", "test", "broker"},
