@@ -43,7 +43,7 @@ type File interface {
 	Sync() error
 }
 
-// IsFull reports whether an operation has failed for lack of disk space.
+// IsFull reports whether an operation has failed because the disk is full.
 func IsFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
