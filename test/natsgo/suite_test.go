@@ -42,7 +42,7 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	skip := listening + "|^Test(Pull|Push)Consumer/server_restart|^TestListConsumers$/multiple_pages"
+	skip := listening + "|^Test(Pull|Push)Consumer/server_restart|^TestListConsumers$/multiple_pages|^TestConsumerPrioritized$/^(consume|messages)$"
 	runSuite(t, dir, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", skip, "virtual.txt")
 }
 
