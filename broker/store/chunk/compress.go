@@ -1,0 +1,91 @@
+package chunk
+
+import (
+	"encoding/binary"
+	"runtime"
+	"sync"
+
+	"github.com/klauspost/compress/zstd"
+
+	"geomq/broker/store/varint"
+)
+
+// A section is a byte string that may be compressed. It is a zstd frame if its stored size is less than its size.
+//
+//	+---------------+-----------------+--------------+
+//	| size (varint) | stored size (4) | stored bytes |
+//	+---------------+-----------------+--------------+
+type section struct {
+	size   int
+	stored []byte
+}
+
+const (
+	// minCompressedBytes is the size below which compression gains nothing.
+	minCompressedBytes = 128
+	// maxCodecs limits the encoders and the decoders of the process. Each has about a megabyte.
+	maxCodecs = 8
+	// decoderSlack lets the decoder use its fast copies up to the end of a buffer.
+	decoderSlack = 16
+)
+
+var (
+	encoder = sync.OnceValue(func() *zstd.Encoder {
+		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
+			zstd.WithWindowSize(512<<10), zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxCodecs)))
+		if err != nil {
+			panic(err) // constant options
+		}
+		return e
+	})
+	decoder = sync.OnceValue(func() *zstd.Decoder {
+		d, err := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxEntryBytes), zstd.WithDecodeAllCapLimit(true),
+			zstd.WithDecoderConcurrency(min(runtime.GOMAXPROCS(0), maxCodecs)))
+		if err != nil {
+			panic(err) // constant options
+		}
+		return d
+	})
+)
+
+func appendSection(b, raw []byte, compress bool) []byte {
+	b = binary.AppendUvarint(b, uint64(len(raw)))
+	b = le.AppendUint32(b, 0)
+	start := len(b)
+	if compress && len(raw) >= minCompressedBytes {
+		b = encoder().EncodeAll(raw, b)
+	}
+	if stored := len(b) - start; stored == 0 || stored >= len(raw) {
+		b = append(b[:start], raw...)
+	}
+	le.PutUint32(b[start-4:], uint32(len(b)-start))
+	return b
+}
+
+func readSection(r *varint.Reader) section {
+	size := r.UpTo(MaxEntryBytes)
+	field := r.Next(4)
+	if r.Failed() {
+		return section{}
+	}
+	stored := int64(le.Uint32(field))
+	r.Require(stored <= size)
+	return section{size: int(size), stored: r.Next(int(min(stored, size)))}
+}
+
+// decompress returns the section's bytes in a new buffer, which is not nil.
+func (s section) decompress() ([]byte, error) {
+	if len(s.stored) == s.size {
+		return append(make([]byte, 0, s.size), s.stored...), nil
+	}
+	// The encoder states the size of a frame from 256 bytes on, so a false size is rejected before it is allocated.
+	var header zstd.Header
+	if header.Decode(s.stored) != nil || s.size >= 256 && header.FrameContentSize != uint64(s.size) {
+		return nil, ErrCorrupt
+	}
+	raw, err := decoder().DecodeAll(s.stored, make([]byte, 0, s.size+decoderSlack))
+	if err != nil || len(raw) != s.size {
+		return nil, ErrCorrupt
+	}
+	return raw, nil
+}

@@ -1,0 +1,90 @@
+package commitlog
+
+import (
+	"slices"
+	"sort"
+
+	"geomq/geo"
+)
+
+// offsetSet is a set of offsets in which a change copies only the ranges near it. It is a geo.Ranges divided into leaves, none of
+// which is empty. Leaves are immutable, so slices.Clone returns a snapshot.
+type offsetSet []geo.Ranges
+
+const leafRanges = 64
+
+func newOffsetSet(ranges geo.Ranges) (s offsetSet) {
+	for len(ranges) >= 2*leafRanges {
+		s = append(s, slices.Clone(ranges[:leafRanges]))
+		ranges = ranges[leafRanges:]
+	}
+	if len(ranges) > 0 {
+		s = append(s, slices.Clone(ranges))
+	}
+	return s
+}
+
+func (s offsetSet) ranges() geo.Ranges { return slices.Concat(s...) }
+
+// leavesIn returns the bounds of the leaves that may have offsets of r.
+func (s offsetSet) leavesIn(r geo.Range) (from, to int) {
+	from = sort.Search(len(s), func(i int) bool { return s[i][len(s[i])-1].Last >= r.First })
+	to = sort.Search(len(s), func(i int) bool { return s[i][0].First > r.Last })
+	return from, max(from, to)
+}
+
+func (s offsetSet) intersect(r geo.Range) (shared geo.Ranges) {
+	from, to := s.leavesIn(r)
+	for _, leaf := range s[from:to] {
+		shared = append(shared, leaf.Intersect(r)...)
+	}
+	return shared
+}
+
+func (s offsetSet) overlaps(r geo.Range) bool {
+	from, to := s.leavesIn(r)
+	return slices.ContainsFunc(s[from:to], func(leaf geo.Ranges) bool { return overlaps(leaf, r) })
+}
+
+func (s *offsetSet) add(r geo.Range) {
+	from, to := s.leavesIn(geo.Range{First: r.First - 1, Last: r.Last + 1}) // ranges that touch are joined
+	if from == to && len(*s) > 0 {
+		from = max(from-1, 0)
+		to = from + 1
+	}
+	changed := (*s)[from:to].ranges().Add(r)
+	*s = slices.Replace(*s, from, to, newOffsetSet(changed)...)
+}
+
+func (s *offsetSet) remove(offsets ...geo.Range) {
+	if len(offsets) == 0 {
+		return
+	}
+	from, to := s.leavesIn(geo.Range{First: offsets[0].First, Last: offsets[len(offsets)-1].Last})
+	changed := minus((*s)[from:to].ranges(), offsets)
+	*s = slices.Replace(*s, from, to, newOffsetSet(changed)...)
+}
+
+func overlaps(ranges geo.Ranges, r geo.Range) bool {
+	i := sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= r.First })
+	return i < len(ranges) && ranges[i].Intersect(r).Len() > 0
+}
+
+// minus is like geo.Minus, but takes linear time. The ranges of some may touch.
+func minus(all, some geo.Ranges) (left geo.Ranges) {
+	for _, r := range all {
+		for r.Len() > 0 && len(some) > 0 && some[0].First <= r.Last {
+			if some[0].First > r.First {
+				left = append(left, geo.Range{First: r.First, Last: some[0].First - 1})
+			}
+			r.First = max(r.First, some[0].Last+1)
+			if some[0].Last <= r.Last {
+				some = some[1:]
+			}
+		}
+		if r.Len() > 0 {
+			left = append(left, r)
+		}
+	}
+	return left
+}

@@ -1,0 +1,203 @@
+package commitlog
+
+import (
+	"math"
+
+	"geomq/broker/log/part"
+	"geomq/broker/store/chunk"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// reader implements part.Store. Its entries share the memory of chunks, which is never reused, so a Batch's Buffer stays empty.
+type reader struct {
+	log  *Log
+	walk walk
+	// current is the chunk in which the last read stopped, loaded with at least detail. Cursors read one entry per call.
+	current *view
+	detail  chunk.Detail
+
+	entry  entry.Entry
+	header []byte // of an escaped entry
+}
+
+// NewReader returns a new handle for reading. The bytes of its entries must not be modified.
+func (l *Log) NewReader() part.Store { return &reader{log: l, walk: walk{log: l}} }
+
+func (r *reader) Extent() part.Extent       { return r.log.extent() }
+func (r *reader) Appended() <-chan struct{} { return r.log.appended.Receive() }
+func (r *reader) Closed() <-chan struct{}   { return r.log.closed }
+
+func (r *reader) Read(offsets geo.Range, form part.Form, yield func(*entry.Entry) bool) error {
+	escape := form == part.Escaped && r.log.config.Load().Replica
+	return r.readToHole(offsets, chunk.Entries, func(c *chunk.Chunk, i int) bool {
+		e := &r.entry
+		c.Entry(i, e)
+		if escape {
+			e.Subject, r.header, e.Body = e.Stored(r.header[:0])
+			e.Header = r.header
+			e.Time = e.Kept // the origin's time is in a header
+		}
+		return yield(e)
+	})
+}
+
+func (r *reader) Subjects(offsets geo.Range, yield func(geo.Offset, string) bool) error {
+	return r.readToHole(offsets, chunk.Subjects, func(c *chunk.Chunk, i int) bool { return yield(c.Offset(i), c.Subject(i)) })
+}
+
+func (r *reader) ReadBatch(from geo.Offset, maxBytes int, b *part.Batch) error {
+	b.Reset()
+	if b.Uncached {
+		r.current = nil
+	}
+	rest := geo.Range{First: from, Last: math.MaxInt64}
+	size := 0
+	add := func(c *chunk.Chunk, i int) bool {
+		b.Entries = append(b.Entries, entry.Entry{})
+		e := &b.Entries[len(b.Entries)-1]
+		c.Entry(i, e)
+		size += e.Size()
+		return size < maxBytes
+	}
+	for size < maxBytes {
+		hole, err := r.read(rest, chunk.Entries, b.Uncached, add)
+		if err != nil {
+			return err
+		}
+		if hole.Offsets.First == 0 {
+			b.End = size < maxBytes
+			return nil
+		}
+		rest.First = hole.Offsets.Last + 1
+		if n := len(b.Holes); n > 0 && b.Holes[n-1].Corrupt == hole.Corrupt && b.Holes[n-1].Offsets.Last+1 == hole.Offsets.First {
+			b.Holes[n-1].Offsets.Last = hole.Offsets.Last
+		} else {
+			b.Holes = append(b.Holes, hole)
+		}
+	}
+	return nil
+}
+
+// readToHole is like read, but returns the entire hole as an error.
+func (r *reader) readToHole(offsets geo.Range, detail chunk.Detail, yield func(*chunk.Chunk, int) bool) error {
+	hole, err := r.read(offsets, detail, false, yield)
+	if err != nil || hole.Offsets.First == 0 {
+		return err
+	}
+	if !hole.Corrupt && r.current == nil { // it reaches the end of its chunk
+		hole.Offsets.Last = r.log.endOfHole(hole.Offsets.Last)
+	}
+	return new(hole)
+}
+
+// read yields entries up to the first hole. It returns the part of that hole that is in one chunk, or the zero value.
+func (r *reader) read(rest geo.Range, detail chunk.Detail, uncached bool, yield func(*chunk.Chunk, int) bool) (part.HoleError, error) {
+	for rest.Len() > 0 {
+		v, err := r.viewAt(rest, detail, uncached)
+		if v == nil {
+			return part.HoleError{}, r.log.wrap("read", err)
+		}
+		next := max(rest.First, v.First)
+		hole := part.HoleError{Offsets: geo.Range{First: next, Last: v.Last}}
+		for i := range v.entries(hole.Offsets) {
+			if offset := v.chunk.Offset(i); offset > next {
+				hole.Offsets.Last = offset - 1
+				break
+			}
+			r.advance(v, next)
+			if !yield(v.chunk, i) || next == rest.Last {
+				return part.HoleError{}, nil
+			}
+			next++
+		}
+		if next <= v.Last {
+			hole.Offsets.First = next
+			hole = classify(v, hole)
+			r.advance(v, hole.Offsets.Last)
+			return hole, nil
+		}
+		rest.First = next
+	}
+	return part.HoleError{}, nil
+}
+
+// classify limits offsets without readable entries to the damage or the hole with which they begin.
+func classify(v *view, hole part.HoleError) part.HoleError {
+	lost := v.lost().Intersect(hole.Offsets)
+	switch {
+	case len(lost) == 0:
+	case lost[0].First == hole.Offsets.First:
+		hole = part.HoleError{Offsets: lost[0], Corrupt: true}
+	default:
+		hole.Offsets.Last = lost[0].First - 1
+	}
+	return hole
+}
+
+// viewAt returns a view of the chunk with the first retained offset of rest, or nil.
+func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*view, error) {
+	if v := r.current; v != nil && v.Contains(rest.First) && r.detail >= detail && v.revision == r.log.revision.Load() {
+		return v, nil
+	}
+	r.current = nil
+	r.walk.detail = detail
+	r.walk.uncached = uncached
+	v, _, err := r.walk.step(geo.Range{First: rest.First, Last: math.MaxInt64})
+	if v == nil || v.First > rest.Last {
+		return nil, err
+	}
+	if !v.closed && !uncached {
+		r.log.followed.Store(true)
+	}
+	if v.damage == nil { // damage is tried again by each read
+		r.current = v
+		r.detail = detail
+	}
+	return v, nil
+}
+
+// advance releases the chunk that ends at an offset, and at the end of the log the index too, so that an idle reader retains neither.
+func (r *reader) advance(v *view, offset geo.Offset) {
+	if offset < v.Last {
+		return
+	}
+	r.current = nil
+	if !r.walk.uncached && (v.segment == nil || v.Last == v.layout.Covers.Last) {
+		r.walk.index = nil
+	}
+}
+
+// endOfHole returns the last offset that is known to belong to the hole at an offset.
+func (l *Log) endOfHole(last geo.Offset) geo.Offset {
+	w := walk{log: l}
+	w.skip = func(v *view) bool {
+		isEmpty := v.counted && v.live.Entries == 0 && v.First == last+1
+		if isEmpty {
+			last = v.Last
+		}
+		return isEmpty
+	}
+	_ = w.run(geo.Range{First: last + 1, Last: math.MaxInt64}, func(v *view) bool { // the next read meets the same error
+		if v.First != last+1 {
+			return false
+		}
+		last = v.Last
+		if others := append(v.present(), v.lost()...); len(others) > 0 {
+			last = others[0].First - 1
+		}
+		return last == v.Last
+	})
+	return last
+}
+
+func (r *reader) Holes() (geo.Ranges, error) {
+	var holes geo.Ranges
+	w := walk{log: r.log}
+	w.skip = func(v *view) bool { return v.counted && uint64(v.live.Entries) == v.Len() }
+	err := w.run(r.log.retained(), func(v *view) bool {
+		holes = append(holes, minus(geo.Ranges{v.Range}, v.present())...)
+		return true
+	})
+	return geo.Union(holes), r.log.wrap("read", err)
+}
