@@ -84,3 +84,16 @@ func (l *Log) checkCurrent(s *segment) error {
 	}
 	return nil
 }
+
+// Holes returns the holes in r, and apart from them the damage that is known. An offset is never reported as a hole because it
+// could not be read, whatever happens to the log meanwhile.
+func (l *Log) Holes(r geo.Range) (holes, damaged geo.Ranges, err error) {
+	w := walk{log: l}
+	w.skip = func(v *view) bool { return v.counted && uint64(v.live.Entries) == v.Len() }
+	err = w.run(r, func(v *view) bool {
+		damaged = append(damaged, v.lost()...)
+		holes = append(holes, minus(minus(geo.Ranges{v.Range}, v.present()), v.lost())...)
+		return true
+	})
+	return geo.Union(holes), geo.Union(damaged), l.wrap("read", err)
+}

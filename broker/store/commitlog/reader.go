@@ -192,12 +192,6 @@ func (l *Log) endOfHole(last geo.Offset) geo.Offset {
 }
 
 func (r *reader) Holes() (geo.Ranges, error) {
-	var holes geo.Ranges
-	w := walk{log: r.log}
-	w.skip = func(v *view) bool { return v.counted && uint64(v.live.Entries) == v.Len() }
-	err := w.run(r.log.retained(), func(v *view) bool {
-		holes = append(holes, minus(geo.Ranges{v.Range}, v.present())...)
-		return true
-	})
-	return geo.Union(holes), r.log.wrap("read", err)
+	holes, damaged, err := r.log.Holes(r.log.retained())
+	return geo.Union(holes, damaged), err
 }
