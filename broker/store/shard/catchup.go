@@ -1,0 +1,195 @@
+package shard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"geomq/broker/store/commitlog"
+	"geomq/broker/store/varint"
+	"geomq/broker/store/wal"
+	"geomq/geo"
+)
+
+// snapshot is the state of a shard at an entry, with the extents of its logs instead of their entries.
+type snapshot struct {
+	Applied  wal.Position
+	Members  []Member
+	NextPart uint64
+	Parts    []snapshotPart
+}
+
+type snapshotPart struct {
+	Info
+	Log, IDs geo.Range
+}
+
+// Snapshot returns the applied state, for NewCatchUp at another member.
+func (s *Shard) Snapshot() []byte {
+	snap := snapshot{Applied: s.applied, Members: s.members, NextPart: s.nextPart}
+	for _, p := range s.visibleParts() {
+		snap.Parts = append(snap.Parts, snapshotPart{Info: p.Info, Log: extentOf(p.log), IDs: extentOf(p.ids.log)})
+	}
+	data, _ := json.Marshal(snap) // it is plain data
+	return data
+}
+
+// CatchUp brings a copy's logs to a snapshot, by requests to the member that has taken it. For each log it does this:
+//
+//  1. If the part was edited since the applied entry, compare the holes among the offsets that the copy has. Delete what is a hole
+//     at the source, and fetch what is a hole only here.
+//  2. Fetch the chunks from the copy's end to the snapshot's.
+//
+// The source goes on applying entries, so the logs may get ahead of the snapshot. All that they receive is committed. A CatchUp
+// can therefore be abandoned at any point, and the next one does not repeat its copying.
+type CatchUp struct {
+	shard    *Shard
+	snapshot snapshot
+	steps    []Request
+}
+
+// NewCatchUp begins to catch up with a snapshot of a later entry than the applied one. It asks for maxBytes at a time.
+func (s *Shard) NewCatchUp(data []byte, maxBytes int) (*CatchUp, error) {
+	c := &CatchUp{shard: s}
+	if err := json.Unmarshal(data, &c.snapshot); err != nil {
+		return nil, fmt.Errorf("decode a snapshot: %w", err)
+	}
+	for _, theirs := range c.snapshot.Parts {
+		if theirs.Number < s.nextPart && s.parts[theirs.Number] == nil {
+			return nil, fmt.Errorf("a snapshot at entry %d has %s, which was removed before entry %d", c.snapshot.Applied.Index, theirs.ID, s.applied.Index)
+		}
+		s.mu.Lock()
+		p := s.stage(theirs.Info)
+		s.mu.Unlock()
+		step := Request{Part: p.Number, MinApplied: c.snapshot.Applied.Index, MaxBytes: maxBytes}
+		advanceFirst(p.log, theirs.Log.First)
+		if theirs.Edited > s.applied.Index {
+			c.add(step, extentOf(p.log).Intersect(theirs.Log), true)
+		}
+		c.add(step, geo.Range{First: p.log.Last() + 1, Last: theirs.Log.Last}, false)
+
+		step.IDs = true
+		advanceFirst(p.ids.log, theirs.IDs.First)
+		c.add(step, geo.Range{First: p.ids.log.Last() + 1, Last: theirs.IDs.Last}, false)
+	}
+	s.checkpointDue = true // the trims may free the space for the copies
+	return c, nil
+}
+
+// add adds a step, unless it has no offsets. Damage at the source may hide holes, so a comparison waits for its repair.
+func (c *CatchUp) add(step Request, offsets geo.Range, compare bool) {
+	if offsets.Len() > 0 {
+		step.Offsets = offsets
+		step.Holes = compare
+		step.Intact = compare
+		c.steps = append(c.steps, step)
+	}
+}
+
+// advanceFirst trims a log to first, even if that is beyond its end.
+func advanceFirst(log *commitlog.Log, first geo.Offset) {
+	log.Skip(max(first, 1) - 1)
+	log.Trim(first)
+}
+
+// Next returns the request to send, which may be repeated, or false if the logs have reached the snapshot.
+func (c *CatchUp) Next() (Request, bool) {
+	if len(c.steps) == 0 {
+		return Request{}, false
+	}
+	return c.steps[0], true
+}
+
+// Handle uses a response, and reports whether that was progress. It ignores refusals, and responses to other requests. After an
+// error, the shard must be closed.
+func (c *CatchUp) Handle(r *Response) (progress bool, err error) {
+	if len(c.steps) == 0 || r.Request != c.steps[0] || r.Outcome == Refused {
+		return false, nil
+	}
+	step := c.steps[0]
+	c.steps = c.steps[1:]
+	p := c.shard.parts[step.Part]
+	if p == nil {
+		return true, nil
+	}
+	log := p.logOf(&step)
+	if r.Outcome == Gone { // an entry after the snapshot removes it here too
+		log.Lose(step.Offsets.Last)
+		return true, nil
+	}
+	advanceFirst(log, r.First)
+	switch {
+	case step.Holes:
+		return true, c.compareHoles(log, r)
+	case len(r.Data) == 0:
+	case step.Intact:
+		err = restore(log, r.Data)
+	default:
+		err = log.Import(r.Data)
+	}
+	c.shard.backlog += int64(len(r.Data))
+	step.Offsets.First = max(r.First, r.Covered.Last+1, step.Offsets.First)
+	if step.Offsets.Len() > 0 {
+		c.steps = append([]Request{step}, c.steps...)
+	}
+	return true, err
+}
+
+func (c *CatchUp) compareHoles(log *commitlog.Log, r *Response) error {
+	list := varint.NewReader(r.Data)
+	theirs := list.Ranges()
+	if !list.Done() {
+		return errors.New("another broker has sent a malformed list of holes")
+	}
+	own, _, err := log.Holes(r.Covered)
+	if err != nil {
+		return err
+	}
+	log.Delete(geo.Minus(theirs, own))
+	for _, restored := range geo.Minus(own, theirs) {
+		step := r.Request
+		step.Holes = false
+		step.Offsets = restored
+		c.steps = append(c.steps, step)
+	}
+	return nil
+}
+
+func restore(log *commitlog.Log, exported []byte) error {
+	entries, err := commitlog.Entries(exported)
+	if err != nil {
+		return err
+	}
+	return log.Restore(entries)
+}
+
+// Install durably replaces the applied state with the snapshot. Next must have returned false.
+func (c *CatchUp) Install() error {
+	s := c.shard
+	listed := map[uint64]bool{}
+	for _, theirs := range c.snapshot.Parts {
+		listed[theirs.Number] = true
+		if err := s.loadIDs(s.parts[theirs.Number]); err != nil {
+			return fmt.Errorf("load the message IDs of %s: %w", theirs.ID, err)
+		}
+	}
+
+	s.mu.Lock()
+	for _, p := range s.allParts() {
+		if p.Number < c.snapshot.NextPart && !listed[p.Number] {
+			s.remove(p)
+		}
+	}
+	for _, theirs := range c.snapshot.Parts {
+		p := s.parts[theirs.Number]
+		p.Info = theirs.Info
+		p.log.Configure(p.Config.ofLog())
+		s.byID[p.ID] = p
+	}
+	s.applied = c.snapshot.Applied
+	s.members = c.snapshot.Members
+	s.nextPart = c.snapshot.NextPart
+	s.mu.Unlock()
+	s.changed.Notify()
+	return s.Checkpoint()
+}

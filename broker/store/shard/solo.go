@@ -1,0 +1,106 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"geomq/broker/store/wal"
+)
+
+const (
+	// soloTerm is the term of all entries of a shard without consensus.
+	soloTerm = 1
+	// soloBatches limits the batches that share a write and an fsync.
+	soloBatches = 4
+)
+
+// Solo is a shard with one copy. It leads from its start, and an entry is committed when it is synced.
+type Solo struct{ *Shard }
+
+// OpenSolo opens or creates a shard with one copy, and replays its WAL.
+func OpenSolo(o Options) (*Solo, error) {
+	s, recovered, err := Open(o)
+	if err != nil {
+		return nil, err
+	}
+	solo := &Solo{s}
+	if recovered.Loss != nil {
+		err = solo.salvage(recovered.Loss)
+	} else {
+		err = solo.apply(recovered.Entries)
+	}
+	if err != nil {
+		_ = s.Close() // the next start repeats the recovery
+		return nil, fmt.Errorf("recover the shard in %s: %w", o.Dir, err)
+	}
+	s.Lead(soloTerm)
+	return solo, nil
+}
+
+func (s *Solo) apply(entries []*raftpb.Entry) error {
+	for _, e := range entries {
+		if err := s.Apply(wal.Position{Index: e.GetIndex(), Term: e.GetTerm()}, e.GetData()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// salvage keeps the intact entries of a damaged WAL. Each append names the offset before it, so the lost ones become damage.
+// The old WAL is replaced only after a checkpoint has those entries, and has marked the parts.
+func (s *Solo) salvage(loss *wal.LossError) error {
+	if err := s.apply(loss.Salvaged); err != nil {
+		return err
+	}
+	s.markUnclean()
+	if err := s.Checkpoint(); err != nil {
+		return err
+	}
+	aside, err := SetAside(s.opts.Logs.FS, path.Join(s.opts.Dir, walDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.opts.Log.Error("the WAL is damaged, so acknowledged messages may be lost; its logs continue in a new epoch", "error", loss, "old_wal", aside)
+	_, err = s.Rejoin(nil)
+	return err
+}
+
+// Process commits the batches that are waiting.
+func (s *Solo) Process() error {
+	if err := s.Advance(); err != nil {
+		return err
+	}
+	var entries []*raftpb.Entry
+	for data := s.Propose(soloBatches); data != nil; data = s.Propose(soloBatches) {
+		index := s.applied.Index + uint64(len(entries)) + 1
+		entries = append(entries, &raftpb.Entry{Index: new(index), Term: new(uint64(soloTerm)), Data: data})
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	s.Wake() // for the next batches, and for Advance
+	if err := s.wal.Save(nil, entries); err != nil {
+		return err
+	}
+	if err := s.wal.Sync(); err != nil {
+		return err
+	}
+	return s.apply(entries)
+}
+
+// Confirm is like Member.Confirm in package consensus. With one copy, every read is current.
+func (s *Solo) Confirm(done func(error)) {
+	if s.Writer() == nil {
+		done(ErrNotLeader)
+		return
+	}
+	done(nil)
+}
+
+// Run runs the shard until it fails, or ctx is cancelled.
+func (s *Solo) Run(ctx context.Context) error { return s.Shard.Run(ctx, s) }

@@ -1,0 +1,203 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"geomq/broker/store/commitlog"
+	"geomq/internal/sys"
+)
+
+const (
+	// maintenanceInterval is how often the leader compacts its parts, and forgets their old message IDs.
+	maintenanceInterval = time.Second
+	// eraseInterval is how often the bytes of all deleted entries are removed.
+	eraseInterval = 5 * time.Minute
+	// maxSuperseded limits the entries that compaction removes from a part with one record.
+	maxSuperseded = 1 << 18
+)
+
+// jobs is the work that waits for the worker.
+type jobs struct {
+	wake sys.Signal
+	// rewritten is set if a rewrite has replaced a file, which only a checkpoint can release.
+	rewritten atomic.Bool
+
+	mu         sync.Mutex
+	flushes    []*commitlog.Log
+	checkpoint *checkpoint
+	// maintainAt is the time of the maintenance that is due, or zero.
+	maintainAt time.Time
+	// rewrites has the parts that may need one. erase says whether they must lose all deleted entries.
+	rewrites []*partCopy
+	erase    bool
+}
+
+func (j *jobs) add(change func()) {
+	j.mu.Lock()
+	change()
+	j.mu.Unlock()
+	j.wake.Notify()
+}
+
+func (j *jobs) addFlush(log *commitlog.Log) {
+	j.add(func() {
+		if !slices.Contains(j.flushes, log) {
+			j.flushes = append(j.flushes, log)
+		}
+	})
+}
+
+func (j *jobs) addCheckpoint(cp *checkpoint) { j.add(func() { j.checkpoint = cp }) }
+
+// addRewrites makes parts the candidates for rewrites. A pass that erases continues with the parts that it has not finished.
+func (j *jobs) addRewrites(parts []*partCopy, erase bool) {
+	j.add(func() {
+		if !j.erase || len(j.rewrites) == 0 {
+			j.rewrites = slices.Clone(parts)
+			j.erase = erase
+		}
+	})
+}
+
+// drop removes the jobs of a part that is about to be closed.
+func (j *jobs) drop(p *partCopy) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.flushes = slices.DeleteFunc(j.flushes, func(log *commitlog.Log) bool { return log == p.log || log == p.ids.log })
+	j.rewrites = slices.DeleteFunc(j.rewrites, func(other *partCopy) bool { return other == p })
+}
+
+// take returns the value of one of j's fields, and clears it.
+func take[T any](j *jobs, field *T) T {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	value := *field
+	*field = *new(T)
+	return value
+}
+
+func (j *jobs) nextRewrite() (p *partCopy, erase bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.rewrites) == 0 {
+		return nil, false
+	}
+	return j.rewrites[0], j.erase
+}
+
+func (j *jobs) finishRewrites(p *partCopy) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.rewrites) > 0 && j.rewrites[0] == p {
+		j.rewrites = j.rewrites[1:]
+	}
+}
+
+// Tick schedules the work that depends on time. The loop calls it several times a second, followed by Advance.
+func (s *Shard) Tick(now time.Time) {
+	if s.backlog == 0 || s.checkpointAt.IsZero() {
+		s.checkpointAt = now.Add(checkpointInterval)
+	}
+	if !now.Before(s.checkpointAt) {
+		s.checkpointDue = true
+	}
+	if s.erasedAt.IsZero() {
+		s.erasedAt = now
+	}
+	if now.Sub(s.erasedAt).Abs() >= eraseInterval {
+		s.erasedAt = now
+		s.jobs.addRewrites(s.allParts(), true)
+	}
+	s.checkSpace()
+	if now.Sub(s.maintainedAt).Abs() >= maintenanceInterval && s.Writer() != nil {
+		s.maintainedAt = now
+		s.jobs.add(func() { s.jobs.maintainAt = now })
+	}
+}
+
+// Work does one round of background work, and reports whether there may be more. After an error, the shard must be closed.
+func (s *Shard) Work() (more bool, err error) {
+	s.working.Lock()
+	defer s.working.Unlock()
+	for _, log := range take(&s.jobs, &s.jobs.flushes) {
+		if err := log.Flush(); err != nil {
+			return false, fmt.Errorf("write a chunk in %s: %w", s.opts.Dir, err)
+		}
+	}
+	if cp := take(&s.jobs, &s.jobs.checkpoint); cp != nil {
+		if err := s.write(cp); err != nil {
+			return false, fmt.Errorf("write a checkpoint in %s: %w", s.opts.Dir, err)
+		}
+		s.Wake()
+	}
+	if now := take(&s.jobs, &s.jobs.maintainAt); !now.IsZero() {
+		s.maintain(now)
+	}
+	return s.rewrite(), nil
+}
+
+// rewrite rewrites at most one segment, and reports whether it has. A failure leaves the log as it was.
+func (s *Shard) rewrite() bool {
+	for p, erase := s.jobs.nextRewrite(); p != nil; p, erase = s.jobs.nextRewrite() {
+		for _, log := range p.logs() {
+			done, err := log.Rewrite(erase && log == p.log)
+			if err != nil {
+				s.opts.Log.Warn("could not rewrite a segment; it is retried after the next checkpoint", "directory", s.partDir(p.Number), "error", err)
+			}
+			if done {
+				s.jobs.rewritten.Store(true)
+				s.Wake()
+				return true
+			}
+		}
+		s.jobs.finishRewrites(p)
+	}
+	return false
+}
+
+// maintain makes the leader's decisions that depend on its clock, or on the subjects of compacted parts.
+func (s *Shard) maintain(now time.Time) {
+	w := s.Writer()
+	if w == nil {
+		return
+	}
+	var compacted []*partCopy
+	w.Lock()
+	for _, p := range s.visibleParts() {
+		if p.Config.History > 0 {
+			compacted = append(compacted, p)
+		}
+		if t := w.tails[p.ID]; t != nil {
+			t.release()
+		}
+		through := p.ids.expiredThrough(now.UnixNano(), int64(p.Config.DedupeWindow))
+		if through > 0 && w.tailOf(p) != nil {
+			w.add(kindForgetIDs, p.Number, appendOffsets(nil, through))
+		}
+	}
+	w.Unlock()
+
+	for _, p := range compacted {
+		superseded, err := p.log.Superseded(maxSuperseded)
+		if err != nil {
+			s.opts.Log.Warn("could not compact a log", "directory", s.partDir(p.Number), "error", err)
+		}
+		w.Lock()
+		if t := w.tailOf(p); t != nil {
+			t.Delete(superseded)
+		}
+		w.Unlock()
+	}
+}
+
+// tailOf returns the Tail of a copy, or nil if the Writer has removed that part or takes no records.
+func (w *Writer) tailOf(p *partCopy) *Tail {
+	if t := w.Tail(p.ID); w.err == nil && t != nil && t.info.Number == p.Number {
+		return t
+	}
+	return nil
+}
