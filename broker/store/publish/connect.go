@@ -1,0 +1,56 @@
+package publish
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/broker/server/wire"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+const (
+	// connTimeout is the ping interval and the write timeout. It is long because the server is in the same process, so a dead
+	// connection is always closed.
+	connTimeout = 10 * time.Minute
+	redialDelay = 100 * time.Millisecond
+
+	// internalPrefix begins the subjects of shares and their results. Clients may neither publish nor subscribe below "geomq.".
+	// They can make JetStream publish there, so each subject also contains a secret.
+	internalPrefix = "geomq.batch."
+)
+
+// Broker gives access to the embedded server.
+type Broker struct {
+	// Wire returns the settings for connecting to the logs' account with geomq's own rights.
+	Wire func() wire.Config
+	// Token returns a secret subject token for a purpose, as in gate.Config.
+	Token func(purpose string) string
+}
+
+// shareSubject returns where a part's leader receives shares. Like the subjects of a queue, it depends on the queue assignment,
+// so a broker with an outdated one reaches no queue instead of the wrong one.
+func (b Broker) shareSubject(id geo.CommitLog, spread geo.Spread) string {
+	return internalPrefix + b.Token(fmt.Sprintf("shares of %s over %s", id, spread))
+}
+
+// stayConnected calls serve with a new connection whenever it has returned, until ctx is cancelled.
+func (b Broker) stayConnected(ctx context.Context, task sys.Task, serve func(context.Context, *wire.Conn) error) {
+	for ctx.Err() == nil {
+		cfg := b.Wire()
+		cfg.Name = "geomq: " + task.Name
+		cfg.AnySubject = true // producers choose their reply subjects
+		cfg.PingInterval = connTimeout
+		cfg.WriteTimeout = connTimeout
+		conn, err := wire.Dial(ctx, cfg)
+		if err == nil {
+			disconnected := task.Connected(ctx)
+			err = serve(ctx, conn)
+			disconnected()
+			_ = conn.Close() // producers retry if their replies were not written
+		}
+		task.Report(ctx, err)
+		sys.Sleep(ctx, redialDelay)
+	}
+}

@@ -1,0 +1,36 @@
+// Package publish stores producers' messages in the parts of a shard, and answers them as nats-server would.
+//
+//	s := publish.NewServer(writer, broker, cfg, log) // for one term of leadership
+//	go s.Run(ctx)
+//	err := s.Update(ctx, parts...) // and again when a part has changed, opened or closed
+//	err = s.Drain(ctx)             // before a planned handover
+//
+//	go publish.Splitter{Broker: broker, Gate: gate, Subject: subject}.Run(ctx) // on every broker, for package batch
+//
+// An [Ingester] makes all decisions. It has no goroutine, connection or clock, so a simulation can drive it. A [Server] runs it on one
+// connection to the embedded server. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
+//
+// # Replies
+//
+// Every reply waits for the commit of all that was decided before it, even a refusal: a deposed leader receives the same messages
+// as its successor, which may store them. If the leadership ends first, there is no reply. Replies leave in the order of the
+// decisions, except that errors overtake the acknowledgements that a [Confirmer] holds.
+//
+// # Backpressure and order
+//
+// Nothing blocks the connection or the shard's loop. Beyond the limits of [Config], a publish gets the error 10167, and with a full
+// disk 10023. If it has no reply subject, or too many replies are unsent, it is dropped. A message that needs an offset beyond the
+// part's [Reservation] waits for up to 2 s, and all later ones wait behind it.
+//
+// A part stores messages in their order of arrival. As with nats-server, a producer's later messages may be stored after an
+// earlier one was refused. To rule that out, it uses a fast-ingest batch with "fail", an expected sequence, or one whole batch at a time.
+//
+// # Differences from a standalone nats-server
+//
+//   - A new leader does not know the fast-ingest batches of its predecessor, and answers them with the error 10208.
+//   - A batch that allows gaps also ends at a repeated number if its last message was refused. The server never answers then.
+//   - White space around a message ID is ignored, and so is Nats-Schedule-Time-Zone without a schedule.
+//   - Nats-Expected-Last-Subject-Sequence-Subject is refused if it has wildcards.
+//   - A number that overflows is invalid, instead of wrapping around.
+//   - The trace of a message shows its delivery to a client, and not to a stream. It is disabled even in a malformed header block.
+package publish
