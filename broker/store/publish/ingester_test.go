@@ -66,7 +66,6 @@ func newFixture(t testing.TB, cfg Config) *fixture {
 		f.shard.create(id, logPart)
 		f.SetPart(partOf(id))
 	}
-	f.shard.commit()
 	return f
 }
 

@@ -108,6 +108,9 @@ func (s *testShard) change(add func() error) {
 
 func (s *testShard) create(id geo.CommitLog, cfg shard.Config) {
 	s.change(func() error { return s.w.Create(id, cfg, time.Now()) })
+	if s.stop == nil {
+		s.commit()
+	}
 }
 
 func (s *testShard) setFenced(id geo.CommitLog, fenced bool) {
