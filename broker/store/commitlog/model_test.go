@@ -256,9 +256,6 @@ func TestLogRecoversFromAFaultAtEveryFileOperation(t *testing.T) {
 					if disk.Ops() == n && n%3 == 0 {
 						disk.CrashAfter(1 + n%5) // during the recovery, or soon after it
 					}
-					if disk.Crashed() {
-						disk.Kill()
-					}
 				}
 				if _, err := runHistory(disk, seed, crash); err != nil {
 					t.Fatalf("fault at operation %d: %v", n, err)

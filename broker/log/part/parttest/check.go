@@ -302,7 +302,7 @@ func (c checker) last() error {
 
 func (c checker) lastOfEach() error {
 	topics := c.topics()
-	through := c.RandomOffset(c.random)
+	through := min(c.RandomOffset(c.random), c.Last) // JetStream finds nothing for a later offset
 	newest := map[string]geo.Offset{}
 	for _, e := range c.matching(topics, geo.Range{First: 1, Last: through}) {
 		newest[string(e.Subject)] = e.Offset
