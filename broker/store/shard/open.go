@@ -98,6 +98,22 @@ func Delete(fsys vfs.FS, dir string) error {
 	return vfs.RemoveAll(fsys, dir+deletingSuffix)
 }
 
+// List returns the names at the root of fsys, without those that an interrupted Create or Delete has left, or that were set aside.
+// It completes the interrupted deletions, so nothing else may use fsys meanwhile.
+func List(fsys vfs.FS) (dirs []string, err error) {
+	names, err := fsys.List(".")
+	for _, name := range names {
+		switch {
+		case strings.Contains(name, asideInfix), strings.HasSuffix(name, creatingSuffix):
+		case strings.HasSuffix(name, deletingSuffix):
+			err = errors.Join(err, vfs.RemoveAll(fsys, name))
+		default:
+			dirs = append(dirs, name)
+		}
+	}
+	return dirs, err
+}
+
 // SetAside renames a file or a directory that geomq cannot use, but that may have the only copy of some entries.
 func SetAside(fsys vfs.FS, name string) (newName string, err error) {
 	newName = name + asideInfix + strconv.FormatUint(NewID(), 16)
