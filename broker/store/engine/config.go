@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"geomq/broker/server/wire"
+	"geomq/broker/store/publish"
+	"geomq/broker/store/vfs"
+	"geomq/geo"
+)
+
+// Config configures an Engine.
+type Config struct {
+	// Broker is the name of this broker.
+	Broker string
+	// Region lists the brokers of the cluster, and is empty for a standalone broker. See Engine.SetRegion.
+	Region []string
+	// FS is the engine's own directory.
+	FS vfs.FS
+	// Copied is set if FS may be an older copy of itself. Set it at each start until Engine.Shards has reported no error.
+	Copied bool
+
+	// System returns the settings for connecting to the embedded server's system account, preferably within the process.
+	System func() wire.Config
+	// App gives access to the logs' account.
+	App       publish.Broker
+	Producers Producers
+	Publish   publish.Config
+
+	// CacheBytes limits the cache that all parts share. The default is 64 MiB.
+	CacheBytes int64
+	// CheckpointBytes is that of shard.Options. The default is 32 MiB. The ballast has four times as much for each shard.
+	CheckpointBytes int64
+	// MinFree is the free disk space, apart from the ballast, below which producers are refused. The default is 256 MiB.
+	MinFree int64
+	// RebalanceDelay is how long a broker follows a shard that it should lead before it asks for it. The default is 30 s.
+	RebalanceDelay time.Duration
+	Log            *slog.Logger
+}
+
+// Producers is the broker's policy for publishes.
+type Producers interface {
+	// Part returns how a part receives publishes. It has no topics if the part receives none.
+	Part(id geo.CommitLog) publish.Part
+	// Changed returns a channel that is closed when a result of Part may have changed.
+	Changed() <-chan struct{}
+	// Block makes this broker answer its clients' publishes to some parts with "no responders", until unblock is called.
+	Block(ids []geo.CommitLog) (unblock func(), err error)
+}
+
+func (c Config) withDefaults() Config {
+	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
+	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, 32<<20)
+	c.MinFree = cmp.Or(c.MinFree, 256<<20)
+	c.RebalanceDelay = cmp.Or(c.RebalanceDelay, 30*time.Second)
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	return c
+}

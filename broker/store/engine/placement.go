@@ -1,0 +1,226 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"geomq/broker/store/shard"
+	"geomq/geo"
+)
+
+// Creating a part and removing it each change the directory and a shard. A part exists only while the directory names its shard:
+//
+//	Create                              Remove
+//	1. Read the shard's fence.          1. Read the shard's fence.
+//	2. Record the part's shard.         2. Record the removal.
+//	3. Create the part.                 3. Remove the part, which changes the fence.
+//	                                    4. Delete both records.
+//
+// Steps 2 and 4 are compare-and-sets, and step 3 requires the fence of step 1. Suppose that a creation stalls after step 2, while the part
+// is removed, and created in another shard. The removal has then changed the fence, so the stalled creation begins again. A stalled
+// removal cannot hit a new part for the same reason. After a crash between two steps, the next call completes the operation.
+
+// Everywhere is the number of copies of a part in the control shard. Its requests never wait behind those of ordinary parts.
+const Everywhere = -1
+
+// electionWait is how long a creation waits for a shard's leader, before it tries the next best shard.
+const electionWait = 2 * time.Second
+
+// Placement says where a new part belongs.
+type Placement struct {
+	// Copies is the number of copies, or Everywhere.
+	Copies int
+	// Broker has the copy if there is only one. The default is this broker.
+	Broker string
+}
+
+// Create creates a part unless it exists. An existing part keeps its brokers and its configuration. The first part with some number
+// of copies needs every broker to be up. After ErrUnknown, call Create again.
+func (e *Engine) Create(ctx context.Context, id geo.CommitLog, p Placement, cfg shard.Config) error {
+	r := Request{Part: id, Config: &cfg}
+	err := r.validate()
+	if err == nil {
+		err = e.repeat(ctx, func(d *directory) error { return e.create(ctx, d, r, p) })
+	}
+	if err != nil {
+		return fmt.Errorf("create %s: %w", id, err)
+	}
+	return nil
+}
+
+func (e *Engine) create(ctx context.Context, d *directory, r Request, p Placement) (err error) {
+	id := r.Part
+	keys := []string{partKey(id), removalKey(id)}
+	name := d.shardOf(id)
+	switch {
+	case d.info.Metadata[removalKey(id)] != "" && !d.isStandalone():
+		return cmp.Or(e.remove(ctx, d, id), errOutdated)
+	case name == "":
+		if name, err = e.chooseShard(ctx, d, p); err != nil {
+			return err
+		}
+	case copiesOf(name) != p.Copies:
+		return cmp.Or(e.changeDirectory(ctx, d, keys, nil), fmt.Errorf("%w, in shard %s", ErrExists, name))
+	}
+	leader, fence, err := e.locate(ctx, name)
+	if err != nil {
+		return err
+	}
+	var changes map[string]string
+	if d.info.Metadata[partKey(id)] != name {
+		changes = map[string]string{partKey(id): name}
+	}
+	if err := e.changeDirectory(ctx, d, keys, changes); err != nil {
+		return err
+	}
+	_, err = e.ask(ctx, leader, &call{Op: opCreate, Shard: name, Fence: fence, Request: r})
+	return err
+}
+
+// Remove removes a part with its entries and cursors, if it exists. After ErrUnknown, call Remove again: the part may still be
+// there, but the next Create would replace it.
+func (e *Engine) Remove(ctx context.Context, id geo.CommitLog) error {
+	err := new(Request{Part: id}).validate()
+	if err == nil {
+		err = e.repeat(ctx, func(d *directory) error { return e.remove(ctx, d, id) })
+	}
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", id, err)
+	}
+	return nil
+}
+
+func (e *Engine) remove(ctx context.Context, d *directory, id geo.CommitLog) error {
+	keys := []string{partKey(id), removalKey(id)}
+	deleted := map[string]string{partKey(id): "", removalKey(id): ""}
+	name := e.shardOf(d, id)
+	if name == "" {
+		return e.changeDirectory(ctx, d, keys, deleted)
+	}
+	leader, fence, err := e.locate(ctx, name)
+	if err != nil {
+		return err
+	}
+	recorded := map[string]string{partKey(id): name, removalKey(id): strconv.FormatUint(fence, 16)}
+	if err := e.changeDirectory(ctx, d, keys, recorded); err != nil {
+		return err
+	}
+	if _, err := e.ask(ctx, leader, &call{Op: opRemove, Shard: name, Fence: fence, Request: Request{Part: id}}); err != nil {
+		return err
+	}
+	if !d.isStandalone() {
+		// The part is gone. If this fails, a concurrent call has taken over, or the next one deletes the records.
+		_, _ = e.forward(ctx, &call{Op: opChange, Shard: controlShard, Request: Request{Part: directoryID, IfMetadata: recorded, Metadata: deleted}})
+	}
+	return nil
+}
+
+// repeat retries an idempotent operation with the current directory, until it succeeds, is refused, or ctx ends.
+func (e *Engine) repeat(ctx context.Context, attempt func(*directory) error) error {
+	temporary := []error{ErrUnavailable, ErrUnknown, ErrConflict}
+	err := e.retry(ctx, func() error { return attempt(e.directory.Load()) }, temporary...)
+	if isAny(err, temporary) && !errors.Is(err, ErrUnknown) { // an earlier step or attempt may have had an effect
+		return fmt.Errorf("%w: %v", ErrUnknown, err)
+	}
+	return err
+}
+
+// chooseShard returns the shard for a new part. Of the replicated ones that have a leader, it prefers the one with the fewest parts.
+func (e *Engine) chooseShard(ctx context.Context, d *directory, p Placement) (string, error) {
+	broker := cmp.Or(p.Broker, e.cfg.Broker)
+	brokers := d.region
+	if d.isStandalone() {
+		brokers = []string{e.cfg.Broker}
+	}
+	switch {
+	case p.Copies == Everywhere && d.isStandalone():
+		return soloShard(e.cfg.Broker), nil
+	case p.Copies == Everywhere:
+		return controlShard, nil
+	case p.Copies < 1 || p.Copies > len(brokers):
+		return "", fmt.Errorf("%w: %d brokers cannot have %d copies", ErrInvalid, len(brokers), p.Copies)
+	case p.Copies == 1 && !slices.Contains(brokers, broker):
+		return "", fmt.Errorf("%w: the region has no broker %q", ErrInvalid, broker)
+	case p.Copies == 1:
+		return soloShard(broker), nil
+	}
+
+	names, allUsed := d.shardsByLoad(p.Copies)
+	var err error
+	if allUsed && len(names) < len(d.region) {
+		err = e.addShard(ctx, d, p.Copies)
+		if err == nil || errors.Is(err, errOutdated) {
+			return "", errOutdated
+		}
+	}
+	for _, name := range names {
+		if err = e.awaitLeader(ctx, name); err == nil {
+			return name, nil
+		}
+	}
+	return "", err
+}
+
+// shardsByLoad returns the shards with a number of copies, those with fewer parts first, and reports whether all have parts.
+func (d *directory) shardsByLoad(copies int) (names []string, allUsed bool) {
+	parts := map[string]int{}
+	for key, name := range d.info.Metadata {
+		if strings.HasPrefix(key, partPrefix) {
+			parts[name]++
+		}
+	}
+	for _, s := range d.shards {
+		if copiesOf(s.Name) == copies {
+			names = append(names, s.Name)
+		}
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(parts[a], parts[b]) })
+	return names, len(names) == 0 || parts[names[0]] > 0
+}
+
+// addShard records a new shard on consecutive brokers. It fails while a broker is down, because the shard could not be founded.
+func (e *Engine) addShard(ctx context.Context, d *directory, copies int) error {
+	if _, err := e.surveyAll(ctx, d.region); err != nil {
+		return err
+	}
+	first := slices.Index(d.region, d.leastLeading(d.region, copies))
+	added := shardRecord{Name: newShardName(copies), Brokers: slices.Concat(d.region[first:], d.region[:first])[:copies]}
+	return e.changeDirectory(ctx, d, nil, map[string]string{keyShards: encodeShards(append(slices.Clone(d.shards), added))})
+}
+
+func (e *Engine) awaitLeader(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	return e.retry(ctx, func() error {
+		_, _, err := e.locate(ctx, name)
+		return err
+	}, ErrUnavailable)
+}
+
+// SetBrokers records the brokers of a replicated shard. Its members then move in the background, as Shards shows. Of the brokers
+// that lead equally few shards, the first is to lead this one. After ErrUnknown, call SetBrokers again.
+func (e *Engine) SetBrokers(ctx context.Context, name string, brokers []string) error {
+	err := e.repeat(ctx, func(d *directory) error {
+		if len(brokers) == 0 || len(distinct(brokers)) < len(brokers) || slices.ContainsFunc(brokers, d.isLost) {
+			return fmt.Errorf("%w: choose distinct brokers among %q", ErrInvalid, d.region)
+		}
+		shards := slices.Clone(d.shards)
+		i := slices.IndexFunc(shards, func(s shardRecord) bool { return s.Name == name })
+		if i < 0 || d.placements[name] == nil {
+			return cmp.Or(e.changeDirectory(ctx, d, nil, nil), fmt.Errorf("%w: the directory has no such shard", ErrInvalid))
+		}
+		// The parts need not have been rebuilt, because that may wait for this shard.
+		shards[i].Brokers = brokers
+		return e.compareAndSet(ctx, d, nil, map[string]string{keyShards: encodeShards(shards)})
+	})
+	if err != nil {
+		return fmt.Errorf("move shard %s to %q: %w", name, brokers, err)
+	}
+	return nil
+}

@@ -1,0 +1,182 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"geomq/broker/log/part"
+	"geomq/broker/store/shard"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+const (
+	// maxRequestBytes leaves room for the largest message that nats-server accepts, and is below the limit of a chunk.
+	maxRequestBytes = 72 << 20
+	// maxOffset leaves more offsets than producers can use up.
+	maxOffset = shard.MaxOffset / 2
+)
+
+// Request changes a part, if all of its conditions hold. Zero fields are ignored. The methods of shard.Tail describe the changes.
+// They are made in the order of the fields, and after ErrUnknown any prefix of them may have been made.
+type Request struct {
+	Part geo.CommitLog
+
+	// IfNext is the offset after the part's last one. Append requires it.
+	IfNext geo.Offset `json:",omitzero"`
+	// IfMetadata has the values of some keys, with "" for a key that must be absent.
+	IfMetadata map[string]string `json:",omitzero"`
+	// IfOpen requires a part that accepts producers.
+	IfOpen bool `json:",omitzero"`
+
+	Config   *shard.Config     `json:",omitzero"`
+	Metadata map[string]string `json:",omitzero"`
+	// Append and Restore have entries with ascending offsets.
+	Append  []entry.Entry `json:",omitzero"`
+	Restore []entry.Entry `json:",omitzero"`
+	// Skip is the last offset to skip, and Epoch the first one of a new epoch.
+	Skip   geo.Offset `json:",omitzero"`
+	Epoch  geo.Offset `json:",omitzero"`
+	Delete geo.Ranges `json:",omitzero"`
+	// Trim is the first offset to keep.
+	Trim geo.Offset `json:",omitzero"`
+	// Cursors is added to shard.Info.Cursors. With IsSnapshot, it replaces them.
+	Cursors    []byte `json:",omitzero"`
+	IsSnapshot bool   `json:",omitzero"`
+}
+
+// State is the state of a part at its leader. Its map and its slices must not be modified.
+type State struct {
+	shard.Info
+	Extent        part.Extent
+	Shard, Leader string
+}
+
+// Do has the leader of a part execute a request, and returns once that is committed. It does not keep r.
+func (e *Engine) Do(ctx context.Context, r Request) error {
+	if _, err := e.request(ctx, opChange, r); err != nil {
+		return fmt.Errorf("change %s: %w", r.Part, err)
+	}
+	return nil
+}
+
+// State returns the state of a part, with everything that was committed before the call.
+func (e *Engine) State(ctx context.Context, id geo.CommitLog) (State, error) {
+	result, err := e.request(ctx, opState, Request{Part: id})
+	if err != nil {
+		return State{}, fmt.Errorf("get the state of %s: %w", id, err)
+	}
+	return result.State, nil
+}
+
+func (e *Engine) request(ctx context.Context, op operation, r Request) (result reply, err error) {
+	if err := r.validate(); err != nil {
+		return reply{}, err
+	}
+	err = e.retry(ctx, func() error {
+		d := e.directory.Load()
+		if name := e.shardOf(d, r.Part); name != "" {
+			var err error
+			if result, err = e.forward(ctx, &call{Op: op, Shard: name, Request: r}); !errors.Is(err, ErrNoPart) {
+				return err
+			}
+		}
+		if err := e.changeDirectory(ctx, d, []string{partKey(r.Part)}, nil); err != nil { // the part may be elsewhere
+			return fmt.Errorf("%w: find its shard: %v", ErrUnavailable, err)
+		}
+		return ErrNoPart
+	}, ErrUnavailable)
+	return result, err
+}
+
+// validate returns ErrInvalid for a request of a caller.
+func (r *Request) validate() error {
+	if parsed, err := geo.ParseLogOrView(r.Part.Stream()); err != nil || parsed != r.Part {
+		return fmt.Errorf("%w: that is not the name of a log", ErrInvalid)
+	}
+	return r.validateChanges()
+}
+
+// validateChanges returns ErrInvalid for whatever the Writer or the state machine would not accept.
+func (r *Request) validateChanges() error {
+	size := len(r.Cursors) + 16*len(r.Delete)
+	for _, entries := range [][]entry.Entry{r.Append, r.Restore} {
+		previous := geo.Offset(0)
+		for i := range entries {
+			e := &entries[i]
+			if e.Offset <= previous || e.Offset > maxOffset || len(e.Subject) == 0 {
+				return fmt.Errorf("%w: the entry at offset %d is out of order, or has no subject", ErrInvalid, e.Offset)
+			}
+			previous = e.Offset
+			size += e.Size()
+		}
+	}
+	for _, metadata := range []map[string]string{r.IfMetadata, r.Metadata} {
+		for key, value := range metadata {
+			if !utf8.ValidString(key) || !utf8.ValidString(value) {
+				return fmt.Errorf("%w: the metadata %q is not UTF-8", ErrInvalid, key)
+			}
+			size += len(key) + len(value)
+		}
+	}
+	isInvalid := func(offsets geo.Range) bool {
+		return offsets.First == 0 || offsets.Len() == 0 || offsets.Last > shard.MaxOffset
+	}
+	switch {
+	case size > maxRequestBytes:
+		return fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrInvalid, size, maxRequestBytes)
+	case len(r.Append) > 0 && (r.IfNext == 0 || r.Append[0].Offset < r.IfNext):
+		return fmt.Errorf("%w: an append needs an expected offset, at or before its first entry", ErrInvalid)
+	case max(r.Skip, r.Epoch) > maxOffset, slices.ContainsFunc(r.Delete, isInvalid):
+		return fmt.Errorf("%w: an offset is out of range", ErrInvalid)
+	case r.Config != nil && (r.Config.History < 0 || r.Config.DedupeWindow < 0):
+		return fmt.Errorf("%w: the history or the duplicate window is negative", ErrInvalid)
+	}
+	return nil
+}
+
+// check returns ErrConflict if a condition does not hold.
+func (r *Request) check(t *shard.Tail) error {
+	if r.IfNext != 0 && r.IfNext != t.Next() {
+		return fmt.Errorf("%w: the next offset is %d, not %d", ErrConflict, t.Next(), r.IfNext)
+	}
+	if r.IfOpen && !t.Open() {
+		return fmt.Errorf("%w: the log is closed to producers", ErrConflict)
+	}
+	for key, value := range r.IfMetadata {
+		if t.Metadata(key) != value {
+			return fmt.Errorf("%w: the metadata %q has another value", ErrConflict, key)
+		}
+	}
+	return nil
+}
+
+// apply adds the records of a valid request.
+func (r *Request) apply(t *shard.Tail) {
+	if r.Config != nil {
+		t.Configure(*r.Config)
+	}
+	if len(r.Metadata) > 0 {
+		_ = t.SetMetadata(r.Metadata) // it is UTF-8
+	}
+	for i := range r.Append {
+		t.Append(&r.Append[i])
+	}
+	if len(r.Restore) > 0 {
+		t.Restore(r.Restore)
+	}
+	t.Skip(r.Skip)
+	if r.Epoch > 0 {
+		t.BeginEpoch(r.Epoch)
+	}
+	t.Delete(r.Delete)
+	if r.Trim > 0 {
+		t.Trim(r.Trim)
+	}
+	if len(r.Cursors) > 0 || r.IsSnapshot {
+		t.SaveCursors(r.Cursors, r.IsSnapshot)
+	}
+}

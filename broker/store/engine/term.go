@@ -1,0 +1,211 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"geomq/broker/store/publish"
+	"geomq/broker/store/shard"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+const (
+	// maxQueuedBytes is the size of a shard's uncommitted batches at which further entries have to wait.
+	maxQueuedBytes = 128 << 20
+	// updateInterval is the minimum time between two updates of a publish.Server, whose cost grows with the number of parts.
+	updateInterval = 10 * time.Millisecond
+)
+
+// term is the time for which this broker leads a shard with one Writer.
+type term struct {
+	replica *replica
+	writer  *shard.Writer
+	// fence is random, and is replaced under the Writer's lock by each removal and each listing. See placement.go. It need not be
+	// stored, because a later term has another one, and has applied every record of this one that is ever committed.
+	fence     atomic.Uint64
+	handovers chan handover
+}
+
+func newTerm(r *replica, w *shard.Writer) *term {
+	t := &term{replica: r, writer: w, handovers: make(chan handover)}
+	t.fence.Store(shard.NewID())
+	return t
+}
+
+// run returns when the term has ended and its publishes are answered, or when ctx is cancelled.
+func (t *term) run(ctx context.Context) {
+	leading, cancel := context.WithCancel(ctx)
+	var rebuild sync.WaitGroup
+	defer rebuild.Wait()
+	defer cancel()
+	if t.replica.name == controlShard {
+		rebuild.Go(func() { t.rebuildDirectory(leading) })
+	}
+	for ctx.Err() == nil && !sys.IsClosed(t.writer.Done()) {
+		t.servePublishes(ctx)
+	}
+}
+
+// servePublishes runs a publish.Server until the term ends, or a handover has drained it.
+func (t *term) servePublishes(ctx context.Context) {
+	e := t.replica.engine
+	s := publish.NewServer(t.writer, e.cfg.App, e.cfg.Publish, e.cfg.Log.With("shard", t.replica.name))
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() {
+		_ = s.Run(ctx) // it fails only with the Writer
+		cancel()
+	})
+
+	known := map[geo.CommitLog]bool{} // whether each part has topics
+	configChanged := e.cfg.Producers.Changed()
+	for ctx.Err() == nil {
+		shardChanged := t.replica.Changed()
+		directoryChanged := e.changed.Receive()
+		reload := sys.IsClosed(configChanged)
+		if reload {
+			configChanged = e.cfg.Producers.Changed()
+		}
+		if !e.closing.Load() {
+			t.update(ctx, s, known, reload)
+		}
+		select {
+		case <-shardChanged:
+		case <-directoryChanged:
+		case <-configChanged:
+		case <-ctx.Done():
+		case h := <-t.handovers:
+			drained, err := t.handOver(ctx, s, known, h.successor)
+			h.result <- err
+			if drained {
+				return
+			}
+		}
+		sys.Sleep(ctx, updateInterval)
+	}
+}
+
+// update passes the parts that were added or removed to s, or all with reload. s also drops the subscriptions of closed parts, and
+// all of them once the term has ended.
+func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.CommitLog]bool, reload bool) {
+	e := t.replica.engine
+	var changed []publish.Part
+	current := map[geo.CommitLog]bool{}
+	for _, id := range t.replica.parts(e.directory.Load()) {
+		current[id] = true
+		if _, isKnown := known[id]; reload || !isKnown {
+			p := e.cfg.Producers.Part(id)
+			p.ID = id
+			known[id] = len(p.Topics) > 0
+			changed = append(changed, p)
+		}
+	}
+	for id := range known {
+		if !current[id] {
+			delete(known, id)
+			changed = append(changed, publish.Part{ID: id})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = s.Update(ctx, changed...) // without a connection, the change applies later
+}
+
+// read returns the current state of a part.
+func (t *term) read(ctx context.Context, id geo.CommitLog) (reply, error) {
+	r := t.replica
+	confirmed := make(chan error, 1)
+	r.driver.Confirm(func(err error) { confirmed <- err })
+	if await(ctx, confirmed) != nil {
+		return reply{}, errNoLeader(r.name)
+	}
+	info, found := r.Part(id)
+	store, err := r.Read(id)
+	if !found || err != nil {
+		return reply{}, ErrNoPart
+	}
+	return reply{State: State{Info: info, Extent: store.Extent(), Shard: r.name, Leader: r.engine.cfg.Broker}}, nil
+}
+
+// write executes a call under the Writer's lock, and waits for the commit. So does a refusal, because a deposed leader's may be wrong.
+func (t *term) write(ctx context.Context, c *call) (reply, error) {
+	if err := c.Request.validateChanges(); err != nil {
+		return reply{}, err
+	}
+	w := t.writer
+	committed := make(chan error, 1)
+	w.Lock()
+	if w.Err() != nil {
+		w.Unlock()
+		return reply{}, errNoLeader(t.replica.name)
+	}
+	refusal := t.decide(c)
+	w.After(func(err error) { committed <- err })
+	w.Unlock()
+
+	err := await(ctx, committed)
+	switch {
+	case err != nil && refusal != nil:
+		return reply{}, errNoLeader(t.replica.name)
+	case err != nil:
+		return reply{}, fmt.Errorf("%w: shard %s has not confirmed the commit: %v", ErrUnknown, t.replica.name, err)
+	case c.Op == opList:
+		return reply{Parts: t.listParts()}, refusal
+	}
+	return reply{}, refusal
+}
+
+// decide adds the records of a call, or returns why it has added none. The caller holds the Writer's lock.
+func (t *term) decide(c *call) error {
+	r := &c.Request
+	tail := t.writer.Tail(r.Part)
+	addsEntries := len(r.Append)+len(r.Restore) > 0
+	switch {
+	case c.Fence != 0 && c.Fence != t.fence.Load():
+		return fmt.Errorf("%w: shard %s has removed a log, or has a new leader", ErrConflict, t.replica.name)
+	case c.Op == opCreate && r.Config != nil:
+		_ = t.writer.Create(r.Part, *r.Config, time.Now()) // it may exist
+		return nil
+	case c.Op == opRemove, c.Op == opList:
+		t.fence.Store(shard.NewID())
+		if tail != nil {
+			tail.Remove()
+		}
+		return nil
+	case tail == nil:
+		return ErrNoPart
+	case addsEntries && t.writer.Full() && !r.Part.Control(): // a failover must not depend on free space
+		return fmt.Errorf("%w on broker %s; enlarge it, or lower the retention of its logs", ErrFull, t.replica.engine.cfg.Broker)
+	case addsEntries && t.writer.Queued() >= maxQueuedBytes:
+		return fmt.Errorf("%w: shard %s is overloaded", ErrUnavailable, t.replica.name)
+	}
+	if err := r.check(tail); err != nil {
+		return err
+	}
+	r.apply(tail)
+	return nil
+}
+
+func (t *term) listParts() []shard.Info {
+	infos := slices.DeleteFunc(t.replica.Parts(), func(info shard.Info) bool { return info.ID == directoryID })
+	for i, info := range infos {
+		infos[i] = shard.Info{ID: info.ID, Created: info.Created}
+	}
+	return infos
+}
+
+func await(ctx context.Context, result <-chan error) error {
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
