@@ -7,8 +7,8 @@ const (
 	Subject = "GEOMQ.API.PUBLISH"
 	// MaxMessages limits the messages of a request. The broker's max_payload limits its size.
 	MaxMessages = 1000
-	// maxDescription limits the description of an error, so that a reply fits into the default max_payload.
-	maxDescription = 512
+	// descriptionBudget limits the descriptions of a reply, so that it fits into the smallest max_payload, 64 KiB.
+	descriptionBudget = 16 << 10
 )
 
 // Message is one message of a request. Header is a whole header block, as in entry.Entry, or nil.
@@ -37,7 +37,8 @@ type Result struct {
 	Stream string
 	Offset geo.Offset
 	// Code, ErrCode and Description are those of the JetStream error with which a single publish would fail; see jserr.Classify.
-	// Code 503 without an ErrCode stands for "no responders", and code 403 for a missing right.
+	// Code 503 without an ErrCode stands for "no responders", and code 403 for a missing right. A reply with many different errors
+	// omits some descriptions.
 	Code, ErrCode uint16
 	Description   string
 }

@@ -14,6 +14,8 @@ import (
 //	request: | version | count | message ... |    message: | subject | header | body |
 //	reply:   | version | count | result ...  |    result:  | status | stream | offset | code | error code | description |
 //
+// The stream and the description are strings, which are sent once: 0 precedes a text, and n refers to the reply's nth text.
+//
 // The count is between 1 and MaxMessages, and nothing follows the last element. A reply has a result for each message, or a single
 // refusal of the whole request. A broker refuses an unknown version in that way, in version 1.
 const version = 1
@@ -41,16 +43,25 @@ func DecodeMessages(dst []Message, request []byte) ([]Message, error) {
 	return dst, nil
 }
 
-// AppendResults appends a reply to dst. It truncates long descriptions.
+// AppendResults appends a reply to dst.
 func AppendResults(dst []byte, results []Result) []byte {
 	dst = appendFrame(dst, len(results))
+	sent := stringTable{}
+	budget := descriptionBudget
 	for _, r := range results {
+		switch {
+		case sent[r.Description] > 0:
+		case len(r.Description) > budget:
+			r.Description = ""
+		default:
+			budget -= len(r.Description)
+		}
 		dst = binary.AppendUvarint(dst, uint64(r.Status))
-		dst = appendText(dst, r.Stream)
+		dst = sent.append(dst, r.Stream)
 		dst = binary.AppendUvarint(dst, uint64(r.Offset))
 		dst = binary.AppendUvarint(dst, uint64(r.Code))
 		dst = binary.AppendUvarint(dst, uint64(r.ErrCode))
-		dst = appendText(dst, r.Description[:min(len(r.Description), maxDescription)])
+		dst = sent.append(dst, r.Description)
 	}
 	return dst
 }
@@ -62,13 +73,11 @@ func DecodeResults(reply []byte, count int) ([]Result, error) {
 	var r Result
 	for n := d.frame(); n > 0 && d.err == nil; n-- {
 		r.Status = Status(d.number(uint64(Duplicate)))
-		if stream := d.text(); string(stream) != r.Stream { // most results can share the previous name
-			r.Stream = string(stream)
-		}
+		r.Stream = d.string()
 		r.Offset = geo.Offset(d.number(math.MaxUint64))
 		r.Code = uint16(d.number(math.MaxUint16))
 		r.ErrCode = uint16(d.number(math.MaxUint16))
-		r.Description = string(d.text())
+		r.Description = d.string()
 		results = append(results, r)
 	}
 	if err := d.end(); err != nil {
@@ -91,10 +100,22 @@ func appendText[T string | []byte](dst []byte, text T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
+// stringTable has the number of each string that a reply has sent.
+type stringTable map[string]uint64
+
+func (t stringTable) append(dst []byte, s string) []byte {
+	if n := t[s]; n > 0 {
+		return binary.AppendUvarint(dst, n)
+	}
+	t[s] = uint64(len(t) + 1)
+	return appendText(append(dst, 0), s)
+}
+
 // decoder reads fields. After an error, it returns zero values.
 type decoder struct {
-	rest []byte
-	err  error
+	rest    []byte
+	strings []string
+	err     error
 }
 
 func (d *decoder) fail(format string, args ...any) {
@@ -140,6 +161,15 @@ func (d *decoder) text() []byte {
 	text := d.rest[:length:length]
 	d.rest = d.rest[length:]
 	return text
+}
+
+func (d *decoder) string() string {
+	if n := d.number(uint64(len(d.strings))); n > 0 {
+		return d.strings[n-1]
+	}
+	s := string(d.text())
+	d.strings = append(d.strings, s)
+	return s
 }
 
 func (d *decoder) end() error {

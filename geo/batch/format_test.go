@@ -2,17 +2,20 @@ package batch
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"geomq/geo"
 )
 
 var (
 	messages = []Message{{Subject: []byte("a.b"), Header: []byte("NATS/1.0\r\n\r\n"), Body: []byte("hi")}, {Subject: []byte("c")}}
 	request  = "\x01\x02" + "\x03a.b\x0cNATS/1.0\r\n\r\n\x02hi" + "\x01c\x00\x00"
 	results  = []Result{{Status: Stored, Stream: "A@x", Offset: 300}, {Status: Refused, Code: 429, ErrCode: 10167, Description: "busy"}}
-	reply    = "\x01\x02" + "\x02\x03A@x\xac\x02\x00\x00\x00" + "\x01\x00\x00\xad\x03\xb7\x4f\x04busy"
+	reply    = "\x01\x02" + "\x02\x00\x03A@x\xac\x02\x00\x00\x00\x00" + "\x01\x02\x00\xad\x03\xb7\x4f\x00\x04busy"
 )
 
 func TestVersion1IsStable(t *testing.T) {
@@ -60,10 +63,16 @@ func TestOnlyARefusalAppliesToAllMessages(t *testing.T) {
 	}
 }
 
-func TestLargestReplyFitsTheDefaultMaxPayload(t *testing.T) {
-	r := Result{Stream: strings.Repeat("s", 255), Offset: 1 << 63, Code: 400, ErrCode: 10070, Description: strings.Repeat("d", 64<<10)}
-	if size := len(AppendResults(nil, slices.Repeat([]Result{r}, MaxMessages))); size > 1<<20 {
-		t.Errorf("the reply has %d bytes", size)
+func TestReplyWithManyErrorsFitsTheSmallestMaxPayload(t *testing.T) {
+	var many []Result
+	for i := range MaxMessages {
+		stream := fmt.Sprint(strings.Repeat("s", 200), i%geo.MaxQueues)
+		many = append(many, Result{Stream: stream, Offset: 1 << 63, Code: 400, ErrCode: 19421, Description: fmt.Sprint(strings.Repeat("d", 100), i)})
+	}
+	encoded := AppendResults(nil, many)
+	got, err := DecodeResults(encoded, len(many))
+	if err != nil || len(encoded) > 64<<10 || got[0] != many[0] || got[999].ErrCode != 19421 {
+		t.Errorf("the reply has %d bytes: %v", len(encoded), err)
 	}
 }
 
@@ -89,11 +98,8 @@ func FuzzDecodeResults(f *testing.F) {
 	f.Add([]byte(reply), uint8(2))
 	f.Fuzz(func(t *testing.T, data []byte, count uint8) {
 		first, err := DecodeResults(data, int(count))
-		if err != nil || count == 0 {
+		if err != nil || count == 0 || len(data) > descriptionBudget {
 			return
-		}
-		for i, r := range first {
-			first[i].Description = r.Description[:min(len(r.Description), maxDescription)]
 		}
 		second, err := DecodeResults(AppendResults(nil, first), int(count))
 		if err != nil || len(first) != int(count) || !slices.Equal(first, second) {
