@@ -23,7 +23,8 @@ const (
 
 // Broker gives access to the embedded server.
 type Broker struct {
-	// Wire returns the settings for connecting to the logs' account with geomq's own rights.
+	// Wire returns the settings for connecting to the logs' account with geomq's own rights. Prefer a loopback socket to
+	// InProcessConn, on which the server passes about one message per context switch.
 	Wire func() wire.Config
 	// Token returns a secret subject token for a purpose, as in gate.Config.
 	Token func(purpose string) string

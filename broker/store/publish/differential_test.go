@@ -42,6 +42,7 @@ var headerLines = []string{
 	"Nats-Required-Api-Level: 1", "Nats-Required-Api-Level: 99", "Nats-Required-Api-Level: new",
 	`Nats-Request-Info: {"acc":"forged"}`,
 	"Nats-Trace-Dest: traces", "Nats-Trace-Dest:a.rather.long.subject.for.traces", "Nats-Trace-Dest: traces.*",
+	"Nats-Trace-Dest: \r\nNats-Trace-Dest: traces",
 }
 
 // step is a publish. LOG stands for the log's name in its subject and header.

@@ -19,10 +19,10 @@ import (
 // Flow is the most messages that the producer wants per acknowledgement. With "fail", a gap in the numbers or an error ends the
 // batch. Each message is stored as it arrives, so a batch needs only a few numbers. The limits are those of nats-server.
 const (
-	maxBatchID          = 64
-	maxFastBatches      = 50_000
-	maxFastBatchesOfOne = 1000 // of a part
-	fastBatchTimeout    = 10 * time.Second
+	maxBatchID            = 64
+	maxFastBatches        = 50_000
+	maxFastBatchesPerPart = 1000
+	fastBatchTimeout      = 10 * time.Second
 	// The batches of a part share maxFlow messages per acknowledgement. defaultFlow applies if the producer's is not a number.
 	maxFlow     = 500
 	defaultFlow = 10
@@ -67,11 +67,12 @@ func parseFastHeader(subject []byte) (h fastHeader, ok bool) {
 	}
 	number, numberErr := strconv.ParseUint(string(tokens[3]), 10, 64)
 	operation, operationErr := strconv.ParseUint(string(tokens[4]), 10, 64)
-	h = fastHeader{id: tokens[0], flow: int(min(flow, maxFlow)), gapsOK: string(tokens[2]) == server.FastBatchGapOk, number: number, operation: operation}
+	mode := string(tokens[2])
+	h = fastHeader{id: tokens[0], flow: int(min(flow, maxFlow)), gapsOK: mode == server.FastBatchGapOk, number: number, operation: operation}
 	switch {
 	case numberErr != nil || operationErr != nil || number == 0 || number == math.MaxUint64:
 		return h, false
-	case !h.gapsOK && string(tokens[2]) != server.FastBatchGapFail:
+	case !h.gapsOK && mode != server.FastBatchGapFail:
 		return h, false
 	case operation == server.FastBatchOpStart:
 		return h, number == 1
@@ -108,7 +109,7 @@ func (f fastBatches) open(p *part, h fastHeader) (*fastBatch, *server.ApiError) 
 		return nil, server.NewJSBatchPublishInvalidBatchIDError()
 	case h.number != 1 || h.operation == server.FastBatchOpPing:
 		return nil, server.NewJSBatchPublishUnknownBatchIDError()
-	case p.fastBatches >= maxFastBatchesOfOne || len(f) >= maxFastBatches:
+	case p.fastBatches >= maxFastBatchesPerPart || len(f) >= maxFastBatches:
 		return nil, server.NewJSBatchPublishTooManyInflightError()
 	}
 	b := &fastBatch{fastKey: fastKey{p, string(h.id)}, gapsOK: h.gapsOK, flow: h.flow, maxFlow: h.flow}
@@ -136,7 +137,7 @@ func (f fastBatches) expire(now time.Time) {
 // advance reports whether an acknowledgement is due, and then moves the flow towards the batch's share.
 func (b *fastBatch) advance() bool {
 	steps := (b.received - b.acknowledged) / uint64(b.flow)
-	if b.received < b.acknowledged || steps == 0 {
+	if steps == 0 {
 		return false
 	}
 	b.acknowledged += steps * uint64(b.flow)

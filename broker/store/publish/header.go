@@ -17,6 +17,10 @@ const (
 	emptyBlock = len(entry.HeaderStart + crlf)
 )
 
+func hasName(line []byte, name string) bool {
+	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
+}
+
 // findLine returns the bounds of the first field with a name, without its line ending. start is -1 if there is none.
 func findLine(block []byte, name string) (start, end int) {
 	for ; end < len(block); start = end + len(crlf) {
@@ -24,8 +28,7 @@ func findLine(block []byte, name string) (start, end int) {
 		if n := bytes.Index(block[start:], []byte(crlf)); n >= 0 {
 			end = start + n
 		}
-		line := block[start:end]
-		if start > 0 && len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name {
+		if start > 0 && hasName(block[start:end], name) {
 			return start, end
 		}
 	}
@@ -50,8 +53,7 @@ func withoutField(buf *[]byte, block []byte, name string) []byte {
 	}
 	kept := append((*buf)[:0], block[:start]...)
 	for line := range bytes.SplitAfterSeq(block[start:], []byte(crlf)) {
-		named := len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
-		if !named || !bytes.HasSuffix(line, []byte(crlf)) {
+		if !hasName(line, name) || !bytes.HasSuffix(line, []byte(crlf)) {
 			kept = append(kept, line...)
 		}
 	}
@@ -78,8 +80,16 @@ func withoutStatus(block []byte) []byte {
 
 // withoutTracing disables a message's trace, which every delivery would otherwise repeat.
 func withoutTracing(block []byte) []byte {
-	value := headerValue(block, server.MsgTraceDest)
-	if len(value) == 0 || !server.IsValidPublishSubject(string(bytes.Trim(value, " \t"))) {
+	var value []byte // the server uses the first that is not empty
+	for rest := block; len(value) == 0; {
+		start, end := findLine(rest, server.MsgTraceDest)
+		if start < 0 {
+			return block
+		}
+		value = bytes.Trim(rest[start+len(server.MsgTraceDest+":"):end], " \t")
+		rest = rest[end:]
+	}
+	if !server.IsValidPublishSubject(string(value)) {
 		return block
 	}
 	start, end := findLine(block, server.MsgTraceDest)

@@ -283,6 +283,22 @@ func TestFullDiskRefusesNewMessagesButAnswersDuplicates(t *testing.T) {
 	f.wantReplies(full, full, duplicate(1))
 }
 
+func TestConditionIsNotCheckedAcrossDamage(t *testing.T) {
+	f := newFixture(t, Config{})
+	f.publish("a")
+	f.wantReplies(ack(1))
+	must.NoError(t, f.shard.Checkpoint())
+	for _, name := range f.shard.disk.Files() {
+		if strings.HasSuffix(name, ".log") {
+			f.shard.disk.Corrupt(name, 40, []byte("damage"))
+		}
+	}
+	f.publish("b", "Nats-Expected-Last-Subject-Sequence: 0")
+	if replies := f.commit(); len(replies) != 1 || !strings.Contains(replies[0], `"code":503,"err_code":10077`) {
+		t.Errorf("replies: %q", replies)
+	}
+}
+
 func TestOverloadedPartDoesNotStarveOthers(t *testing.T) {
 	f := newFixture(t, Config{PartLimit: 10_000})
 	f.publish(strings.Repeat("x", 10_000))
@@ -405,9 +421,10 @@ func TestCheckerRenamesOrRefuses(t *testing.T) {
 	}
 }
 
-// holder is a Confirmer that holds every acknowledgement.
+// holder is a Confirmer that collects acknowledgements.
 type holder struct {
 	refusal []byte
+	passes  bool // it holds none
 	held    chan HeldAck
 }
 
@@ -417,8 +434,10 @@ func (h *holder) Enabled() bool   { return true }
 func (h *holder) Refusal() []byte { return h.refusal }
 
 func (h *holder) Hold(ack HeldAck) bool {
-	h.held <- ack
-	return true
+	if !h.passes {
+		h.held <- ack
+	}
+	return !h.passes
 }
 
 // take returns the held acknowledgements, which must have these offsets.
@@ -457,6 +476,9 @@ func TestConfirmerHoldsCommittedAcknowledgements(t *testing.T) {
 	acks[1].Replace([]byte("timeout"))
 	acks[2].Send()
 	f.wantSent(ack(1), "timeout", duplicate(1))
+	h.passes = true
+	f.publish("e")
+	f.wantReplies(ack(4))
 	if !f.Idle() {
 		t.Error("the Ingester is not idle")
 	}
@@ -511,7 +533,7 @@ func TestLatencyIsSampledAndIncludesTheConfirmation(t *testing.T) {
 
 func TestFastBatchesAreLimitedAndTimeOut(t *testing.T) {
 	f := newFixture(t, Config{})
-	for i := range maxFastBatchesOfOne {
+	for i := range maxFastBatchesPerPart {
 		f.send(fmt.Sprintf("in.b%d.10.fail.1.0.$FI", i), "a")
 	}
 	f.commit()
@@ -524,7 +546,8 @@ func TestFastBatchesAreLimitedAndTimeOut(t *testing.T) {
 	f.send("in.b1.10.fail.2.3.$FI", "")
 	f.send("in.b0.10.fail.2.3.$FI", "")
 	f.send("in.new.10.fail.1.0.$FI", "a")
-	f.wantReplies(refusal(400, 10208, "batch publish ID unknown"), `{"stream":"ORDERS@us","seq":1,"batch":"b0","count":1}`, `{"type":"ack","seq":0,"msgs":10}`)
+	f.wantReplies(refusal(400, 10208, "batch publish ID unknown"), `{"stream":"ORDERS@us","seq":1,"batch":"b0","count":1}`,
+		`{"type":"ack","seq":0,"msgs":10}`)
 }
 
 func TestStrictFastBatchStoresNothingAfterBackpressure(t *testing.T) {

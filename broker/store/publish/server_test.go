@@ -63,7 +63,7 @@ func dial(t must.TB, s *server.Server, user string) *wire.Conn {
 
 func brokerOf(s *server.Server) Broker {
 	return Broker{
-		Wire:  func() wire.Config { return wireOf(s, "agent") },
+		Wire:  func() wire.Config { return wire.Config{URL: s.ClientURL(), User: "agent"} },
 		Token: func(purpose string) string { return access.Token([]byte("secret"), purpose) },
 	}
 }
@@ -259,6 +259,34 @@ func TestServerEndsWithItsTerm(t *testing.T) {
 	}
 	if err := d.Drain(t.Context()); !errors.Is(err, ErrStopped) {
 		t.Errorf("Drain: error = %v", err)
+	}
+}
+
+func TestServerAnswersCommittedMessagesAfterAHandoverHasBegun(t *testing.T) {
+	d := newDeployment(t, newTestShard(t))
+	future := must.Get(d.js.PublishAsync("orders.a", nil))(t)
+	must.WaitFor(t, time.Second, "the message to be queued", func() bool { return !d.ingester.Idle() })
+	d.w.Lock()
+	d.w.Drain()
+	d.w.Unlock()
+	must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
+	d.shard.commit()
+	if awaitAck(t, future) == nil {
+		t.Error("the message was not acknowledged")
+	}
+	must.WaitFor(t, time.Second, "the end of Run", func() bool { return sys.IsClosed(d.stopped) })
+}
+
+func TestServerMeasuresLatency(t *testing.T) {
+	d := newRunningDeployment(t)
+	samples := make(chan time.Duration, 1)
+	p := partOf(orders)
+	p.Latency = func(latency time.Duration) { samples <- latency }
+	d.update(p)
+	began := time.Now()
+	d.wantAck("orders.a", 1)
+	if latency := <-samples; latency <= 0 || latency > time.Since(began) {
+		t.Errorf("latency = %s", latency)
 	}
 }
 

@@ -39,7 +39,7 @@ func newTestShard(t testing.TB) *testShard {
 func newDiskShard(t testing.TB) *testShard { return openShard(t, vfs.OS(t.TempDir())) }
 
 func openShard(t testing.TB, fsys vfs.FS) *testShard {
-	options := shard.Options{Dir: "shard", Logs: commitlog.Options{FS: fsys, Cache: commitlog.NewCache(1 << 20)}, MinFree: minFree}
+	options := shard.Options{Dir: "shard", Logs: commitlog.Options{FS: fsys}, MinFree: minFree}
 	solo := must.Get(shard.OpenSolo(options))(t)
 	s := &testShard{Solo: solo, t: t, w: solo.Writer(), jobs: make(chan func(), 1)}
 	t.Cleanup(func() {
