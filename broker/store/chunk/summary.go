@@ -1,6 +1,7 @@
 package chunk
 
 import (
+	"bytes"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -95,6 +96,21 @@ func (t *Tally) Add(subject string, n uint64) {
 	for len(t.counts) > t.limit || t.nameBytes > t.limit*bytesPerClass {
 		t.shorten()
 	}
+}
+
+// AddSummary counts the entries of a summary, unless that has shorter prefixes than t, or is invalid. It reports whether it has.
+func (t *Tally) AddSummary(s Summary) bool {
+	everything := NewFilter(nil)
+	isDeepEnough := func(name []byte, isPrefix bool, _ uint64) bool {
+		return !isPrefix || bytes.Count(name, []byte(".")) >= t.depth
+	}
+	if !s.classify(everything, isDeepEnough) {
+		return false
+	}
+	return s.classify(everything, func(name []byte, _ bool, n uint64) bool {
+		t.Add(string(name), n)
+		return true
+	})
 }
 
 // Summary returns the counts, without a Bloom filter.

@@ -41,6 +41,11 @@ func TestSummaryIsNeverWrong(t *testing.T) {
 			tally.Add(subjects[i], 1)
 		}
 		summaries := []Summary{summaryOf(subjects), tally.Summary()}
+		if merged := NewTally(40); merged.AddSummary(summaryOf(subjects[:len(subjects)/8+1])) {
+			if rest := subjects[len(subjects)/8+1:]; len(rest) > 0 && merged.AddSummary(summaryOf(rest)) {
+				summaries = append(summaries, merged.Summary())
+			}
+		}
 		for range 30 {
 			var topics geo.Topics
 			for range 1 + random.IntN(2) {

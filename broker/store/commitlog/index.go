@@ -155,15 +155,11 @@ func (l *Log) writeIndex(s *segment) {
 	}
 }
 
-// summarize returns the summary of a segment. It reads the chunks whose own summaries have prefixes, since it has room for more subjects.
+// summarize returns the summary of a segment. It has room for more classes than a chunk's, so it reads those whose summaries are coarser.
 func (l *Log) summarize(x *index) (chunk.Summary, error) {
 	tally := chunk.NewTally(segmentClasses)
-	everything := chunk.NewFilter(nil)
 	for _, ref := range x.refs {
-		if counts, known := ref.Summary.Subjects(everything); known {
-			for subject, n := range counts {
-				tally.Add(subject, n)
-			}
+		if tally.AddSummary(ref.Summary) {
 			continue
 		}
 		c, _, err := l.readChunk(&view{segment: x.segment, layout: x.segment.layout, ref: ref}, chunk.Subjects)

@@ -253,6 +253,9 @@ func TestLogRecoversFromAFaultAtEveryFileOperation(t *testing.T) {
 				fault.schedule(disk, n)
 				crash := func() {
 					fault.crash(disk)
+					if disk.Crashed() { // the second fault has struck, and the first needed no restart of the process
+						disk.Kill()
+					}
 					if disk.Ops() == n && n%3 == 0 {
 						disk.CrashAfter(1 + n%5) // during the recovery, or soon after it
 					}

@@ -11,20 +11,24 @@ import (
 // which is empty. Leaves are immutable, so slices.Clone returns a snapshot.
 type offsetSet []geo.Ranges
 
-const leafRanges = 64
+const leafRanges = 32
 
 func newOffsetSet(ranges geo.Ranges) (s offsetSet) {
-	for len(ranges) >= 2*leafRanges {
-		s = append(s, slices.Clone(ranges[:leafRanges]))
-		ranges = ranges[leafRanges:]
+	if 0 < len(ranges) && len(ranges) < 2*leafRanges {
+		return offsetSet{ranges}
 	}
-	if len(ranges) > 0 {
-		s = append(s, slices.Clone(ranges))
+	for leaf := range slices.Chunk(ranges, leafRanges) {
+		s = append(s, slices.Clone(leaf)) // a leaf must not retain the memory of the others
 	}
 	return s
 }
 
-func (s offsetSet) ranges() geo.Ranges { return slices.Concat(s...) }
+func (s offsetSet) ranges() geo.Ranges {
+	if len(s) == 1 {
+		return s[0]
+	}
+	return slices.Concat(s...)
+}
 
 // leavesIn returns the bounds of the leaves that may have offsets of r.
 func (s offsetSet) leavesIn(r geo.Range) (from, to int) {
