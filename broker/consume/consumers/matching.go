@@ -19,25 +19,38 @@ func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ran
 	if err != nil {
 		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
 	}
-	var offsets []geo.Offset
+	offsets, err := findMatching(store, topics, r, limit)
+	switch {
+	case err != nil:
+		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
+	case len(offsets) == limit:
+		return geo.RangesOf(offsets), offsets[limit-1], nil
+	}
+	return geo.RangesOf(offsets), r.Last, nil
+}
+
+func findMatching(store part.Store, topics geo.Topics, r geo.Range, limit int) (offsets []geo.Offset, _ error) {
 	collect := func(offset geo.Offset, subject string) bool {
 		if topics.Matches(subject) {
 			offsets = append(offsets, offset)
 		}
 		return len(offsets) < limit
 	}
-	for rest := r.Intersect(store.Span(topics)); ; {
-		err := store.Subjects(rest, collect)
+	r.Last = min(r.Last, store.Extent().Last) // a busy log must not prolong the search
+	for span := store.NextSpan(topics, r); span.Len() > 0; {
+		err := store.Subjects(span, collect)
 		hole, isHole := errors.AsType[*part.HoleError](err)
 		switch {
-		case isHole:
-			rest.First = hole.Offsets.Last + 1
-		case err != nil:
-			return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
+		case isHole && hole.Offsets.Last < span.Last:
+			span.First = hole.Offsets.Last + 1
+		case err != nil && !isHole:
+			return nil, err
 		case len(offsets) == limit:
-			return geo.RangesOf(offsets), offsets[limit-1], nil
+			return offsets, nil
 		default:
-			return geo.RangesOf(offsets), r.Last, nil
+			r.First = span.Last + 1
+			span = store.NextSpan(topics, r)
 		}
 	}
+	return offsets, nil
 }

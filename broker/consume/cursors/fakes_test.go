@@ -332,6 +332,10 @@ func (s *fakeStore) Span(topics geo.Topics) geo.Range {
 	return geo.Range{First: 1}
 }
 
+func (s *fakeStore) NextSpan(topics geo.Topics, r geo.Range) geo.Range {
+	return r.Intersect(s.Span(topics))
+}
+
 func (s *fakeStore) Last(topics geo.Topics) (geo.Offset, error) { return s.Span(topics).Last, nil }
 
 func (s *fakeStore) OffsetAt(t time.Time) geo.Offset {

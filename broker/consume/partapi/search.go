@@ -120,19 +120,17 @@ func (s *scan) stopped() bool { return len(s.found) >= s.limit || s.scanned >= m
 
 func (s *scan) run(last geo.Offset) error {
 	err := s.readTo(min(last, s.through+nearOffsets))
-	if err != nil || s.stopped() || s.through >= last {
-		return err
-	}
-	span := s.Span(s.topics)
-	if span.Len() > 0 {
-		if err := s.skipTo(min(last, span.First-1)); err != nil {
+	for err == nil && !s.stopped() && s.through < last {
+		span := s.NextSpan(s.topics, geo.Range{First: s.through + 1, Last: last})
+		if span.Len() == 0 {
+			return s.skipTo(last)
+		}
+		if err := s.skipTo(span.First - 1); err != nil {
 			return err
 		}
-		if err := s.readTo(min(last, span.Last)); err != nil || s.stopped() {
-			return err
-		}
+		err = s.readTo(span.Last)
 	}
-	return s.skipTo(last)
+	return err
 }
 
 // readTo reads the subjects up to an offset.

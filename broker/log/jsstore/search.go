@@ -32,6 +32,10 @@ func (s *store) Span(topics geo.Topics) geo.Range {
 	return files.Span(topics.Strings())
 }
 
+func (s *store) NextSpan(topics geo.Topics, r geo.Range) geo.Range {
+	return r.Intersect(s.Span(topics))
+}
+
 func (s *store) Last(topics geo.Topics) (last geo.Offset, _ error) {
 	for _, topic := range orAll(topics) {
 		found, err := s.lastOf(string(topic))

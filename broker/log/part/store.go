@@ -39,6 +39,8 @@ type Store interface {
 
 	// Span returns a range outside of which no entry has been stored under these topics, not even one that is now corrupt.
 	Span(topics geo.Topics) geo.Range
+	// NextSpan is like Span, but returns only the first run of offsets in r that may have such entries. It is empty if none does.
+	NextSpan(topics geo.Topics, r geo.Range) geo.Range
 	// OffsetAt returns the first offset that was stored at t or later, or the offset after the extent.
 	OffsetAt(t time.Time) geo.Offset
 	// Last returns the offset of the newest matching entry, or 0.

@@ -173,7 +173,7 @@ func BenchmarkRead(b *testing.B) {
 
 func firstOf(t testing.TB, store part.Store, topic geo.Topic) (found geo.Offset) {
 	for rest := everything; found == 0; {
-		run := store.(*reader).log.candidate(geo.Topics{topic}, rest, false)
+		run := store.NextSpan(geo.Topics{topic}, rest)
 		if run.Len() == 0 {
 			break
 		}

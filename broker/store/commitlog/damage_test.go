@@ -450,7 +450,7 @@ func TestInvalidDerivedFilesAreRebuilt(t *testing.T) {
 	readsToSearch := func() int64 {
 		must(t, o.open())
 		files.reads.Store(0)
-		if got := o.candidate(geo.Topics{"absent"}, closed, false); got.Len() > 0 {
+		if got := o.reader.NextSpan(geo.Topics{"absent"}, closed); got.Len() > 0 {
 			t.Fatalf("found %v", got)
 		}
 		return files.reads.Load()

@@ -264,7 +264,7 @@ func TestSummariesLetSearchesSkipChunks(t *testing.T) {
 				last, lastErr := o.reader.Last(topics)
 				each, eachErr := o.reader.LastOfEach(topics, math.MaxInt64)
 				must(t, errors.Join(countErr, lastErr, eachErr))
-				if n != 1 || last != rare || len(each) != 1 || len(o.reader.CountBySubject(topic)) != 1 {
+				if n != 1 || last != rare || firstOf(t, o.reader, topic) != rare || len(each) != 1 || len(o.reader.CountBySubject(topic)) != 1 {
 					t.Errorf("%s: count %d, last %d, last of each %v", topic, n, last, each)
 				}
 			}

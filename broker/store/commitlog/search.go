@@ -136,37 +136,61 @@ func (r *reader) LastOfEach(topics geo.Topics, through geo.Offset) ([]geo.Offset
 }
 
 func (r *reader) Span(topics geo.Topics) geo.Range {
-	span := r.log.retained()
-	first := r.log.candidate(topics, span, false)
-	if first.Len() == 0 {
-		return geo.Range{First: 1}
+	retained := r.log.retained()
+	span := r.log.findRun(topics, retained, false)
+	if span.Len() > 0 {
+		span.Last = max(span.Last, r.log.findRun(topics, retained, true).Last)
 	}
-	span.First = first.First
-	span.Last = max(first.Last, r.log.candidate(topics, span, true).Last)
 	return span
 }
 
-// candidate returns the offsets in r of the first or the last chunk that may have a matching entry. It reads no chunk. If it cannot read
-// an index, it returns r.
-func (l *Log) candidate(topics geo.Topics, r geo.Range, last bool) geo.Range {
-	found := geo.Range{First: 1}
+func (r *reader) NextSpan(topics geo.Topics, offsets geo.Range) geo.Range {
+	return r.log.findRun(topics, offsets.Intersect(r.log.retained()), false)
+}
+
+// maxRunChunks ends a run, so that a reader who wants one entry of a common subject does not pay for all summaries.
+const maxRunChunks = 16
+
+// findRun returns the offsets in r of the first or the last consecutive chunks that may have matching entries. It reads no chunk. If it
+// cannot read an index, it returns r.
+func (l *Log) findRun(topics geo.Topics, r geo.Range, last bool) geo.Range {
+	run := geo.Range{First: 1}
+	chunks := 0
 	s := l.newSearch(topics)
 	s.detail = 0
 	s.backward = last
+	s.skip = func(v *view) bool { return chunks == 0 && s.excludes(v) }
 	err := s.run(r, func(v *view) bool {
-		mayMatch := v.damage != nil || v.chunk == nil && len(v.present()) > 0
-		for i := range v.entries(v.Range) { // the tail has no summaries
-			mayMatch = mayMatch || s.filter.Matches(v.chunk.Subject(i))
+		if !s.mayMatch(v) {
+			return chunks == 0
 		}
-		if mayMatch {
-			found = v.Range
+		if chunks == 0 {
+			run = v.Range
 		}
-		return !mayMatch
+		run = geo.Range{First: min(run.First, v.First), Last: max(run.Last, v.Last)}
+		chunks++
+		return chunks < maxRunChunks
 	})
 	if err != nil {
 		return r
 	}
-	return found
+	return run
+}
+
+// mayMatch reports whether a chunk that has not been read may have a matching entry.
+func (s *search) mayMatch(v *view) bool {
+	if v.damage != nil {
+		return true
+	}
+	if v.segment != nil {
+		return !s.excludes(v) && len(v.present()) > 0
+	}
+	for i := range v.entries(v.Range) { // the tail has no summaries
+		if s.filter.Matches(v.chunk.Subject(i)) {
+			return true
+		}
+	}
+	return false
 }
 
 // OffsetAt has no way to report an error. It then returns the first offset that it has not examined, so that no entry is skipped. In a

@@ -320,6 +320,22 @@ func (c checker) span() error {
 	if got := c.store.Span(topics); len(geo.Minus(want, geo.Ranges{got})) > 0 {
 		return fmt.Errorf("Span(%q) = %v, which does not include %v", topics, got, want)
 	}
+	r := c.RandomRange(c.random)
+	var runs geo.Ranges
+	for rest := r; ; {
+		run := c.store.NextSpan(topics, rest)
+		if run.Len() == 0 {
+			break
+		}
+		if run.Intersect(rest) != run {
+			return fmt.Errorf("NextSpan(%q, %v) = %v", topics, rest, run)
+		}
+		runs = runs.Add(run)
+		rest.First = run.Last + 1
+	}
+	if missed := geo.Minus(want.Intersect(r), runs); len(missed) > 0 {
+		return fmt.Errorf("NextSpan(%q) skips %v", topics, missed)
+	}
 	return nil
 }
 
