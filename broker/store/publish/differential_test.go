@@ -176,6 +176,9 @@ func scripts() map[string][]step {
 		all["single"] = append(all["single"], withLines(fmt.Sprint("in.", i), line))
 		all["alone in a batch"] = append(all["alone in a batch"], fast(fmt.Sprint(i), 1, "fail", "1.2 "+line)...)
 		all["in a batch"] = append(all["in a batch"], fast(fmt.Sprint(i), 2, "ok", "1.0", "2.1 "+line, "3.1", "4.3")...)
+		for _, other := range headerLines[:i] { // for the order of the checks
+			all["pairs"] = append(all["pairs"], withLines("in.1", line, other), withLines("in.pair.1.fail.1.2.$FI", line, other))
+		}
 	}
 	for _, header := range []string{
 		"NATS/1.0\r\n\r\n", "NATS/1.0 503\r\n\r\n", "NATS/1.0 100 Idle\r\nNats-Msg-Id: a\r\n\r\n", "NATS/1.0", "garbage", "NATS/1.0\r\nNats-TTL: 1h",
@@ -205,9 +208,16 @@ func scripts() map[string][]step {
 			fast("end", 2, mode, "1.0", "5.3"),
 			fast("duplicates", 1, mode, "1.0 Nats-Msg-Id: a", "2.1 Nats-Msg-Id: a", "3.2 Nats-Msg-Id: a"), fast("duplicate", 1, mode, "1.2 Nats-Msg-Id: a"))
 	}
-	// A second batch begins slowly, and takes half of the flow until it ends.
+	all["rollup"] = []step{
+		{subject: "LOG.b", reply: "in.1"}, withLines("in.2", "Nats-Rollup: all"),
+		{subject: "LOG.b", reply: "in.3", header: string(block("Nats-Expected-Last-Subject-Sequence: 0"))},
+	}
+	// Other batches begin slowly, and reduce the flow of the first. One of them ends.
 	for i := 1; i <= 1400; i++ {
 		all["flow"] = append(all["flow"], fast("first", 1000, "fail", fmt.Sprintf("%d.%d", i, min(i-1, 1)))...)
+		if i > 600 && i < 610 {
+			all["flow"] = append(all["flow"], fast(fmt.Sprint(i), 1000, "fail", "1.0")...)
+		}
 		if i <= 600 {
 			all["flow"] = append(all["flow"], fast("second", 1000, "fail", fmt.Sprintf("%d.%d", i, min(i-1, 1)+i/600))...)
 		}
@@ -219,7 +229,7 @@ func TestScriptsMatchNATSServer(t *testing.T) {
 	c := newComparison(t)
 	for name, steps := range scripts() {
 		t.Run(name+" in a bucket", func(t *testing.T) { c.compare(t, "client", 2, steps) })
-		if name != "flow" { // reading all its entries takes too long
+		if name != "flow" && name != "pairs" { // reading all their entries takes too long
 			t.Run(name+" in a log", func(t *testing.T) { c.compare(t, "client", 0, steps) })
 			t.Run(name+" of a team", func(t *testing.T) { c.compare(t, "team", 0, steps) })
 		}

@@ -125,9 +125,9 @@ func (s *Server) Update(ctx context.Context, parts ...Part) error {
 	}
 	s.version++
 	version := s.version
+	s.changed.Notify()
 	s.mu.Unlock()
 
-	s.changed.Notify()
 	for {
 		progress := s.progress.Receive()
 		if s.applied.Load() >= version {
@@ -221,6 +221,10 @@ func (s *Server) wanted() (wanted map[source]bool, version uint64) {
 	defer s.mu.Unlock()
 	s.w.Lock()
 	defer s.w.Unlock()
+	select {
+	case <-s.changed: // the result includes that change
+	default:
+	}
 	wanted = map[source]bool{}
 	if s.draining || s.w.Err() != nil {
 		return wanted, s.version

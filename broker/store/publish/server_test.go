@@ -354,45 +354,72 @@ func TestDrainWaitsForTheConfirmer(t *testing.T) {
 	}
 }
 
-// stuckConn is a connection whose writes wait while a lock is held.
+// stuckConn is a connection whose reads or writes wait while a lock is held.
 type stuckConn struct {
 	net.Conn
-	writable *sync.RWMutex
+	readable, writable sync.RWMutex
 }
 
-func (c stuckConn) Write(b []byte) (int, error) {
+func (c *stuckConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.readable.RLock()
+	defer c.readable.RUnlock()
+	return n, err
+}
+
+func (c *stuckConn) Write(b []byte) (int, error) {
 	c.writable.RLock()
 	defer c.writable.RUnlock()
 	return c.Conn.Write(b)
 }
 
-func TestUnwrittenRepliesDoNotBlockTheShard(t *testing.T) {
-	s := startServer(t, false)
-	var writable sync.RWMutex
-	broker := brokerOf(s)
+// newStuckDeployment returns a deployment without a gate, whose Server buffers only one reply.
+func newStuckDeployment(t *testing.T) (*deployment, *stuckConn) {
+	d := &deployment{t: t, nats: startServer(t, false), shard: newTestShard(t)}
+	conn := &stuckConn{Conn: must.Get(d.nats.InProcessConn())(t)}
+	broker := brokerOf(d.nats)
 	broker.Wire = func() wire.Config {
-		return wire.Config{User: "agent", WriteBuffer: 1, Dial: func(context.Context) (net.Conn, error) {
-			conn, err := s.InProcessConn()
-			return stuckConn{conn, &writable}, err
-		}}
+		return wire.Config{User: "agent", WriteBuffer: 1, Dial: func(context.Context) (net.Conn, error) { return conn, nil }}
 	}
-	sh := newTestShard(t)
-	sh.create(orders, logPart)
-	sh.run()
-	must.NoError(t, runServer(t, sh, broker, Config{}).Update(t.Context(), partOf(orders)))
-	js := must.Get(jetstream.New(natstest.Connect(t, s)))(t)
+	d.shard.create(orders, logPart)
+	d.shard.run()
+	d.Server = runServer(t, d.shard, broker, Config{})
+	d.update(partOf(orders))
+	d.nc = natstest.Connect(t, d.nats)
+	d.js = must.Get(jetstream.New(d.nc))(t)
+	return d, conn
+}
 
+func TestUnwrittenRepliesDoNotBlockTheShard(t *testing.T) {
+	d, conn := newStuckDeployment(t)
 	var futures []jetstream.PubAckFuture
 	func() {
-		writable.Lock()
-		defer writable.Unlock()
-		for i := range 10 {
-			futures = append(futures, must.Get(js.PublishAsync("orders.a", nil))(t))
-			must.WaitFor(t, time.Second, "a commit", func() bool { return len(sh.entries(orders)) > i })
+		conn.writable.Lock()
+		defer conn.writable.Unlock()
+		for i := range geo.Offset(10) {
+			futures = append(futures, must.Get(d.js.PublishAsync("orders.a", nil))(t))
+			must.WaitFor(t, time.Second, "a commit", func() bool { return d.shard.last(orders) > i })
 		}
 	}()
 	for _, future := range futures {
 		awaitAck(t, future)
+	}
+}
+
+func TestDrainStoresMessagesThatTheServerHasSent(t *testing.T) {
+	d, conn := newStuckDeployment(t)
+	drained := make(chan error, 1)
+	func() {
+		conn.readable.Lock()
+		defer conn.readable.Unlock()
+		must.NoError(t, d.nc.Publish("orders.a", []byte("a")))
+		must.NoError(t, d.nc.Flush())
+		go func() { drained <- d.Drain(t.Context()) }()
+		must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
+	}()
+	must.NoError(t, <-drained)
+	if got := d.shard.bodies(orders); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("stored %q", got)
 	}
 }
 
