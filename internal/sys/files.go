@@ -56,6 +56,15 @@ func RewriteFile(path string, text []byte) error {
 	return Fsync(filepath.Dir(path))
 }
 
+// MkdirDurably creates a directory with mode 0700 unless it exists, and fsyncs its parent. Without that, a power failure can
+// lose the directory with all the files that were synced in it.
+func MkdirDurably(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return Fsync(filepath.Dir(dir))
+}
+
 // Fsync fsyncs a file or directory.
 func Fsync(path string) error {
 	file, err := os.Open(path)

@@ -31,7 +31,7 @@ func CopyConfiguration(data, stream string) error {
 	if there, err := os.ReadFile(path); err == nil && bytes.Equal(there, meta) {
 		return nil
 	}
-	if err := os.MkdirAll(copies(data), 0o700); err != nil {
+	if err := sys.MkdirDurably(copies(data)); err != nil {
 		return err
 	}
 	return sys.ReplaceFileDurably(path, meta)

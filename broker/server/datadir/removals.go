@@ -31,7 +31,7 @@ func Removing(data, stream string) bool {
 
 // NoteRemoval durably records that a stream is about to be removed.
 func NoteRemoval(data, stream string) error {
-	if err := os.MkdirAll(removals(data), 0o700); err != nil {
+	if err := sys.MkdirDurably(removals(data)); err != nil {
 		return err
 	}
 	marker := filepath.Join(removals(data), stream)

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 
 	"geomq/geo/vote"
+	"geomq/internal/sys"
 )
 
 // maxElections limits the elections in which a node is a witness.
@@ -53,7 +53,7 @@ func (w *Witness) election(msg message) (*Election, error) {
 	case len(w.elections) >= maxElections:
 		return nil, fmt.Errorf("%w: %s is a witness for %d groups already", ErrMessage, w.Self, maxElections)
 	}
-	if err := os.MkdirAll(w.Dir, 0o700); err != nil {
+	if err := sys.MkdirDurably(w.Dir); err != nil {
 		return nil, err
 	}
 	e, err := newElection(electionConfig{
