@@ -57,7 +57,7 @@ need_history() {
 
 # prepare_slow provides what the suites with fault tests need.
 prepare_slow() {
-  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs sysctl:procps strace:strace script:bsdutils
+  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs sysctl:procps script:bsdutils
   [ -d test/chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix test/chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
   timeout 600 go tool -modfile=test/chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
   need_history

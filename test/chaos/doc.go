@@ -218,10 +218,9 @@
 // Package internal/tool/lab describes how the simulated network differs from a real one. Killing a process does not discard
 // the page cache; PowerCut simulates that.
 //
-// PowerCut reverts each file to a state that the disk could have held, up to 5 s earlier. It keeps data that the kernel
-// reports as synced (cachestat, Linux 6.5 and later). The model does not cover disks that ignore fsync, reordered page
-// writes within a file, or directories that outlive their files. TestSlowNewBlockFilesSurviveAPowerCut also runs the
-// brokers under strace, and removes each new block file whose directory was not synced, as POSIX allows.
+// [Regions.PowerCut] reverts each file and directory to a state that the disk could have held, up to 10 s earlier, and keeps only
+// what the process has synced. It needs Linux 5.5, and its comment lists what the model omits.
+// TestSlowNewBlockFilesSurviveAPowerCut also removes each new block file whose directory was not synced, as POSIX allows.
 //
 // Functions that take a testing.TB must be called from the test's goroutine. History is safe for concurrent use.
 package chaos

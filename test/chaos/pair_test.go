@@ -49,11 +49,9 @@ type pair struct {
 
 var pairNodes = []string{"us-east-1", "us-east-2", "eu-west-1"}
 
-func startPair(t testing.TB, witness bool) *pair { return startPairOf(t, witness, configs.FlushAsync) }
-
-func startPairOf(t testing.TB, witness bool, flush configs.Flush) *pair {
+func startPair(t testing.TB, witness bool) *pair {
 	t.Helper()
-	return startPairWith(t, witness, func(c *configs.Config) { c.Logs[0].Flush = flush })
+	return startPairWith(t, witness, func(c *configs.Config) { c.Logs[0].Flush = configs.FlushAsync })
 }
 
 func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) *pair {

@@ -12,27 +12,18 @@ import (
 )
 
 // powerCut cuts the power of the given nodes of us-east at once.
-func (p *pair) powerCut(rng *rand.Rand, names ...string) {
+func (p *pair) powerCut(rng *rand.Rand, flush configs.Flush, names ...string) {
 	p.t.Helper()
 	at := time.Now()
 	for _, name := range names {
 		p.nodes[name].process.Kill()
 	}
 	for _, name := range names {
-		s := p.nodes[name]
-		s.losePower(p.t, rng, at)
-		if !s.flushed {
+		p.nodes[name].losePower(p.t, rng, at)
+		if flush != configs.FlushSync {
 			p.RecordDiskLoss(p.Origin, at.Add(-2*maxRollback)) // acknowledgements are recorded under the origin's name
 			p.lossAllowed = true
 		}
-	}
-}
-
-func (p *pair) record() {
-	for _, name := range pairNodes[:2] {
-		s := p.nodes[name]
-		s.recorded, s.recorder = true, startRecorder(s.data)
-		p.t.Cleanup(func() { s.endRecorder(p.t) })
 	}
 }
 
@@ -43,8 +34,13 @@ func TestSlowMastersLosePower(t *testing.T) {
 		t.Run(string(flush), func(t *testing.T) {
 			seed := testkit.Seed(t)
 			rng := rand.New(rand.NewPCG(seed, 0))
-			p := startPairOf(t, true, flush)
-			p.record()
+			p := preparePair(t, true, func(c *configs.Config) { c.Logs[0].Flush = flush })
+			for _, name := range pairNodes[:2] {
+				p.nodes[name].record(t)
+			}
+			for _, name := range pairNodes {
+				p.launch(name)
+			}
 			for round := range 4 {
 				master, slave := p.master()
 				p.connectVia(slave)
@@ -53,7 +49,7 @@ func TestSlowMastersLosePower(t *testing.T) {
 				if round == 3 {
 					cut = pairNodes[:2]
 				}
-				p.powerCut(rng, cut...)
+				p.powerCut(rng, flush, cut...)
 				if round == 3 {
 					p.launch(slave)
 				}

@@ -7,39 +7,39 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
+
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/tool/lab"
 )
 
-// maxRollback is how far a power cut may roll a file back. Writes that JetStream has not synced stay in the page cache
-// until writeback.
+// maxRollback is how far a power cut may roll a file back. Unsynced writes stay in the page cache until writeback.
 const maxRollback = 5 * time.Second
 
 // PowerCut simulates a simultaneous power failure in the given regions: it kills their processes and discards a random
 // part of each page cache. It returns the earliest time whose writes may be lost. After Launch or Restart, a node sees
 // a new boot ID. It requires Options.PowerCuts.
 //
-// JetStream appends to block files, replaces other files, and syncs neither until its sync interval has passed.
-// Directory entries are therefore rolled back to a single moment in the last five seconds, because the file system
-// journal keeps their order. Each file has its contents of that moment or of up to five seconds earlier, because files
-// are written back in any order. A new file may be empty.
+// No file is trusted. The recorder intercepts every sync of the process, so the model need not know what geomq syncs, and it
+// detects a missing one. Each directory gets the names that it had at a random moment in the last five seconds, but not before its
+// own last sync. Each file gets its contents of that moment or of up to five seconds earlier, but not before its own last sync. So a
+// new file may be empty, and an overwrite may be undone in some sectors or in all.
 //
-// Synced data survives. Linux 6.5 and later report how much of a file is on disk (cachestat), so the model need not
-// know what geomq syncs, and it detects a missing fsync. As in a journaling file system, an fsync also persists all
-// earlier directory entries. The kernel does not report whether a rename is durable, so the names of geomq's own files
-// and of its synchronously flushed streams are assumed to be. Without cachestat, so are their contents and all logs
-// with `flush: sync`.
+// JetStream relies on a journaling file system, so its directory has two more guarantees. All names there are rolled back to the
+// same moment, which is not before the last sync of anything there. A file that has replaced another has its initial contents.
+// With Options.StrictDirectories, a new block file still survives only if its directory, and every new one above it, was synced.
+// It may have been moved since: a purge moves the newest block to a new directory, which the server does not sync.
 //
-// With Options.StrictDirectories, the fsync of a file does not make its name durable: a new block file survives only if
-// its directory, and every new directory above it, was synced.
-//
-// Not modelled: disks that ignore fsync, out-of-order writeback within a file (which leaves zeros or stale bytes),
-// in-place modifications, and directories that outlive their files.
+// Not modelled: disks that ignore fsync, zeros or stale bytes in an appended tail, overwrites in block files, and the atomicity
+// of a rename from one directory to another.
 func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (since time.Time) {
 	t.Helper()
 	at := time.Now()
@@ -63,30 +63,48 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	if recorded == nil {
 		t.Fatalf("%s is not being recorded: set Options.PowerCuts", s.Name)
 	}
-	recorded.scan(time.Now())
 	s.endRecorder(t)
-	var unlinked []string
-	if s.trace != nil {
-		var sizes map[string]int64
-		unlinked, sizes = s.trace.replay(t, s.process.Cmd.Process.Pid)
-		recorded.noteSynced(sizes)
-	}
 	rng = rand.New(rand.NewPCG(rng.Uint64(), 0)) // consume a fixed amount of the caller's randomness
-	names := at.Add(-time.Duration(rng.Int64N(int64(maxRollback))))
-	taken, err := recorded.rollBack(rng, names, s.durable)
-	if err != nil {
-		t.Fatalf("roll %s back by %s: %v", s.data, at.Sub(names), err)
+	back := rollback{recorder: recorded, rng: rng, cut: at, strict: s.strict}
+	if err := back.run(); err != nil {
+		t.Fatalf("roll %s back: %v", s.data, err)
 	}
-	t.Logf("power cut in %s: %d files are older or shorter, %d bytes of blocks lost", s.Name, taken.files, taken.bytes)
-	for _, block := range unlinked {
-		t.Logf("power cut in %s: the directory entry of %s was not synced", s.Name, recorded.relative(block))
-		if err := ignoreNotExist(os.Remove(block)); err != nil {
-			t.Fatal(err)
-		}
+	t.Logf("power cut in %s: %d changes undone, %d bytes lost", s.Name, back.files, back.bytes)
+	for _, block := range back.unsynced {
+		t.Logf("power cut in %s: the directory entry of %s was not synced", s.Name, block)
 	}
 	if err := reboot(s.data); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// record makes the site's later processes run under a recorder.
+func (s *site) record(t testing.TB) {
+	if runtime.GOOS != "linux" {
+		t.Skip("power cuts need Linux")
+	}
+	s.run = s.startRecorded
+	t.Cleanup(func() { s.endRecorder(t) })
+}
+
+// startRecorded starts geomq. The recorder outlives a process that is killed, as its unsynced writes do.
+func (s *site) startRecorded(t testing.TB, args ...string) *testkit.Process {
+	t.Helper()
+	if s.recorder == nil {
+		s.recorder = must.Get(newRecorder(s.data))(t)
+		s.recorder.group.Go(s.recorder.run)
+	}
+	cmd := exec.Command(testkit.Binary(t), args...)
+	var process *lab.Process
+	var startErr error
+	stop, err := interceptSyncs(s.recorder, func() { process, startErr = lab.Run(cmd) })
+	if err != nil {
+		t.Fatalf("intercept syncs with seccomp: %v", err)
+	}
+	t.Cleanup(stop)
+	must.NoError(t, startErr)
+	t.Cleanup(process.Kill)
+	return &testkit.Process{Process: process}
 }
 
 // endRecorder stops the recorder before the test modifies the data directory. The next launch starts a new recorder.
@@ -95,28 +113,10 @@ func (s *site) endRecorder(t testing.TB) {
 	if s.recorder == nil {
 		return
 	}
-	if err := s.recorder.end(); err != nil {
+	if err := s.recorder.end(time.Now()); err != nil {
 		t.Fatalf("record %s: %v", s.data, err)
 	}
 	s.recorder = nil
-}
-
-// durable reports whether geomq syncs the file and its directory before relying on it.
-func (s *site) durable(path string) bool {
-	if s.flushed && !slices.ContainsFunc(s.lazy, func(log string) bool { return strings.Contains(path, log) }) {
-		return true
-	}
-	broker, below, found := strings.Cut(path, "jetstream"+string(filepath.Separator))
-	if !found || broker != "" {
-		return true
-	}
-	return slices.ContainsFunc(strings.Split(below, string(filepath.Separator)), flushedStream)
-}
-
-// flushedStream reports whether stream holds geomq's own records, which are flushed before they take effect. Seals are
-// not flushed, because they can be recomputed.
-func flushedStream(stream string) bool {
-	return strings.HasPrefix(stream, "GEOMQ") && !strings.HasPrefix(stream, "GEOMQ-SEALS")
 }
 
 // bootID is the file that identifies the current boot on Linux.

@@ -4,13 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -18,64 +20,67 @@ const (
 	scanInterval = 100 * time.Millisecond
 	// historyWindow is how long a recorder keeps old versions.
 	historyWindow = 12 * time.Second
+	// maxSyncCopy is the size of the largest file that is read at each of its syncs. For a larger one, that would slow the process
+	// down too much, so its writes up to the next scan count as synced.
+	maxSyncCopy = 1 << 20
 )
 
-// recorder tracks the files of a data directory so that PowerCut can roll it back. A hard link to each file keeps
-// replaced and removed files available with the same inode. Most files are append-only, so only their sizes are
-// recorded. Where the kernel reports it, the recorder also tracks how much of each file is on disk.
+// recorder keeps the history of a data directory so that PowerCut can roll it back. It records a version of each file and directory
+// at every scan that finds it changed, and at every sync that interceptSyncs reports. A hard link to each file keeps replaced and
+// removed files available with the same inode.
 type recorder struct {
-	data         string // directory
-	shadow       string // directory of the hard links, named by inode
-	hasCachestat bool   // the kernel reports dirty pages
-	group        sync.WaitGroup
-	stop         chan struct{}
+	data   string // directory, without symbolic links
+	shadow string // directory of the hard links, named by inode
+	group  sync.WaitGroup
+	stop   chan struct{}
 
-	mu    sync.Mutex // guards the fields below
-	files map[string][]version
-	// onDisk is the size up to which a file was seen to be on disk, by inode.
-	onDisk map[uint64]int64
-	// synced is the time of the last observed fsync. Directory entries up to then are on disk too.
-	synced time.Time
-	// rewalking is set while a scan repeats its walk, which must not observe further fsyncs.
-	rewalking bool
+	mu     sync.Mutex // guards the fields below, and the inodes. A sync waits for it, so a scan holds it for one inode at a time.
+	root   *inode
+	inodes map[uint64]*inode
+	// journaled is the time up to which all names in JetStream's directory are on disk. If journalPending is set, a sync has
+	// advanced it, and the next scan will find those names.
+	journaled      time.Time
+	journalPending bool
 	// scans holds the scan times. On a busy machine they are more than scanInterval apart.
 	scans []time.Time
+	ended bool
 	err   error
 }
 
-// version is the state of a path from a given time on.
-type version struct {
-	at    time.Time // zero in the first scan
-	inode uint64    // 0 if the path does not exist
-	size  int64
-}
-
-// startRecorder scans the data directory until end is called.
-func startRecorder(data string) *recorder {
-	r := newRecorder(data)
-	r.hasCachestat = reportsDirty(r.shadow)
-	r.scan(time.Time{})
-	r.group.Go(r.run)
-	return r
-}
-
-// newRecorder returns a recorder that has not scanned yet.
-func newRecorder(data string) *recorder {
-	r := &recorder{data: data, shadow: data + ".shadow", stop: make(chan struct{}), files: map[string][]version{}, onDisk: map[uint64]int64{}}
+// newRecorder creates the data directory if necessary, and takes its content to be on disk.
+func newRecorder(data string) (*recorder, error) {
+	if err := os.MkdirAll(data, 0o700); err != nil {
+		return nil, err
+	}
+	data, err := filepath.EvalSymlinks(data)
+	if err != nil {
+		return nil, err
+	}
+	r := &recorder{data: data, shadow: data + ".shadow", stop: make(chan struct{}), inodes: map[uint64]*inode{}}
 	_ = os.RemoveAll(r.shadow) // from the previous run; leftovers are harmless
-	r.err = os.MkdirAll(r.shadow, 0o700)
-	return r
+	if err := os.MkdirAll(r.shadow, 0o700); err != nil {
+		return nil, err
+	}
+	if r.root, err = r.track(data, "", time.Time{}); err != nil {
+		return nil, err
+	}
+	r.scan(time.Time{})
+	for _, n := range r.inodes {
+		n.noteNamesSynced()
+	}
+	return r, r.err
 }
 
+// run scans until end is called.
 func (r *recorder) run() {
 	ticker := time.NewTicker(scanInterval)
 	defer ticker.Stop()
 	for n := 1; ; n++ {
 		select {
-		case now := <-ticker.C:
-			r.scan(now)
+		case <-ticker.C:
+			r.scan(time.Now())
 			if n%20 == 0 {
-				r.forget(now.Add(-historyWindow))
+				r.forget(time.Now().Add(-historyWindow))
 			}
 		case <-r.stop:
 			return
@@ -83,113 +88,179 @@ func (r *recorder) run() {
 	}
 }
 
-// end stops the recorder and returns the errors of its scans.
-func (r *recorder) end() error {
+// end records the final state, and returns the errors of all scans.
+func (r *recorder) end(now time.Time) error {
 	close(r.stop)
 	r.group.Wait()
+	r.scan(now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.ended = true
+	for _, n := range r.inodes {
+		if n.dir != nil {
+			n.dir.Close()
+		}
+	}
 	return r.err
 }
 
 // scan records the changes since the last scan.
 func (r *recorder) scan(now time.Time) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.scans = append(r.scans, now)
-	// A walk is not atomic. If it observes an fsync, it may have missed directory entries that the fsync made durable.
-	before := r.synced
-	r.walk(now)
-	if !r.synced.Equal(before) {
-		r.rewalking = true
-		r.walk(now)
-		r.rewalking = false
+	if r.journalPending {
+		r.journalPending = false
+		r.journaled = now
+	}
+	r.mu.Unlock()
+
+	for queue := []*inode{r.root}; len(queue) > 0; queue = queue[1:] {
+		r.mu.Lock()
+		r.fail(r.record(queue[0], now))
+		queue = slices.AppendSeq(queue, maps.Values(queue[0].latest().names))
+		r.mu.Unlock()
 	}
 }
 
-func (r *recorder) walk(now time.Time) {
-	there := map[string]bool{}
-	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return ignoreNotExist(err)
-		}
-		there[path] = true
-		return r.record(path, now)
-	})
-	for path, versions := range r.files {
-		if last := versions[len(versions)-1]; !there[path] && last.inode != 0 {
-			r.files[path] = append(versions, version{at: now})
-		}
-	}
-	r.err = errors.Join(r.err, err)
-}
+// fail records an error, unless a file has merely disappeared.
+func (r *recorder) fail(err error) { r.err = errors.Join(r.err, ignoreNotExist(err)) }
 
-// record records one file. It links a new file first.
-func (r *recorder) record(path string, now time.Time) error {
-	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() {
-		return ignoreNotExist(err)
+// record adds a version to an inode if it has changed.
+func (r *recorder) record(n *inode, now time.Time) error {
+	if n.dir == nil {
+		return n.recordFile(now)
 	}
-	versions := r.files[path]
-	is := version{at: now, inode: inodeOf(info), size: info.Size()}
-	if len(versions) > 0 {
-		last := versions[len(versions)-1]
-		if last.inode == is.inode && last.size == is.size {
-			r.measure(path, last, now)
-			return nil
+	entries, err := os.ReadDir(n.path)
+	if err != nil {
+		return err
+	}
+	previous := n.latest().names
+	names := map[string]*inode{}
+	for _, entry := range entries {
+		if !entry.IsDir() && !entry.Type().IsRegular() {
+			continue
+		}
+		child, err := r.track(filepath.Join(n.path, entry.Name()), entry.Name(), now)
+		if errors.Is(err, fs.ErrNotExist) {
+			return r.record(n, now) // it may have been renamed, and must not be missed under both names
+		}
+		if err != nil {
+			return err
+		}
+		names[entry.Name()] = child
+		if old := previous[entry.Name()]; old != nil && old != child {
+			child.replacement = true
 		}
 	}
-	fresh := len(versions) == 0 || versions[len(versions)-1].inode != is.inode
-	if fresh {
-		if is.inode, is.size, err = r.link(path); err != nil {
-			return ignoreNotExist(err)
-		}
+	if len(n.versions) == 0 || !maps.Equal(names, previous) {
+		n.add(version{at: now, names: names})
 	}
-	r.files[path] = append(versions, is)
-	if now.IsZero() {
-		r.onDisk[is.inode] = is.size
-	}
-	r.measure(path, is, now)
 	return nil
 }
 
-// measure records how much of the file is on disk. Writeback takes half a minute, so data that is clean sooner was
-// synced. The exception is a file that just replaced another, which some file systems write immediately.
-func (r *recorder) measure(path string, is version, now time.Time) {
-	if !r.hasCachestat || r.rewalking || r.onDisk[is.inode] >= is.size {
-		return
+// track returns the inode at a path. It begins the history of a new one.
+func (r *recorder) track(path, name string, now time.Time) (*inode, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
 	}
-	inode, size, written := clean(path)
-	if !written || size <= r.onDisk[inode] {
-		return
+	if n := r.inodes[inodeOf(info)]; n != nil {
+		return n, nil
 	}
-	// The copy of a stream's configuration is synced before it replaces the previous one.
-	if _, seen := r.onDisk[inode]; seen || filepath.Base(filepath.Dir(path)) == "stream-configurations" {
-		r.synced = now
+	pin := r.pinFile
+	if info.IsDir() {
+		pin = pinDir
 	}
-	r.onDisk[inode] = size
+	n, err := pin(path)
+	if err != nil {
+		return nil, err
+	}
+	if known := r.inodes[n.number]; known != nil { // it has just been renamed to this path
+		n.dir.Close()
+		return known, nil
+	}
+	r.inodes[n.number] = n
+	n.appendOnly = filepath.Ext(name) == ".blk"
+	return n, ignoreNotExist(r.record(n, now))
 }
 
-// link creates a hard link to the current file at path.
-func (r *recorder) link(path string) (inode uint64, size int64, err error) {
-	held := filepath.Join(r.shadow, "new")
-	if err := os.Link(path, held); err != nil {
-		return 0, 0, err
+func pinDir(path string) (*inode, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
 	}
+	info, err := dir.Stat()
+	if err != nil {
+		dir.Close()
+		return nil, err
+	}
+	return &inode{number: inodeOf(info), path: fmt.Sprintf("/proc/self/fd/%d", dir.Fd()), dir: dir}, nil
+}
+
+func (r *recorder) pinFile(path string) (*inode, error) {
+	held := filepath.Join(r.shadow, "new")
+	if err := unix.Linkat(unix.AT_FDCWD, path, unix.AT_FDCWD, held, unix.AT_SYMLINK_FOLLOW); err != nil {
+		return nil, &fs.PathError{Op: "link", Path: path, Err: err}
+	}
+	defer os.Remove(held) // a rename onto another link to the same file leaves both
 	info, err := os.Lstat(held)
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
-	inode = inodeOf(info)
-	if err := os.Rename(held, r.linkPath(inode)); err != nil {
-		return 0, 0, err
-	}
-	_ = os.Remove(held) // a rename onto another link to the same file leaves both
-	return inode, info.Size(), nil
+	n := &inode{number: inodeOf(info), path: filepath.Join(r.shadow, fmt.Sprint(inodeOf(info)))}
+	return n, os.Rename(held, n.path)
 }
 
-// linkPath returns the path of the hard link for an inode.
-func (r *recorder) linkPath(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
+// noteSync records that a process is about to sync a descriptor, which is given as its path in /proc.
+func (r *recorder) noteSync(descriptor string, now time.Time) {
+	path, _ := os.Readlink(descriptor) // empty if the process has been killed
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended || !isWithin(path, r.data) {
+		return
+	}
+	n, err := r.track(descriptor, filepath.Base(path), now)
+	if err != nil {
+		r.fail(err)
+		return
+	}
+	if isWithin(path, filepath.Join(r.data, jetStreamDir)) || isWithin(path, filepath.Join(r.data, configurationsDir)) {
+		r.journalPending = true
+	}
+	if n.dir == nil && !n.appendOnly && n.latest().size > maxSyncCopy {
+		n.syncPending = true
+		return
+	}
+	r.fail(r.record(n, now))
+	n.synced = n.latest().at
+	n.noteNamesSynced()
+}
+
+// noteSynchronousOpen records that a process is about to open a file with O_SYNC. To know its inode, it creates the file first.
+func (r *recorder) noteSynchronousOpen(path string, flags int, mode fs.FileMode) {
+	dir, _ := filepath.EvalSymlinks(filepath.Dir(path)) // empty if the open will fail
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended || !isWithin(dir, r.data) {
+		return
+	}
+	if flags&os.O_EXCL != 0 {
+		r.fail(fmt.Errorf("%s: the model does not support O_SYNC with O_EXCL", path))
+		return
+	}
+	file, err := os.OpenFile(path, flags&os.O_CREATE, mode)
+	if err != nil {
+		r.fail(err)
+		return
+	}
+	file.Close()
+	n, err := r.track(path, filepath.Base(path), time.Now())
+	if err != nil {
+		r.fail(err)
+		return
+	}
+	n.synchronous = true
+}
 
 // lastScanBefore returns the time of the last scan before at. A rollback to at loses all writes after that scan.
 func (r *recorder) lastScanBefore(at time.Time) time.Time {
@@ -206,36 +277,43 @@ func (r *recorder) forget(horizon time.Time) {
 	for len(r.scans) > 1 && r.scans[1].Before(horizon) {
 		r.scans = r.scans[1:]
 	}
-	wanted := map[uint64]bool{}
-	for path, versions := range r.files {
-		old := 0
-		for old+1 < len(versions) && versions[old+1].at.Before(horizon) {
-			old++
+	wanted := map[*inode]bool{}
+	var keep func(*inode)
+	keep = func(n *inode) {
+		if wanted[n] {
+			return
 		}
-		if versions = versions[old:]; len(versions) == 1 && versions[0].inode == 0 && versions[0].at.Before(horizon) {
-			delete(r.files, path)
-			continue
+		wanted[n] = true
+		for len(n.versions) > 1 && n.versions[1].at.Before(horizon) {
+			n.versions = slices.Delete(n.versions, 0, 1)
 		}
-		r.files[path] = versions
-		for _, v := range versions {
-			wanted[v.inode] = true
+		for _, v := range n.versions {
+			for _, child := range v.names {
+				keep(child)
+			}
 		}
 	}
-	links, err := os.ReadDir(r.shadow)
-	r.err = errors.Join(r.err, err)
-	for _, link := range links {
-		var inode uint64
-		if _, err := fmt.Sscan(link.Name(), &inode); err == nil && !wanted[inode] {
-			r.err = errors.Join(r.err, os.Remove(filepath.Join(r.shadow, link.Name())))
-			delete(r.onDisk, inode)
+	keep(r.root)
+	for _, n := range r.inodes {
+		if n.latest().at.After(horizon) { // a sync may have found it before a scan has found its name
+			keep(n)
+		}
+	}
+	for number, n := range r.inodes {
+		if wanted[n] {
+			continue
+		}
+		delete(r.inodes, number)
+		if n.dir != nil {
+			r.fail(n.dir.Close())
+		} else {
+			r.fail(os.Remove(n.path))
 		}
 	}
 }
 
-// relative returns path relative to the data directory.
-func (r *recorder) relative(path string) string {
-	return strings.TrimPrefix(strings.TrimPrefix(path, r.data), string(filepath.Separator))
-}
+// isWithin reports whether path is dir or below it.
+func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
 
 // ignoreNotExist returns nil if err is fs.ErrNotExist, and err otherwise.
 func ignoreNotExist(err error) error {
@@ -243,11 +321,4 @@ func ignoreNotExist(err error) error {
 		return nil
 	}
 	return err
-}
-
-func inodeOf(info fs.FileInfo) uint64 {
-	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		return s.Ino
-	}
-	return 0
 }

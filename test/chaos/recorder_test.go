@@ -1,187 +1,211 @@
 package chaos
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
-	"geomq/internal/testkit/parallel"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"geomq/broker/server/datadir"
+	"geomq/broker/store/vfs"
+	"geomq/broker/store/wal"
+	"geomq/internal/sys"
+	"geomq/internal/testkit/must"
 )
 
-func TestPowerCutDiscardsUnsyncedWrites(t *testing.T) {
+// recording is a directory in which the test itself acts as the process.
+type recording struct {
+	*recorder
+	t *testing.T
+}
+
+// newRecording records a directory in which the script setup has run.
+func newRecording(t *testing.T, setup string) recording {
+	if runtime.GOOS != "linux" {
+		t.Skip("power cuts need Linux")
+	}
 	data := filepath.Join(t.TempDir(), "data")
-	blocks := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
-	flushed := filepath.Join(data, "jetstream", "APP", "streams", "GEOMQ-LEDGER", "msgs")
-	put := func(dir, name, text string) {
-		t.Helper()
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path+".tmp", []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Rename(path+".tmp", path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	extend := func(dir, name, text string) {
-		t.Helper()
-		f, err := os.OpenFile(filepath.Join(dir, name), os.O_APPEND|os.O_WRONLY, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		if _, err := f.WriteString(text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	put(blocks, "1.blk", "aaaa")
-	put(blocks, "index.db", "old")
-	put(blocks, "gone", "was here")
-	put(flushed, "1.blk", "x")
-	put(data, "mark", "1")
-	began := time.Now()
-	r := newRecorder(data)
-	inode := func(path string) uint64 {
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return inodeOf(info)
-	}
-	index := inode(filepath.Join(blocks, "index.db"))
-	r.scan(time.Time{})
-	extend(blocks, "1.blk", "bbbb")
-	r.scan(began.Add(20 * time.Second))
-	extend(blocks, "1.blk", "cccc") // after the rollback time
-	extend(flushed, "1.blk", "y")
-	put(blocks, "index.db", "newer")
-	put(blocks, "2.blk", "dddd")
-	put(filepath.Join(filepath.Dir(filepath.Dir(blocks)), "ORDERS@eu-west", "msgs"), "1.blk", "")
-	put(data, "mark", "2")
-	if err := os.Remove(filepath.Join(blocks, "gone")); err != nil {
-		t.Fatal(err)
-	}
-	r.scan(began.Add(30 * time.Second))
-	r.forget(began.Add(10 * time.Second))
-	if r.err != nil {
-		t.Fatal(r.err)
-	}
-	if last := r.lastScanBefore(began.Add(29 * time.Second)); !last.Equal(began.Add(20 * time.Second)) {
-		t.Errorf("last scan is at %s, want 20 s", last.Sub(began))
-	}
-	s := &site{}
-	took, err := r.rollBack(rand.New(rand.NewPCG(1, 1)), began.Add(29*time.Second), s.durable)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := (rollbackLoss{files: 5, bytes: 4}); took != want {
-		t.Errorf("rollBack reports %+v, want %+v", took, want)
-	}
-
-	for name, want := range map[string]string{
-		filepath.Join(blocks, "1.blk"):    "aaaabbbb",
-		filepath.Join(blocks, "index.db"): "old",
-		filepath.Join(blocks, "gone"):     "was here",
-		filepath.Join(flushed, "1.blk"):   "xy",
-		filepath.Join(data, "mark"):       "2",
-	} {
-		got, err := os.ReadFile(name)
-		if err != nil || string(got) != want {
-			t.Errorf("%s holds %q, %v; want %q", strings.TrimPrefix(name, data), got, err, want)
-		}
-	}
-	for _, path := range []string{filepath.Join(blocks, "2.blk"), filepath.Join(filepath.Dir(filepath.Dir(blocks)), "ORDERS@eu-west")} {
-		if _, err := os.Stat(path); !os.IsNotExist(err) {
-			t.Errorf("%s is still there: %v", strings.TrimPrefix(path, data), err)
-		}
-	}
-	if inode(filepath.Join(blocks, "index.db")) != index {
-		t.Errorf("the restored file has a different inode")
-	}
+	must.NoError(t, os.Mkdir(data, 0o700))
+	must.NoError(t, recording{&recorder{data: data}, t}.script(setup))
+	return recording{must.Get(newRecorder(data))(t), t}
 }
 
-// Half of the files get contents older than their directory entries. A new file may then be empty, and one that
-// replaced another has its initial contents.
-func TestWrittenSizeAtEarlierTime(t *testing.T) {
-	second := func(n int) time.Time { return time.Unix(int64(n), 0) }
-	grown := []version{{inode: 7, size: 4}, {at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
-	fresh := []version{{at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
-	replaced := []version{{inode: 6, size: 4}, {at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
+// intercept runs f, and records its syncs.
+func (r recording) intercept(f func() error) {
+	var err error
+	stop := must.Get(interceptSyncs(r.recorder, func() { err = f() }))(r.t)
+	stop()
+	must.NoError(r.t, err)
+}
+
+// powerCut ends the recording at one time, and rolls it back from another.
+func (r recording) powerCut(seed uint64, end, at time.Time, strict bool) {
+	must.NoError(r.t, r.end(end))
+	back := rollback{recorder: r.recorder, rng: rand.New(rand.NewPCG(seed, 0)), cut: at, strict: strict}
+	must.NoError(r.t, back.run())
+}
+
+// script runs commands that are separated by semicolons, such as "write f text; sync f".
+func (r recording) script(commands string) error {
+	var errs []error
+	for command := range strings.SplitSeq(commands, ";") {
+		var verb, name, argument string
+		_, _ = fmt.Sscan(command, &verb, &name, &argument)
+		path := filepath.Join(r.data, name)
+		flags := map[string]int{"write": 0, "append": os.O_APPEND, "o_sync": os.O_SYNC}
+		switch verb {
+		case "write", "append", "o_sync":
+			file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flags[verb], 0o600)
+			_, writeErr := file.WriteString(argument)
+			errs = append(errs, err, writeErr, file.Close())
+		case "sync":
+			errs = append(errs, sys.Fsync(path))
+		case "mkdir":
+			errs = append(errs, os.MkdirAll(path, 0o700))
+		case "remove":
+			errs = append(errs, os.RemoveAll(path))
+		case "rename":
+			errs = append(errs, os.Rename(path, filepath.Join(r.data, argument)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// files returns the base names and contents of all files.
+func (r recording) files() string {
+	var files []string
+	must.NoError(r.t, filepath.WalkDir(r.data, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files = append(files, entry.Name()+"="+string(must.Get(os.ReadFile(path))(r.t)))
+		}
+		return err
+	}))
+	return strings.Join(files, " ")
+}
+
+func TestPowerCutKeepsOnlyWhatWasSynced(t *testing.T) {
+	const streams = "mkdir jetstream/a; mkdir jetstream/b; write jetstream/a/1.blk x"
 	for _, c := range []struct {
-		name     string
-		versions []version
-		contents int
-		want     int64
+		name, setup, script, want string
+		strict                    bool
 	}{
-		{"grown, lately", grown, 20, 12},
-		{"grown, before", grown, 19, 8},
-		{"grown, long before", grown, 1, 4},
-		{"new, since", fresh, 15, 8},
-		{"new, not yet", fresh, 9, 0},
-		{"replaced, not yet", replaced, 9, 8},
+		{name: "new file", script: "write f new; sync f; sync .", want: "f=new"},
+		{name: "new file, unsynced", script: "write f new; sync .", want: "f="},
+		{name: "new file, unsynced directory", script: "write f new; sync f"},
+		{name: "new directory, unsynced parent", script: "mkdir d; write d/f new; sync d/f; sync d"},
+		{name: "sync of the directory too early", script: "sync .; write f new; sync f"},
+		{name: "replacement", setup: "write f old", script: "write t new; sync t; rename t f; sync .", want: "f=new"},
+		{name: "replacement, unsynced", setup: "write f old", script: "write t new; rename t f; sync .", want: "f="},
+		{name: "replacement, unsynced directory", setup: "write f old", script: "write t new; sync t; rename t f", want: "f=old"},
+		{name: "overwrite", setup: "write f old", script: "write f one; sync f; write f two", want: "f=one"},
+		{name: "append", setup: "write f a", script: "append f b; sync f; append f c", want: "f=ab"},
+		{name: "O_SYNC", script: "o_sync t new; rename t f; sync .", want: "f=new"},
+		{name: "removal", setup: "mkdir d; write d/f old; write g old", script: "remove g; sync .; remove d", want: "f=old"},
+		{name: "renamed directory", script: "mkdir d; write d/f new; sync d/f; sync d; rename d e; sync .", want: "f=new"},
+
+		{name: "block, unsynced", setup: streams, script: "append jetstream/a/1.blk y; write jetstream/b/2.blk z", want: "1.blk=x"},
+		{name: "journal", setup: streams, script: "write jetstream/b/2.blk; append jetstream/a/1.blk y; sync jetstream/a/1.blk; write f new",
+			want: "1.blk=xy 2.blk="},
+		{name: "replacement in the journal", setup: streams, script: "write jetstream/a/t y; rename jetstream/a/t jetstream/a/1.blk; sync jetstream/b",
+			want: "1.blk=y"},
+		{name: "strict", setup: streams, strict: true, want: "1.blk=x 2.blk=z",
+			script: "write jetstream/b/2.blk z; sync jetstream/b/2.blk; sync jetstream/b; write jetstream/b/3.blk z; sync jetstream/b/3.blk"},
+		{name: "strict, moved", setup: streams, strict: true, want: "1.blk=x",
+			script: "rename jetstream/a/1.blk jetstream/b/1.blk; sync jetstream/b/1.blk"},
+		{name: "strict, unsynced parent", setup: streams, strict: true, want: "1.blk=x",
+			script: "mkdir jetstream/c; write jetstream/c/2.blk z; sync jetstream/c/2.blk; sync jetstream/c"},
 	} {
-		if got := written(c.versions, versionAt(c.versions, second(25)), second(c.contents)); got != c.want {
-			t.Errorf("%s: %d bytes are left, not %d", c.name, got, c.want)
+		t.Run(c.name, func(t *testing.T) {
+			// The cut is dated before the script, so every seed rolls back as far as it may.
+			for seed := range uint64(4) {
+				r := newRecording(t, c.setup)
+				at := time.Now()
+				r.intercept(func() error { return r.script(c.script) })
+				r.powerCut(seed, time.Now(), at, c.strict)
+				if got := r.files(); got != c.want {
+					t.Errorf("seed %d: the files are %q, want %q", seed, got, c.want)
+				}
+			}
+		})
+	}
+}
+
+func TestPowerCutKeepsOldWritesAndTheirInodes(t *testing.T) {
+	r := newRecording(t, "write f first")
+	began := time.Now()
+	must.NoError(t, r.script("write t second; rename t f"))
+	second := inodeOf(must.Get(os.Stat(filepath.Join(r.data, "f")))(t))
+	r.scan(began.Add(10 * time.Second))
+	must.NoError(t, r.script("write t third; rename t f"))
+	r.scan(began.Add(30 * time.Second))
+	r.forget(began.Add(15 * time.Second))
+	if links := must.Get(os.ReadDir(r.shadow))(t); len(links) != 2 {
+		t.Errorf("%d files are kept, want 2", len(links))
+	}
+	if last := r.lastScanBefore(began.Add(29 * time.Second)); !last.Equal(began.Add(10 * time.Second)) {
+		t.Errorf("the last scan is at %s, want 10 s", last.Sub(began))
+	}
+	r.powerCut(1, began.Add(30*time.Second), began.Add(30*time.Second), false)
+	if got := r.files(); got != "f=second" || inodeOf(must.Get(os.Stat(filepath.Join(r.data, "f")))(t)) != second {
+		t.Errorf("the files are %q, or the inode has changed", got)
+	}
+}
+
+// The first record of each kind creates its directory.
+func TestFirstRecordsInADataDirectorySurviveAPowerCut(t *testing.T) {
+	const stream = "jetstream/APP/streams/S"
+	for name, c := range map[string]struct {
+		write  func(data, stream string) error
+		exists func(data, stream string) bool
+	}{
+		"removal":       {datadir.NoteRemoval, datadir.Removing},
+		"configuration": {datadir.CopyConfiguration, datadir.HasCopy},
+	} {
+		r := newRecording(t, "mkdir "+stream+"; write "+stream+`/meta.inf {"name":"S"}`)
+		began := time.Now()
+		r.intercept(func() error { return c.write(r.data, "S") })
+		r.powerCut(1, time.Now(), began, false)
+		if !c.exists(r.data, "S") {
+			t.Errorf("the %s is lost", name)
 		}
 	}
 }
 
-// Synced data survives, and so do the directory entries that existed at the time of the fsync.
-func TestPowerCutKeepsSyncedWrites(t *testing.T) {
-	data := filepath.Join(parallel.OnDisk(t), "data")
-	msgs := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
-	if err := os.MkdirAll(msgs, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	r := newRecorder(data)
-	if r.hasCachestat = reportsDirty(r.shadow); !r.hasCachestat {
-		t.Skip("the kernel has no cachestat")
-	}
-	grow := func(name string, sync bool) {
-		t.Helper()
-		f, err := os.OpenFile(filepath.Join(msgs, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		if err != nil {
-			t.Fatal(err)
+// The WAL overwrites zeros, and calls fdatasync. In the second round, its file is too large to be read at each sync.
+func TestPowerCutUndoesUnsyncedRecordsOfAWAL(t *testing.T) {
+	for _, size := range []int{1000, 2 * maxSyncCopy} {
+		r := newRecording(t, "")
+		options := wal.Options{FS: vfs.OS(r.data), Dir: "wal"}
+		entry := func(index uint64, size int) []*raftpb.Entry {
+			return []*raftpb.Entry{{Index: &index, Data: bytes.Repeat([]byte{1}, size)}}
 		}
-		defer f.Close()
-		if _, err := f.WriteString("aaaa"); err != nil {
-			t.Fatal(err)
-		}
-		if sync {
-			if err := f.Sync(); err != nil {
-				t.Fatal(err)
+		began := time.Now()
+		var w *wal.WAL
+		r.intercept(func() (err error) {
+			if w, err = wal.Create(options, wal.Position{}, nil); err != nil {
+				return err
 			}
-		}
-	}
-	began := time.Now()
-	r.scan(time.Time{})
-	grow("1.blk", true)
-	grow("2.blk", false)
-	r.scan(began.Add(10 * time.Second))
-	grow("1.blk", true)
-	grow("2.blk", false)
-	grow("3.blk", false)
-	r.scan(began.Add(20 * time.Second))
-	grow("1.blk", false)
-	grow("2.blk", false)
-	grow("4.blk", false)
-	r.scan(began.Add(30 * time.Second))
-	if _, err := r.rollBack(rand.New(rand.NewPCG(2, 1)), began.Add(15*time.Second), (&site{}).durable); err != nil {
-		t.Fatal(err)
-	}
-	for name, sizes := range map[string][]int64{"1.blk": {8}, "2.blk": {4, 8}, "3.blk": {0, 4}, "4.blk": nil} {
-		info, err := os.Stat(filepath.Join(msgs, name))
-		switch {
-		case sizes == nil && !os.IsNotExist(err):
-			t.Errorf("%s is still there: %v", name, err)
-		case sizes != nil && (err != nil || !slices.Contains(sizes, info.Size())):
-			t.Errorf("%s differs in size from one of %v: %v", name, sizes, err)
+			return errors.Join(w.Save(nil, entry(1, size)), w.Sync(), w.Save(nil, entry(2, 1000)), w.Sync())
+		})
+		defer w.Close()
+		r.scan(time.Now())
+		must.NoError(t, w.Save(nil, entry(3, 20_000)))
+		r.powerCut(1, time.Now(), began, false)
+
+		reopened, recovered, err := wal.Open(options, wal.Position{})
+		must.NoError(t, err)
+		defer reopened.Close()
+		if len(recovered.Entries) != 2 {
+			t.Errorf("size %d: recovered %d entries, want 2", size, len(recovered.Entries))
 		}
 	}
 }

@@ -43,7 +43,7 @@ type Options struct {
 	CutGossip bool
 	// PowerCuts enables the recording of data directories, which PowerCut requires.
 	PowerCuts bool
-	// StrictDirectories makes PowerCut also remove the block files whose directories were not synced. It needs strace.
+	// StrictDirectories makes PowerCut also remove the block files whose directories were not synced.
 	StrictDirectories bool
 	// Configure changes each node's configuration before it is written.
 	Configure func(*configs.Config)
@@ -86,13 +86,9 @@ type site struct {
 	direct *Region
 	// run starts geomq on the region's host.
 	run program
-	// recorded enables recorder for the data directory. flushed means that writes are synced before they are
-	// acknowledged, except for the logs in lazy.
-	recorded bool
+	// recorder is nil without Options.PowerCuts, and until the next launch after a power cut.
 	recorder *recorder
-	trace    *directoryTrace // current process's trace; nil without Options.StrictDirectories
-	flushed  bool
-	lazy     []string
+	strict   bool               // Options.StrictDirectories
 	earlier  []*testkit.Process // the processes before the current one, for their output
 	up       bool               // desired state; Failed detects unexpected exits
 }
@@ -195,14 +191,14 @@ func (o *Options) newSite(t testing.TB, c *configs.Config) *site {
 		c.FillDefaults()
 	}
 	s := routeViaGateway(writeConfig(t, c, name), c)
-	s.recorded, s.Secure = o.PowerCuts, o.Secure
+	s.Secure = o.Secure
+	s.strict = o.StrictDirectories
 	if o.run != nil {
 		s.run = o.run
 	}
-	if o.StrictDirectories {
-		s.run = s.startTraced
+	if o.PowerCuts {
+		s.record(t)
 	}
-	t.Cleanup(func() { s.endRecorder(t) })
 	return s
 }
 
@@ -210,12 +206,6 @@ func (o *Options) newSite(t testing.TB, c *configs.Config) *site {
 func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 	t.Helper()
 	s := &site{region: string(c.Region), config: filepath.Join(t.TempDir(), name+".yaml"), data: c.Data, gossip: c.Listen.Gossip, run: testkit.Start}
-	s.flushed = slices.ContainsFunc(c.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
-	for _, l := range c.Logs {
-		if c.Broker.Brokers == 1 && l.Flush != configs.FlushSync {
-			s.lazy = append(s.lazy, string(l.Name)+"@")
-		}
-	}
 	s.Region = Region{Name: name, NATS: "nats://" + c.Listen.NATS, Admin: lab.AdminURL(c)}
 	testkit.WriteConfig(t, s.config, c)
 	return s
@@ -224,9 +214,6 @@ func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 // launch starts the process without waiting for it.
 func (s *site) launch(t testing.TB) {
 	t.Helper()
-	if s.recorded && s.recorder == nil {
-		s.recorder = startRecorder(s.data)
-	}
 	if s.process != nil {
 		s.earlier = append(s.earlier, s.process)
 	}

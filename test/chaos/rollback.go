@@ -1,142 +1,162 @@
 package chaos
 
 import (
+	"bytes"
 	"errors"
-	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 )
 
-// rollbackLoss summarizes the data lost in a power cut.
-type rollbackLoss struct {
-	files int
-	bytes int64 // truncated bytes
+const (
+	// jetStreamDir is the only directory whose names are assumed to reach the disk in order.
+	jetStreamDir = "jetstream"
+	// configurationsDir has the copies of streams' configurations. Its syncs count like those in jetStreamDir.
+	configurationsDir = "stream-configurations"
+
+	// atomicWrite is the size of the smallest sector, which a power cut cannot tear.
+	atomicWrite = 512
+)
+
+// rollback applies a power cut to the directory of a recorder that has ended.
+type rollback struct {
+	recorder *recorder
+	rng      *rand.Rand
+	cut      time.Time
+	strict   bool // see Options.StrictDirectories
+
+	restored map[*inode]bool // a file with several names is restored once
+	files    int             // the number of names and files that have changed
+	bytes    int64           // truncated bytes
+	unsynced []string        // the block files that strict has removed
 }
 
-// rollBack restores the directory entries of the given time. Each file gets its contents of that time or slightly
-// earlier, but at least the part known to be on disk. Durable files keep their final names.
-func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path string) bool) (rollbackLoss, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var sum rollbackLoss
-	var errs []error
-	if r.synced.After(names) {
-		names = r.synced
-	}
-	for _, path := range slices.Sorted(maps.Keys(r.files)) {
-		was, contents := names, names
-		if rng.IntN(2) == 0 {
-			contents = names.Add(-time.Duration(rng.Int64N(int64(maxRollback))))
-		}
-		if durable(r.relative(path)) {
-			if !r.hasCachestat {
-				continue
-			}
-			was = time.Now()
-		}
-		bytes, changed, err := r.rollBackFile(path, was, contents)
-		if changed {
-			sum.files++
-		}
-		sum.bytes += bytes
-		errs = append(errs, err)
-	}
-	errs = append(errs, r.removeEmptyDirs(names))
-	return sum, errors.Join(errs...)
+// place is what a directory inherits from its parent.
+type place struct {
+	path string
+	// journal is the time of all names in JetStream's directory. It is zero elsewhere.
+	journal time.Time
+	// synced means that a sync of each directory above has stored the name of the next one.
+	synced bool
 }
 
-// rollBackFile restores the file that was at path at time names, with its length at time contents.
-func (r *recorder) rollBackFile(path string, names, contents time.Time) (rollbackLoss int64, changed bool, err error) {
-	versions := r.files[path]
-	was := versionAt(versions, names)
-	info, err := os.Lstat(path)
-	if ignoreNotExist(err) != nil {
-		return 0, false, err
-	}
-	there := err == nil
-	switch {
-	case was.inode == 0 && there:
-		return 0, true, os.Remove(path)
-	case was.inode == 0:
-		return 0, false, nil
-	case !there || inodeOf(info) != was.inode:
-		if err := r.restore(path, was.inode); err != nil {
-			return 0, true, err
-		}
-		if info, err = os.Lstat(path); err != nil {
-			return 0, true, err
-		}
-		changed = true
-	}
-	if size := max(written(versions, was, contents), r.onDisk[was.inode]); size < info.Size() {
-		return info.Size() - size, true, os.Truncate(path, size)
-	}
-	return 0, changed, nil
+func (b *rollback) run() error {
+	b.restored = map[*inode]bool{}
+	return b.restoreDir(b.recorder.root, place{path: b.recorder.data, synced: true})
 }
 
-// restore puts the file of that inode back to its path.
-func (r *recorder) restore(path string, inode uint64) error {
-	if err := errors.Join(ignoreNotExist(os.Remove(path)), os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
+// before returns a random time up to maxRollback before t.
+func (b *rollback) before(t time.Time) time.Time {
+	return t.Add(-time.Duration(b.rng.Int64N(int64(maxRollback))))
+}
+
+// restoreDir gives a directory the names that it had at some time since its last sync, and restores what they refer to.
+func (b *rollback) restoreDir(dir *inode, p place) error {
+	at := p.journal
+	if at.IsZero() {
+		at = b.before(b.cut)
+	}
+	names := dir.versionAt(latest(at, dir.synced)).names
+	if err := b.removeOthers(p.path, names); err != nil {
 		return err
 	}
-	return os.Link(r.linkPath(inode), path)
-}
-
-// versionAt returns the version that was current at the given time.
-func versionAt(versions []version, at time.Time) version {
-	var was version
-	for _, v := range versions {
-		if v.at.After(at) {
-			break
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		n := names[name]
+		named := n.named || dir.syncedNames[name] != nil
+		child := place{path: filepath.Join(p.path, name), journal: p.journal, synced: p.synced && named}
+		if dir == b.recorder.root && name == jetStreamDir {
+			child.journal = latest(b.before(b.cut), b.recorder.journaled)
 		}
-		was = v
-	}
-	return was
-}
-
-// written returns how much of was had reached the disk at an earlier time. File systems guarantee that a file that
-// replaced another has its initial contents. A new file may be empty.
-func written(versions []version, was version, at time.Time) int64 {
-	if then := versionAt(versions, at); then.inode == was.inode {
-		return then.size
-	}
-	for i, v := range versions {
-		if v.inode == was.inode {
-			if i > 0 && versions[i-1].inode != 0 {
-				return v.size
-			}
-			return 0
+		switch {
+		case n.dir != nil:
+			errs = append(errs, os.MkdirAll(child.path, 0o700), b.restoreDir(n, child))
+		case b.strict && n.appendOnly && !child.synced:
+			b.unsynced = append(b.unsynced, child.path)
+			errs = append(errs, ignoreNotExist(os.Remove(child.path)))
+		default:
+			errs = append(errs, b.restoreName(n, child.path), b.restoreContents(n, at, !p.journal.IsZero()))
 		}
 	}
-	return 0
+	return errors.Join(errs...)
 }
 
-// removeEmptyDirs removes the directories that were empty at the given time.
-func (r *recorder) removeEmptyDirs(at time.Time) error {
-	held := map[string]bool{r.data: true}
-	for path, versions := range r.files {
-		if versionAt(versions, at).inode == 0 {
+// removeOthers removes the entries of a directory that are not in names, or that are another file there.
+func (b *rollback) removeOthers(path string, names map[string]*inode) error {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		n := names[entry.Name()]
+		if n != nil && (n.number == inodeOf(info) || (n.dir != nil && entry.IsDir())) {
 			continue
 		}
-		for dir := filepath.Dir(path); len(dir) > len(r.data); dir = filepath.Dir(dir) {
-			held[dir] = true
+		b.files++
+		if err := os.RemoveAll(filepath.Join(path, entry.Name())); err != nil {
+			return err
 		}
 	}
-	var dirs []string
-	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && !held[path] && strings.Contains(path, "jetstream") {
-			dirs = append(dirs, path)
-		}
+	return nil
+}
+
+func (b *rollback) restoreName(file *inode, path string) error {
+	if _, err := os.Lstat(path); err == nil {
+		return nil
+	}
+	b.files++
+	return os.Link(file.path, path)
+}
+
+// restoreContents gives a file its contents at the time of its name or up to maxRollback earlier, but not before its last sync.
+func (b *rollback) restoreContents(file *inode, at time.Time, inJetStream bool) error {
+	if b.restored[file] || file.synchronous || file.syncPending {
+		return nil
+	}
+	b.restored[file] = true
+	if b.rng.IntN(2) == 0 {
+		at = b.before(at)
+	}
+	if inJetStream && file.replacement {
+		at = latest(at, file.versions[0].at) // ext4 and XFS write such a file before its name
+	}
+	was := file.versionAt(latest(at, file.synced))
+
+	info, err := os.Stat(file.path)
+	if err != nil {
 		return err
-	})
-	slices.Reverse(dirs) // children first
-	for _, dir := range dirs {
-		_ = os.Remove(dir) // fails if it contains a durable file
 	}
-	return err
+	b.bytes += max(info.Size()-was.size, 0)
+	if !file.appendOnly {
+		return b.rewrite(file, slices.Concat(was.pages...))
+	}
+	if was.size >= info.Size() {
+		return nil
+	}
+	b.files++
+	return os.Truncate(file.path, was.size)
+}
+
+// rewrite gives a file its old size and contents. In half of the files, some overwritten sectors keep their new contents.
+func (b *rollback) rewrite(file *inode, old []byte) error {
+	current, err := os.ReadFile(file.path)
+	if err != nil || bytes.Equal(current, old) {
+		return err
+	}
+	if b.rng.IntN(2) == 0 {
+		for start := 0; start+atomicWrite <= min(len(old), len(current)); start += atomicWrite {
+			if b.rng.IntN(2) == 0 {
+				copy(old[start:], current[start:start+atomicWrite])
+			}
+		}
+	}
+	b.files++
+	return os.WriteFile(file.path, old, 0o600) // keeps the inode
 }

@@ -44,7 +44,6 @@ var optionalTests = map[string]string{
 	"TestRealEventsAreSmallOnTheWire":    "GEOMQ_EVENTS is not set", // real events are not part of the repository
 	"TestRealEventsAreSmallInLiveStream": "GEOMQ_EVENTS is not set",
 	"TestSlowCampaign":                   "GEOMQ_CAMPAIGN is not set", // it takes hours, and repeats the lab with more seeds
-	"TestPowerCutKeepsSyncedWrites":      "the kernel has no cachestat",
 	"TestDevAvoidsBusyDefaultPort":       "another process released port 4222",
 }
 
