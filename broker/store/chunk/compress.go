@@ -80,7 +80,7 @@ func (s section) decompress() ([]byte, error) {
 	}
 	// The encoder states the size of a frame from 256 bytes on, so a false size is rejected before it is allocated.
 	var header zstd.Header
-	if header.Decode(s.stored) != nil || s.size >= 256 && header.FrameContentSize != uint64(s.size) {
+	if header.Decode(s.stored) != nil || (s.size >= 256 && header.FrameContentSize != uint64(s.size)) {
 		return nil, ErrCorrupt
 	}
 	raw, err := decoder().DecodeAll(s.stored, make([]byte, 0, s.size+decoderSlack))

@@ -63,7 +63,7 @@ func NewFilter(topics geo.Topics) *Filter {
 func (f *Filter) Matches(subject string) bool {
 	for i := range f.patterns {
 		topic := f.topics[i]
-		if string(topic) == subject || !f.patterns[i].isLiteral() && topic.Matches(subject) {
+		if string(topic) == subject || (!f.patterns[i].isLiteral() && topic.Matches(subject)) {
 			return true
 		}
 	}

@@ -70,7 +70,7 @@ func (s Summary) classify(f *Filter, yield func(name []byte, isPrefix bool, coun
 		case f.Matches(asString(name)):
 			match = all
 		}
-		if match == some || match == all && !yield(name, isPrefix, count>>1) {
+		if match == some || (match == all && !yield(name, isPrefix, count>>1)) {
 			return false
 		}
 	}

@@ -25,7 +25,7 @@ func (l *Log) visibleDamage() (visible geo.Ranges) {
 	return visible
 }
 
-// isDamage reports whether a read has failed because of the stored bytes, and not for lack of a resource.
+// isDamage reports whether a read has failed because of the stored bytes, and not because a resource is exhausted.
 func isDamage(err error) bool { return errors.Is(err, chunk.ErrCorrupt) || isMediumError(err) }
 
 // isMediumError reports whether the disk or the file system could not return the stored bytes.

@@ -27,6 +27,20 @@ type observedFS struct {
 	// A read that includes the byte badPosition of badFile fails with EIO.
 	badFile     string
 	badPosition int64
+	// beforeOpen and beforeSync are called once, before the next such operation.
+	beforeOpen, beforeSync func()
+}
+
+func callOnce(hook *func()) {
+	if f := *hook; f != nil {
+		*hook = nil
+		f()
+	}
+}
+
+func (f observedFile) Sync() error {
+	callOnce(&f.fs.beforeSync)
+	return f.File.Sync()
 }
 
 type observedFile struct {
@@ -47,6 +61,7 @@ func (o *observedFS) Open(name string) (vfs.File, error) {
 	if o.openError != nil {
 		return nil, o.openError
 	}
+	callOnce(&o.beforeOpen)
 	o.opens.Add(1)
 	file, err := o.FS.Open(name)
 	return observedFile{file, o, name}, err
@@ -354,7 +369,7 @@ func TestRewriteDoesNotMakeTheFirstReadErrorPermanent(t *testing.T) {
 	must(t, o.finish())
 }
 
-func TestLackOfDescriptorsIsNotDamage(t *testing.T) {
+func TestExhaustedDescriptorsAreNotDamage(t *testing.T) {
 	o, files := newObserved(t, Config{})
 	o.append(o.newEntries(200))
 	must(t, o.checkpoint())

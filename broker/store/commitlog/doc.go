@@ -14,8 +14,8 @@
 // and repeats the mutations since then. They are idempotent, because a State may already include some of them. checkpoint.go argues
 // the order of writes and syncs.
 //
-// After a failed write, sync or close in Flush, Sync or Import, all further writing fails, and the owner recovers as after a crash.
-// A failed rewrite leaves the Log as it was.
+// After a failure to write, sync or close the files that are appended to, all further writing fails, and the owner recovers as after a
+// crash. A failure in the new files of a rewrite leaves the Log as it was.
 //
 // # Holes and damage
 //

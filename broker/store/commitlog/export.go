@@ -69,7 +69,7 @@ func (l *Log) Import(data []byte) error {
 		}
 	}
 	if l.writer.failure == nil && len(l.writer.unsynced) > maxUnsynced {
-		l.writer.failure = l.syncFiles()
+		return l.wrap("import into", l.fail(l.syncFiles()))
 	}
 	return l.wrap("import into", l.writer.failure)
 }

@@ -65,7 +65,7 @@ func (l *Log) findEnd(end *stamp, last bool) {
 	}
 	var found stamp
 	w := walk{log: l, backward: last, detail: chunk.Subjects}
-	w.skip = func(v *view) bool { return v.counted && v.live.Entries == 0 }
+	w.skip = (*view).isEmpty
 	_ = w.run(l.retained(), func(v *view) bool {
 		for i := range v.entries(v.Range) {
 			found = stamp{v.chunk.Offset(i), v.chunk.Kept(i)}

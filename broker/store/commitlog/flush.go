@@ -132,7 +132,7 @@ func (l *Log) openNewest() (segmentFile, error) {
 	return f, err
 }
 
-// fail records err as the writer's failure, and returns it.
+// fail records err, which may be nil, as the writer's failure, and returns it. There must be no earlier one.
 func (l *Log) fail(err error) error {
 	l.writer.failure = err
 	return err

@@ -63,17 +63,13 @@ func (x *index) addTo(cache *Cache) {
 // only the chunks that were written since.
 func (l *Log) loadIndex(v *view, known *index, fillCache bool) (*index, error) {
 	s := v.segment
-	if known == nil || known.segment != s {
-		known = &index{segment: s}
-	}
+	known = l.longestIndex(v, known)
 	if known.size >= v.layout.size {
 		return known, nil
 	}
 	s.indexMu.Lock()
 	defer s.indexMu.Unlock()
-	if cached, ok := l.options.Cache.get(cacheKey{segment: s, position: indexPosition}).(*index); ok && cached.size > known.size {
-		known = cached
-	}
+	known = l.longestIndex(v, known) // another reader may have loaded it meanwhile
 	if known.size >= v.layout.size {
 		return known, nil
 	}
@@ -101,6 +97,20 @@ func (l *Log) loadIndex(v *view, known *index, fillCache bool) (*index, error) {
 		loaded.addTo(l.options.Cache)
 	}
 	return loaded, nil
+}
+
+// longestIndex returns known, the cached index or an empty one, whichever has most of the segment in v.
+func (l *Log) longestIndex(v *view, known *index) *index {
+	if known == nil || known.segment != v.segment {
+		known = &index{segment: v.segment}
+	}
+	if known.size >= v.layout.size {
+		return known
+	}
+	if cached, ok := l.options.Cache.get(cacheKey{segment: v.segment, position: indexPosition}).(*index); ok && cached.size > known.size {
+		return cached
+	}
+	return known
 }
 
 // loadSummary returns the summary of the segment in v, or nil.

@@ -379,6 +379,19 @@ func TestImportRefusesAGapAndInvalidBytes(t *testing.T) {
 	must(t, follower.finish())
 }
 
+func TestCleanRemovesWhatWasWrittenAfterTheState(t *testing.T) {
+	o := newSmall(t, Config{})
+	o.append(o.newEntries(3))
+	must(t, o.checkpoint())
+	files, size := o.disk.Files(), o.diskBytes()
+	o.append(o.newEntries(100))
+	must(t, o.sync())
+	must(t, o.open())
+	if got := o.disk.Files(); !slices.Equal(got, files) || o.diskBytes() != size {
+		t.Errorf("%v have %d bytes, want %v with %d", got, o.diskBytes(), files, size)
+	}
+}
+
 func TestCleanKeepsOtherFiles(t *testing.T) {
 	o := newSmall(t, Config{})
 	must(t, o.disk.Mkdir(testDir))

@@ -67,7 +67,8 @@ func (l *Log) chooseRewrite(erase bool) (old []*segment, unindexed *segment) {
 		if len(small) > 1 {
 			return small, nil
 		}
-		if l.isMostlyHidden(s) || s.fragments >= minFragments && s.fragments*bytesPerFragment >= s.size {
+		isFragmented := s.fragments >= minFragments && s.fragments*bytesPerFragment >= s.size
+		if isFragmented || l.isMostlyHidden(s) {
 			return l.segments[i : i+1], nil
 		}
 	}

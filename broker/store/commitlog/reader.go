@@ -172,7 +172,7 @@ func (r *reader) advance(v *view, offset geo.Offset) {
 func (l *Log) endOfHole(last geo.Offset) geo.Offset {
 	w := walk{log: l}
 	w.skip = func(v *view) bool {
-		isEmpty := v.counted && v.live.Entries == 0 && v.First == last+1
+		isEmpty := v.isEmpty() && v.First == last+1
 		if isEmpty {
 			last = v.Last
 		}

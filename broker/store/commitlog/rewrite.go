@@ -19,6 +19,8 @@ type rewriter struct {
 	patch    patch
 	compress bool
 	builder  chunk.Builder
+	// generation is that of the log before the copy.
+	generation uint64
 
 	segments []*segment
 	open     segmentFile // the last of segments, or the zero value after finish
@@ -46,6 +48,10 @@ func (l *Log) rewrite(old []*segment, p patch) error {
 	if err == nil {
 		err = w.copy(r)
 	}
+	if err == nil && len(w.markers) > 0 {
+		// Damage in unsynced bytes may be a write that the kernel has lost. Only a sync reports that, and a replay then restores it.
+		err = l.fail(l.syncFiles())
+	}
 	if err != nil {
 		if w.open.file != nil {
 			err = errors.Join(err, w.open.file.Close())
@@ -67,6 +73,7 @@ func (w *rewriter) copy(r geo.Range) error {
 	// A rewrite makes a medium error permanent, although it may be temporary. So the first one only fails the rewrite.
 	var failedBefore []*segment
 	l.mu.Lock()
+	w.generation = l.generation
 	for _, s := range l.segmentsIn(r) {
 		if s.unreadable {
 			failedBefore = append(failedBefore, s)
@@ -194,13 +201,14 @@ func (w *rewriter) install(old []*segment) []*segment {
 	markers := w.markers.Intersect(geo.Range{First: l.first, Last: covers.Last})
 	l.damaged = geo.Union(minus(l.damaged, geo.Ranges{covers}), markers)
 
-	// Without a patch, the same entries are visible as before, including the effect of deletions during the rewrite.
+	// The same entries are visible as before, also after deletions during the copy. The exceptions are a patch, and damage that a
+	// reader has found or cleared in a chunk after it was copied.
 	first := w.segments[0]
 	for _, s := range old {
 		first.live = first.live.Plus(s.live)
 		first.stale = first.stale || s.stale
 	}
-	if len(w.patch.offsets) > 0 || len(w.segments) > 1 {
+	if len(w.patch.offsets) > 0 || l.generation != w.generation || len(w.segments) > 1 {
 		l.invalidate(covers)
 	}
 	return old

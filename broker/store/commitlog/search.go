@@ -26,7 +26,7 @@ func (l *Log) newSearch(topics geo.Topics) *search {
 }
 
 func (s *search) excludes(v *view) bool {
-	return v.counted && v.live.Entries == 0 || v.summary.Excludes(s.filter)
+	return v.isEmpty() || v.summary.Excludes(s.filter)
 }
 
 // each calls match for the matching entries of each chunk, in ascending order, until done is true after a chunk.
@@ -93,7 +93,7 @@ func (r *reader) CountBySubject(topic geo.Topic) map[string]uint64 {
 	s.summaries = true
 	s.skip = func(v *view) bool {
 		summarized, known := v.summary.Subjects(s.filter)
-		if !known || len(summarized) > 0 && !v.whole {
+		if !known || (len(summarized) > 0 && !v.whole) {
 			return false
 		}
 		for subject, n := range summarized {

@@ -66,7 +66,7 @@ func (s *State) UnmarshalBinary(data []byte) error {
 	}
 	r.Require(last == decoded.last)
 	for _, ranges := range []geo.Ranges{hidden, decoded.damaged} {
-		r.Require(len(ranges) == 0 || decoded.trimmed < ranges[0].First && ranges[len(ranges)-1].Last <= last)
+		r.Require(len(ranges) == 0 || (decoded.trimmed < ranges[0].First && ranges[len(ranges)-1].Last <= last))
 	}
 	if !r.Done() {
 		return ErrState

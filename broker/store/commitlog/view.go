@@ -112,6 +112,9 @@ func (v *view) start(backward bool) geo.Offset {
 
 func (v *view) isChunk() bool { return v.segment == nil || v.ref != nil }
 
+// isEmpty reports whether the view is known to have no visible entries.
+func (v *view) isEmpty() bool { return v.counted && v.live.Entries == 0 }
+
 // entries yields the numbers of the loaded chunk's visible entries in r.
 func (v *view) entries(r geo.Range) iter.Seq[int] {
 	return func(yield func(int) bool) {

@@ -157,7 +157,7 @@ func (w *walk) rescan(v *view) error {
 		return w.log.recordDamage(v.segment, gap.Covers, gap.damage)
 	}
 	found, err := w.log.scan(v.segment, v.layout.id, *gap)
-	if err != nil || len(found) == 1 && isMediumError(found[0].damage) {
+	if err != nil || (len(found) == 1 && isMediumError(found[0].damage)) {
 		return err
 	}
 	i := w.index.search(gap.Covers.First)

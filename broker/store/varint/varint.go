@@ -117,7 +117,7 @@ func (r *Reader) Ranges() geo.Ranges {
 	var last geo.Offset
 	for i := range r.Count() {
 		first := r.Offset(last)
-		r.Require(first > last+1 || i == 0 && first > 0) // ranges do not touch
+		r.Require(first > last+1 || (i == 0 && first > 0)) // ranges do not touch
 		if r.failed {
 			return nil
 		}
