@@ -117,7 +117,7 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 	}
 	command("verify") // finds the damage
 	awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
-	left := countEntries(t, r, "eu-west")
+	left := countStored(t, r, "eu-west")
 	repair := []string{"log", "repair", stream("us-east"), "--region", "eu-west", "--yes"}
 	if out, code := command(repair...); code != exitRefused || !strings.Contains(out, "is missing offsets") {
 		t.Fatalf("the replica is rebuilt from an origin with a hole: exit code %d\n%s", code, out)

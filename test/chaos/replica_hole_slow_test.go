@@ -93,9 +93,19 @@ func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
 	r.Restart(t, "ap-south")
 	fillWith(t, r, h, 261, 270, largeBody)
 	reaches(t, r, "ap-south", 270)
-	if n := countEntries(t, r, "ap-south"); n >= 270 {
+	if n := countStored(t, r, "ap-south"); n >= 270 {
 		t.Errorf("ap-south holds %d entries", n)
 	}
+}
+
+// countStored is like countEntries for a copy with missing entries, at which a reader would wait.
+func countStored(t *testing.T, r *Regions, region string) int {
+	t.Helper()
+	s, err := connect(t, r.site(t, region).Region).Stream(t.Context(), stream("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return int(s.CachedInfo().State.Msgs)
 }
 
 // reaches waits until a region's replica has reached offset.
@@ -121,14 +131,14 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	r.Restart(t, "eu-west")
 	awaitCommandText(t, r, "eu-west", missingText, true, "status")
 	awaitCommandText(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
-	left := countEntries(t, r, "eu-west")
+	left := countStored(t, r, "eu-west")
 	if left >= 250 {
 		t.Fatal("eu-west has no hole")
 	}
 	r.Kill(t, "eu-west") // a process crash keeps the unclean state
 	r.Restart(t, "eu-west")
 	awaitCommandText(t, r, "eu-west", missingText, true, "status")
-	if n := countEntries(t, r, "eu-west"); n != left {
+	if n := countStored(t, r, "eu-west"); n != left {
 		t.Errorf("of %d entries %d are left, although no other region is up", left, n)
 	}
 	r.Launch(t, "us-east")
