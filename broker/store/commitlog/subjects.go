@@ -62,11 +62,21 @@ func (l *Log) LastOf(subject string) (last geo.Offset, err error) {
 			return last, l.wrap("search", err)
 		}
 	}
-	s := l.newSearch(geo.Topics{geo.Topic(subject)}) // as a topic it matches itself, even if it looks like a wildcard
+	// As a topic the subject matches itself, even if it looks like a wildcard.
+	return l.lastWhere(geo.Topic(subject), func(found string) bool { return found == subject })
+}
+
+// LastMatching is like LastOf for the subjects that match a topic.
+func (l *Log) LastMatching(topic geo.Topic) (geo.Offset, error) {
+	return l.lastWhere(topic, topic.Matches)
+}
+
+func (l *Log) lastWhere(topic geo.Topic, accepts func(subject string) bool) (last geo.Offset, err error) {
+	s := l.newSearch(geo.Topics{topic})
 	s.backward = true
 	s.strict = true
 	note := func(offset geo.Offset, found string) {
-		if found == subject {
+		if accepts(found) {
 			last = offset
 		}
 	}
@@ -144,7 +154,7 @@ func (t *subjectTable) add(c *chunk.Chunk, i int) {
 	var e entry.Entry
 	c.Entry(i, &e)
 	s.visible = append(s.visible, e.Offset)
-	if e.Header != nil && string(entry.Value(e.Header, "Nats-Rollup")) == "sub" {
+	if e.Header != nil && strings.EqualFold(string(entry.Value(e.Header, "Nats-Rollup")), "sub") {
 		s.rollups = append(s.rollups, e.Offset)
 	}
 	if !s.queued && len(s.superseded(t.history)) > 0 {

@@ -51,6 +51,7 @@ type Producers interface {
 }
 
 func (c Config) withDefaults() Config {
+	c.Publish.Clustered = len(c.Region) > 0
 	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
 	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, 32<<20)
 	c.MinFree = cmp.Or(c.MinFree, 256<<20)

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/jsapi"
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -49,7 +49,9 @@ var (
 		checkPolicy, checkSize, checkAtomic, checkHeaderSize, checkCounter, checkStream, checkValidTTL, checkLastOfSubject,
 		checkLastOffset, checkSchedule, checkSource, checkDuplicate, checkLastID, checkRollup, checkDisk, checkTTL,
 	}
-	fastChecks = []check{
+	// A cluster recognises the retry of a stored message before it checks conditions, which that message has made false.
+	clusterChecks = slices.Insert(slices.Clone(singleChecks), 1, checkDuplicate)
+	fastChecks    = []check{
 		checkPolicy, checkHeaderSize, checkCounter, checkStream, checkAnyTTL, checkDuplicate, checkSource, checkLastOffset,
 		checkLastOfSubject, checkSchedule, checkRollup, checkLastIDInBatch,
 	}
@@ -188,17 +190,20 @@ func checkLastOffset(a *attempt) *server.ApiError {
 func checkLastOfSubject(a *attempt) *server.ApiError {
 	expected := a.value(server.JSExpectedLastSubjSeq)
 	filter := a.value(server.JSExpectedLastSubjSeqSubj)
+	var last geo.Offset
+	var err error
 	switch {
 	case len(expected) == 0 && len(filter) == 0:
 		return nil
 	case len(expected) == 0:
 		return server.NewJSStreamExpectedLastSeqPerSubjectInvalidError()
 	case len(filter) == 0:
-		filter = a.entry.Subject
+		last, err = a.tail.LastOf(a.entry.Subject)
 	case !server.IsValidLiteralSubject(string(filter)) && server.IsValidSubject(string(filter)):
-		return &server.ApiError{Code: 400, ErrCode: jsapi.CodeRefused, Description: server.JSExpectedLastSubjSeqSubj + " must not have wildcards"}
+		last, err = a.tail.LastMatching(geo.Topic(filter))
+	default:
+		last, err = a.tail.LastOf(filter)
 	}
-	last, err := a.tail.LastOf(filter)
 	if err != nil {
 		return server.NewJSStreamStoreFailedError(fmt.Errorf("cannot check %s: %w", server.JSExpectedLastSubjSeq, err))
 	}

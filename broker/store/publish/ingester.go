@@ -30,6 +30,8 @@ type Config struct {
 	// OwnInbox begins the reply subjects of geomq's own publishes, to which a Checker, a Confirmer and Part.Latency do not apply.
 	// geomq restores a log before links may read it, so nothing could confirm those messages.
 	OwnInbox string
+	// Clustered selects the replies of a cluster where they differ from those of a standalone server.
+	Clustered bool
 	// PartLimit and ShardLimit are the numbers of uncommitted bytes at which publishes are refused. They default to 32 and
 	// 128 MiB. PartLimit also applies to the shard's unsent replies.
 	PartLimit, ShardLimit int
@@ -221,7 +223,7 @@ func (in *Ingester) process(p *part, tail *shard.Tail, r *request, now time.Time
 		return
 	}
 
-	offset, err := a.store(singleChecks)
+	offset, err := a.store(in.checks())
 	switch {
 	case len(r.Reply) == 0:
 		return
@@ -238,6 +240,13 @@ func (in *Ingester) process(p *part, tail *shard.Tail, r *request, now time.Time
 	in.reply(p, r, nil, in.body, offset)
 }
 
+func (in *Ingester) checks() []check {
+	if in.cfg.Clustered {
+		return clusterChecks
+	}
+	return singleChecks
+}
+
 // processShare stores the messages of a share. Backpressure, the reservation and the Confirmer have been consulted once for all
 // of them, so none can overtake an earlier one that has to be retried.
 func (in *Ingester) processShare(a *attempt, r *request) {
@@ -249,7 +258,7 @@ func (in *Ingester) processShare(a *attempt, r *request) {
 			continue
 		}
 		a.setMessage(m.Subject, m.Header, m.Body)
-		offset, err := a.store(singleChecks)
+		offset, err := a.store(in.checks())
 		results[i] = resultOf(a.stream, offset, err)
 		highest = max(highest, offset)
 	}

@@ -160,7 +160,8 @@ func TestChecksSeeMessagesInFlightAndRepliesWaitForTheCommit(t *testing.T) {
 		{"Nats-Expected-Last-Subject-Sequence: 1", ack(2)},
 		{"Nats-Expected-Last-Subject-Sequence: 0", refusal(400, 10071, "wrong last sequence: 1")},
 		{"Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: orders.*",
-			refusal(400, 10900, "Nats-Expected-Last-Subject-Sequence-Subject must not have wildcards")},
+			refusal(400, 10071, "wrong last sequence: 1")},
+		{"Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: orders.*.other", ack(2)},
 		{"Nats-Expected-Last-Msg-Id: first", ack(2)},
 		{"Nats-Expected-Last-Msg-Id: other", refusal(400, 10070, "wrong last msg ID: first")},
 		{"Nats-Expected-Stream: OTHER", refusal(400, 10060, "expected stream does not match")},
@@ -452,6 +453,14 @@ func (h *holder) take(t *testing.T, want ...geo.Offset) (acks []HeldAck) {
 		t.Fatalf("held the offsets %v, want %v", got, want)
 	}
 	return acks
+}
+
+func TestClusterAnswersRetriedConditionalPublishAsDuplicate(t *testing.T) {
+	f := newFixture(t, Config{Clustered: true})
+	for range 2 {
+		f.publish("a", "Nats-Msg-Id: 1", "Nats-Expected-Last-Sequence: 0")
+	}
+	f.wantReplies(ack(1), duplicate(1))
 }
 
 func TestConfirmerHoldsCommittedAcknowledgements(t *testing.T) {

@@ -199,7 +199,7 @@ func TestLeaderCompacts(t *testing.T) {
 		for i, subject := range []string{"a", "b", "a", "a", "b", "c", "a", "c"} {
 			w.Tail(keys).Append(message(geo.Offset(i+1), subject, "value"))
 		}
-		w.Tail(keys).Append(&entry.Entry{Offset: 9, Subject: []byte("c"), Header: []byte(entry.HeaderStart + "Nats-Rollup: sub\r\n\r\n")})
+		w.Tail(keys).Append(&entry.Entry{Offset: 9, Subject: []byte("c"), Header: []byte(entry.HeaderStart + "Nats-Rollup: Sub\r\n\r\n")})
 	}))
 	s.Tick(epoch)
 	check(t, settle(s))

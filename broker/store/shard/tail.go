@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"geomq/broker/store/varint"
@@ -80,6 +81,33 @@ func (t *Tail) LastOf(subject []byte) (geo.Offset, error) {
 	}
 	if p := t.stored(); p != nil {
 		return p.log.LastOf(string(subject))
+	}
+	return 0, nil
+}
+
+// LastMatching is like LastOf for the subjects that match a topic. It decodes the part's pending entries.
+func (t *Tail) LastMatching(topic geo.Topic) (geo.Offset, error) {
+	var entries []entry.Entry
+	for _, b := range slices.Backward(t.writer.batches) {
+		last := geo.Offset(0)
+		for records := varint.NewReader(b.data[1:]); records.Len() > 0; {
+			k, number, payload := readRecord(records)
+			if k != kindAppend || number != t.info.Number {
+				continue
+			}
+			_, entries = readRun(varint.NewReader(payload), entries[:0])
+			for i := range entries {
+				if topic.Matches(string(entries[i].Subject)) {
+					last = entries[i].Offset
+				}
+			}
+		}
+		if last > 0 {
+			return last, nil
+		}
+	}
+	if p := t.stored(); p != nil {
+		return p.log.LastMatching(topic)
 	}
 	return 0, nil
 }
