@@ -59,6 +59,9 @@ func FuzzState(f *testing.F) {
 		if second, _ := again.AppendBinary(nil); !bytes.Equal(encoded, second) {
 			t.Fatal("the State does not round-trip")
 		}
+		for i := range min(len(state.segments), len(o.segments)) { // the input may be from another process
+			state.segments[i].id = o.segments[i].id
+		}
 		exercise(Open(&Options{FS: o.disk.Clone()}, testDir, Config{}, state))
 	})
 }
