@@ -79,10 +79,16 @@ func TestSlowFailoverTimeline(t *testing.T) {
 	}
 }
 
-// awaitBackends waits until a region's gateway considers all brokers up. If it saw the other region become ready first, it
+// awaitBackends waits until a region's gateway considers all its backends up. If it saw the other region become ready first, it
 // would otherwise move early clients there for home_after, and move them back in the middle of a measurement.
 func (g *generated) awaitBackends(region string) {
-	brokers := len(g.nodes("east")) + len(g.nodes("west"))
+	const watchedElsewhere = 2 // a gateway watches only so many brokers of another region
+	brokers := len(g.nodes(region))
+	for _, other := range []string{"east", "west"} {
+		if other != region {
+			brokers += min(len(g.nodes(other)), watchedElsewhere)
+		}
+	}
 	testkit.Await(g.t, time.Minute, func(context.Context) error {
 		out, _ := g.run("gateway", "status", "--admin", g.gateway(region).host+":8310") // the output shows a failure
 		if strings.Count(out, " up ") < brokers {
