@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"fmt"
+	"slices"
 
 	"geomq/broker/store/chunk"
 	"geomq/geo"
@@ -109,6 +110,12 @@ func Entries(data []byte) (entries []entry.Entry, err error) {
 		entries = c.appendEntries(entries)
 	}
 	return entries, err
+}
+
+// HasDamage reports whether an export is invalid, or has a marker.
+func HasDamage(data []byte) bool {
+	chunks, err := decodeExport(data)
+	return err != nil || slices.ContainsFunc(chunks, func(c exported) bool { return c.Marker })
 }
 
 // exported is a chunk of an export.

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,6 +19,9 @@ type Recovered struct {
 	HardState *raftpb.HardState
 	// Entries are consecutive, and begin right after the position.
 	Entries []*raftpb.Entry
+	// Torn is set if bytes of an incomplete write were discarded. Every Open reports that until the next write or Cut, so a crash
+	// cannot hide it.
+	Torn bool
 }
 
 // Open replays the log after the manifest's position, and makes what it returns durable. The manifest must be durable before the
@@ -43,12 +47,12 @@ func Open(o Options, after Position) (*WAL, Recovered, error) {
 			w.files = append(w.files, fileIndex{f.number, f.start.last.Index})
 		}
 	}
-	if err := w.startFile(r.next.number, r.next.start, r.next.tail); err != nil {
+	if err := w.startFile(r.next.number, r.next.start, r.next.tail, r.torn); err != nil {
 		w.fail(err)
 		return nil, Recovered{}, w.Close()
 	}
 	hs := &raftpb.HardState{Term: new(r.hard.term), Vote: new(r.hard.vote), Commit: new(max(r.hard.commit, after.Index))}
-	return w, Recovered{HardState: hs, Entries: r.entries}, nil
+	return w, Recovered{HardState: hs, Entries: r.entries, Torn: r.torn}, nil
 }
 
 // recovery reads a WAL without changing it. It continues after a loss, to salvage entries.
@@ -59,6 +63,7 @@ type recovery struct {
 	files   []logFile // those that replay needs, ascending
 	loss    *LossError
 	next    nextFile
+	torn    bool
 	replay
 }
 
@@ -210,6 +215,7 @@ func (r *recovery) replayNewest(f logFile, s scan) {
 	}
 
 	tail, _ = splitAt(tail, s.invalid)
+	r.torn = len(bytes.TrimRight(f.data[s.invalid:], "\x00")) > 0
 	if s.synced == 0 {
 		// Not even the file's name is known to be durable, so the next file takes that name.
 		r.next = nextFile{f.number, *f.start, tail[1:]}

@@ -95,7 +95,7 @@ func (w *WAL) create(start fileStart) error {
 	}
 	w.last = start.last
 	w.hard = start.hard
-	return w.startFile(1, start, nil)
+	return w.startFile(1, start, nil, false)
 }
 
 // Save appends entries and then the hard state, in one write. Neither is durable before Sync. A nil or empty hard state leaves it
@@ -191,7 +191,7 @@ func (w *WAL) Cut() error {
 	err := closeFile(&w.file)
 	if err == nil {
 		start := fileStart{previousSize: w.records.offset, last: w.last, hard: w.hard}
-		err = w.startFile(w.fileNumber()+1, start, nil)
+		err = w.startFile(w.fileNumber()+1, start, nil, false)
 	}
 	return w.fail(err)
 }
@@ -202,7 +202,7 @@ func (w *WAL) Cut() error {
 //  2. Rename it, and sync the directory. After a crash here, the name may be visible without being durable. Neither the mark nor
 //     a record says that any of the file is synced, so the next Open replaces it.
 //  3. Write and sync the mark. From now on, Open notices if the file is missing.
-func (w *WAL) startFile(number uint64, start fileStart, tail []record) error {
+func (w *WAL) startFile(number uint64, start fileStart, tail []record, torn bool) error {
 	o := w.options
 	e := encoder{codec: newCodec(o.ID, w.marks.salt, number)}
 	if cap(w.records.buffer) <= maxIdleBuffer {
@@ -212,10 +212,13 @@ func (w *WAL) startFile(number uint64, start fileStart, tail []record) error {
 	for _, r := range tail {
 		e.add(r.kind, r.payload)
 	}
+	e.offset = int64(len(e.buffer))
+	if torn { // it ends with a torn record too, until the next one overwrites that
+		e.buffer = append(e.buffer, e.salt[0])
+	}
 	if err := vfs.Replace(o.FS, o.logPath(number), e.buffer); err != nil {
 		return err
 	}
-	e.offset = int64(len(e.buffer))
 	e.buffer = e.buffer[:0]
 	w.records = e
 	w.fileSize = e.offset
