@@ -39,12 +39,14 @@ func (m *Member) tickCopier() {
 		m.requestCopy()
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.snapshots)) {
-		if m.ticks >= m.snapshots[id] {
+		// If the tail has moved on, Raft waits for a report even after the follower has acknowledged the snapshot. After a failure
+		// it continues with what the follower has acknowledged, which is right in either case.
+		if pr := m.progress(id); pr.Match >= pr.PendingSnapshot || m.ticks >= m.snapshots[id] {
 			delete(m.snapshots, id)
-			m.node.ReportSnapshot(id, raft.SnapshotFailure) // it has no effect if the follower has acknowledged it
+			m.node.ReportSnapshot(id, raft.SnapshotFailure)
 		}
 	}
-	if m.ticks >= m.repairAt {
+	if m.catchUp == nil && m.ticks >= m.repairAt {
 		m.requestRepair()
 	}
 }
@@ -127,6 +129,9 @@ func (m *Member) requestRepair() {
 }
 
 func (m *Member) receiveRepair(response *shard.Response) {
+	if m.catchUp != nil {
+		return
+	}
 	progress, err := m.Repair(response)
 	if err != nil {
 		m.log.Warn("could not repair a log from another broker's copy; it is retried", "error", err)
@@ -157,7 +162,8 @@ func (m *Member) Work() (more bool, err error) {
 	m.requests = nil
 	m.mu.Unlock()
 	for _, msg := range requests {
-		response := message{kind: kindCopyResponse, from: msg.to, to: msg.from, generation: msg.generation, response: m.Serve(msg.request)}
+		response := message{kind: kindCopyResponse, from: msg.to, to: msg.from, generation: msg.generation, diskFull: m.IsDiskFull()}
+		response.response = m.Serve(msg.request)
 		if msg.kind == kindRepairRequest {
 			response.kind = kindRepairResponse
 		}

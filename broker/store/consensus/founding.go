@@ -92,10 +92,12 @@ func (m *Member) probe() {
 	m.post(0, m.evaluate) // a region may have no other broker
 }
 
-// notePromise joins a founding that the sender of a probe or of a report takes part in.
+// notePromise joins a founding that the sender of a probe or of a report takes part in. A broker outside the region may have
+// a promise from before it was declared lost.
 func (m *Member) notePromise(msg *message) error {
 	promise := msg.report.Promise
-	if promise == msg.generation || promise.Compare(m.Identity().Promise) <= 0 {
+	isFounding := promise != msg.generation && slices.Contains(m.placement.Region, msg.broker)
+	if !isFounding || promise.Compare(m.Identity().Promise) <= 0 {
 		return nil
 	}
 	return m.promise(promise)

@@ -107,7 +107,25 @@ func (m *Member) tickLeader() {
 	if m.ticks%confirmTicks == 0 {
 		m.beginRound(nil)
 	}
+	m.Writer().SetPeersFull(m.needsFullDisk())
 	m.reconcile()
+}
+
+// needsFullDisk reports whether a quorum needs a voter whose disk is nearly full. If producers filled it, not even a trim could commit.
+func (m *Member) needsFullDisk() bool {
+	var voters, full, healthy int
+	for _, member := range m.Members() {
+		switch {
+		case member.Learner:
+			continue
+		case m.peers[member.ID].diskFull:
+			full++
+		case m.isFollowing(member.ID):
+			healthy++
+		}
+		voters++
+	}
+	return full > 0 && healthy <= voters/2
 }
 
 // Transfer hands the leadership to the voter of another broker, or to any if broker is "". The Writer first applies what it has

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -27,6 +28,7 @@ func (m *Member) Tick(now time.Time) {
 	m.ticks++
 	m.quietTicks++
 	m.Shard.Tick(now)
+	maps.DeleteFunc(m.peers, func(_ uint64, p peer) bool { return m.ticks-p.tick > electionTicks })
 	if !m.frozen() {
 		m.node.Tick()
 		m.sendHeld()
@@ -92,7 +94,7 @@ func (m *Member) receive(msg *message) error {
 			return err
 		}
 	}
-	m.brokers[msg.from] = msg.broker
+	m.peers[msg.from] = peer{broker: msg.broker, tick: m.ticks, diskFull: msg.diskFull}
 	switch msg.kind {
 	case kindRaft:
 		return m.receiveRaft(msg)
@@ -115,10 +117,12 @@ func (m *Member) receiveRaft(msg *message) error {
 		m.quietTicks = 0
 	}
 	switch {
-	case isCurrent && t == raftpb.MsgHeartbeat && rm.GetCommit() > m.storage.last().Index:
+	case isCurrent && t == raftpb.MsgHeartbeat && m.storage.lacks(rm.GetCommit(), rm.GetLogTerm()):
 		// A heartbeat commits only entries that this ID has acknowledged.
-		reason := fmt.Errorf("its log ends at %d, but it has acknowledged entry %d", m.storage.last().Index, rm.GetCommit())
+		reason := fmt.Errorf("it has acknowledged entry %d, which its log does not have", rm.GetCommit())
 		return m.rejoin(reason, m.storage.after(m.Applied().Index))
+	case t == raftpb.MsgHeartbeat && rm.GetLogTerm() == 0: // the entry cannot be checked, and a snapshot will replace it
+		rm.Commit = nil
 	case t == raftpb.MsgSnap && rm.GetSnapshot().GetMetadata().GetIndex() > m.Applied().Index:
 		if !isCurrent {
 			return nil
@@ -231,6 +235,10 @@ func (m *Member) sendRaft(rm *raftpb.Message) {
 			m.held = append(m.held, rm)
 			return
 		}
+	case raftpb.MsgHeartbeat:
+		// Raft ignores the term, and would have a reverted follower commit whatever entry it has at that index.
+		term, _ := m.storage.Term(rm.GetCommit()) // it is 0 if the entry is no longer in memory
+		rm.LogTerm = new(term)
 	case raftpb.MsgSnap:
 		m.watchSnapshot(rm.GetTo())
 	}

@@ -55,7 +55,8 @@ type Config struct {
 type Placement struct {
 	// Brokers are those that should have a member.
 	Brokers []string
-	// Region has all brokers that may have one. To leave a broker out is to declare its disk lost for good.
+	// Region has all brokers that may have one. To leave a broker out is to declare its disk lost for good, so it must never lack a
+	// broker merely because it is outdated.
 	Region []string
 }
 
@@ -77,10 +78,10 @@ type Member struct {
 	node      *raft.RawNode
 	storage   *storage
 	placement Placement
-	// brokers has the broker of each ID that has sent a message, because a new member does not know the others yet.
-	brokers map[uint64]string
-	now     time.Time
-	ticks   uint64
+	// peers has the members of this generation that have sent a message within an election timeout, by ID.
+	peers map[uint64]peer
+	now   time.Time
+	ticks uint64
 	// quietTicks counts the ticks since the last message of a leader.
 	quietTicks int
 	// held has, for some followers, an append without entries.
@@ -104,6 +105,13 @@ type Member struct {
 	confirmedAt atomic.Pointer[time.Time]
 }
 
+// peer describes the last message of another member.
+type peer struct {
+	broker   string
+	tick     uint64
+	diskFull bool
+}
+
 // Open opens a broker's member of a shard, or creates one that has yet to join.
 func Open(cfg Config) (*Member, error) {
 	cfg.TailBytes = cmp.Or(cfg.TailBytes, defaultTailBytes)
@@ -112,12 +120,14 @@ func Open(cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{Shard: s, cfg: cfg, log: cmp.Or(cfg.Shard.Log, slog.New(slog.DiscardHandler)), brokers: map[uint64]string{}}
-	switch {
+	m := &Member{Shard: s, cfg: cfg, log: cmp.Or(cfg.Shard.Log, slog.New(slog.DiscardHandler)), peers: map[uint64]peer{}}
+	switch own := m.member(s.Identity().ID); {
 	case recovered.Loss != nil:
 		err = m.rejoin(recovered.Loss, intactPrefix(s.Applied(), recovered.Loss.Salvaged))
 	case cfg.Copied:
 		err = m.rejoin(errors.New("its directory may be an older copy"), recovered.Entries)
+	case own != nil && own.Broker != cfg.Broker:
+		err = m.rejoin(fmt.Errorf("its directory is from broker %s", own.Broker), recovered.Entries)
 	default:
 		err = m.start(recovered.Recovered)
 	}
@@ -258,7 +268,7 @@ func (m *Member) brokerOf(id uint64) string {
 	if member := m.member(id); member != nil {
 		return member.Broker
 	}
-	return m.brokers[id]
+	return m.peers[id].broker // a new member does not know the others yet
 }
 
 // frozen reports whether the member has promised to leave its generation. It then takes no part in Raft, so its log is final.
@@ -271,6 +281,7 @@ func (m *Member) frozen() bool {
 func (m *Member) send(msg *message) {
 	msg.from = m.Identity().ID
 	msg.generation = m.Identity().Generation
+	msg.diskFull = m.IsDiskFull()
 	if msg.broker != "" && msg.broker != m.cfg.Broker { // otherwise it is for an earlier member of this broker
 		m.cfg.Send(msg.broker, msg.encode())
 	}

@@ -64,7 +64,7 @@ func (m *Member) nextChange(caughtUpAt uint64) (t raftpb.ConfChangeType, _ shard
 		case !member.Learner:
 		case !m.isPlaced(member.Broker), announced != 0 && announced != member.ID, pr.Match == 0 && m.hasFollowingVoter(member.Broker):
 			return raftpb.ConfChangeRemoveNode, member, true
-		case isFollowing(pr) && caughtUpAt > 0 && pr.Match >= caughtUpAt:
+		case m.isFollowing(member.ID) && caughtUpAt > 0 && pr.Match >= caughtUpAt:
 			return raftpb.ConfChangeAddNode, member, true
 		}
 	}
@@ -81,13 +81,15 @@ func (m *Member) nextChange(caughtUpAt uint64) (t raftpb.ConfChangeType, _ shard
 	return 0, shard.Member{}, false
 }
 
-func isFollowing(pr tracker.Progress) bool {
-	return pr.RecentActive && pr.State == tracker.StateReplicate
+// isFollowing reports whether a member is this leader, or is alive and takes its entries.
+func (m *Member) isFollowing(id uint64) bool {
+	_, isAlive := m.peers[id]
+	return id == m.Identity().ID || (isAlive && m.progress(id).State == tracker.StateReplicate)
 }
 
 func (m *Member) hasFollowingVoter(broker string) bool {
 	return slices.ContainsFunc(m.Members(), func(member shard.Member) bool {
-		return member.Broker == broker && !member.Learner && isFollowing(m.progress(member.ID))
+		return member.Broker == broker && !member.Learner && m.isFollowing(member.ID)
 	})
 }
 
@@ -109,7 +111,7 @@ func (m *Member) chooseSuccessor(broker string) (id uint64) {
 	for _, member := range m.Members() {
 		pr := m.progress(member.ID)
 		isWanted := member.Broker == broker || (broker == "" && m.isPlaced(member.Broker))
-		isEligible := member.Broker != m.cfg.Broker && !member.Learner && pr.State == tracker.StateReplicate
+		isEligible := member.Broker != m.cfg.Broker && !member.Learner && m.isFollowing(member.ID)
 		if isWanted && isEligible && pr.Match > longest {
 			id = member.ID
 			longest = pr.Match

@@ -14,10 +14,11 @@ import (
 
 // A message between members has a header, and then a body that depends on its kind. The integers are little-endian.
 //
-//	version:1  kind:1  from:8  to:8  generation number:8  generation founder:8  body
+//	version:1  kind:1  from:8  to:8  generation number:8  generation founder:8  flags:1  body
 const (
 	messageVersion = 1
-	headerSize     = 34
+	headerSize     = 35
+	flagDiskFull   = 1
 )
 
 // kind is the type of a message. Its comment describes the body.
@@ -42,6 +43,8 @@ type message struct {
 	// to is 0 in a probe, and from is 0 in the report of a broker that has no member.
 	from, to   uint64
 	generation shard.Generation
+	// diskFull describes the sender.
+	diskFull bool
 
 	raft     *raftpb.Message
 	report   report
@@ -55,6 +58,11 @@ func (m *message) encode() []byte {
 	for _, field := range [...]uint64{m.from, m.to, m.generation.Number, m.generation.Founder} {
 		b = binary.LittleEndian.AppendUint64(b, field)
 	}
+	var flags byte
+	if m.diskFull {
+		flags = flagDiskFull
+	}
+	b = append(b, flags)
 	switch m.kind {
 	case kindRaft:
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, m.raft) // it has no required fields, and no strings
@@ -80,6 +88,7 @@ func decode(broker string, data []byte) (*message, error) {
 	}
 	field := func(i int) uint64 { return binary.LittleEndian.Uint64(data[2+8*i:]) }
 	m := &message{kind: kind(data[1]), broker: broker, from: field(0), to: field(1), generation: shard.Generation{Number: field(2), Founder: field(3)}}
+	m.diskFull = data[headerSize-1]&flagDiskFull != 0
 	body := data[headerSize:]
 	var err error
 	switch m.kind {

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"math"
 
 	"go.etcd.io/raft/v3"
@@ -33,7 +34,8 @@ func newStorage(s *shard.Shard, recovered wal.Recovered) (*storage, error) {
 	}
 	last := st.last()
 	saved := recovered.HardState
-	hardState := &raftpb.HardState{Term: new(saved.GetTerm()), Vote: new(saved.GetVote()), Commit: new(max(saved.GetCommit(), s.Applied().Index))}
+	commit := max(saved.GetCommit(), s.Applied().Index, impliedCommit(recovered.Entries))
+	hardState := &raftpb.HardState{Term: new(saved.GetTerm()), Vote: new(saved.GetVote()), Commit: new(commit)}
 	if saved.GetTerm() < last.Term { // no vote was sent in that term, because its hard state was not synced
 		hardState.Term = new(last.Term)
 		hardState.Vote = nil
@@ -42,6 +44,19 @@ func newStorage(s *shard.Shard, recovered wal.Recovered) (*storage, error) {
 		return nil, err
 	}
 	return st, st.SetHardState(hardState)
+}
+
+// impliedCommit returns the index of the last change of the members but one, or 0. A leader has applied it before proposing the
+// last one, but a torn write can keep both without that commit index. The voters from before both may not overlap the current ones.
+func impliedCommit(entries []*raftpb.Entry) (commit uint64) {
+	var last uint64
+	for _, e := range entries {
+		if e.GetType() != raftpb.EntryNormal {
+			commit = last
+			last = e.GetIndex()
+		}
+	}
+	return commit
 }
 
 func (st *storage) metadata() *raftpb.SnapshotMetadata {
@@ -73,6 +88,12 @@ func (st *storage) last() wal.Position {
 	index, _ := st.LastIndex() // these cannot fail
 	term, _ := st.Term(index)
 	return wal.Position{Index: index, Term: term}
+}
+
+// lacks reports whether the log does not have a committed entry, whose term may be 0 for unknown.
+func (st *storage) lacks(index, term uint64) bool {
+	own, err := st.Term(index)
+	return errors.Is(err, raft.ErrUnavailable) || (err == nil && term != 0 && own != term)
 }
 
 // after returns the entries after an index, which must be in memory.

@@ -3,8 +3,10 @@ package shard
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"syscall"
 	"time"
 
 	"geomq/broker/store/commitlog"
@@ -70,8 +72,12 @@ func (s *Shard) applyBatch(index uint64, batch []byte) error {
 
 // applyRecord applies a record. A part's logs may already have its effect, and those of later records.
 func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte) error {
-	if k == kindCreate {
+	switch k {
+	case kindCreate:
 		return s.applyCreate(number, payload)
+	case kindUnclean:
+		s.markUnclean()
+		return nil
 	}
 	p := s.parts[number]
 	if p == nil { // its creation was lost with a single broker's WAL
@@ -93,14 +99,14 @@ func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte)
 			p.log.Trim(first)
 		}
 	case kindDelete:
-		if offsets := r.Ranges(); !r.Failed() {
-			s.update(func() { p.Edited = index })
+		if offsets := r.Ranges(); len(offsets) > 0 {
+			s.update(func() { p.Edits = p.Edits.with(index, offsets[0].First, offsets[len(offsets)-1].Last) })
 			p.log.Delete(offsets)
 		}
 	case kindRestore:
-		if _, entries := readRun(r, nil); !r.Failed() {
-			s.update(func() { p.Edited = index })
-			return p.log.Restore(entries)
+		if _, entries := readRun(r, nil); !r.Failed() && len(entries) > 0 {
+			s.update(func() { p.Edits = p.Edits.with(index, entries[0].Offset, entries[len(entries)-1].Offset) })
+			return restore(p.log, entries)
 		}
 	case kindForgetIDs:
 		if through := readOffset(r, 0); !r.Failed() {
@@ -120,6 +126,14 @@ func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte)
 	return nil
 }
 
+// restore tries twice, because a rewrite takes an unreadable chunk for damage only the second time. A start would forget the first.
+func restore(log *commitlog.Log, entries []entry.Entry) error {
+	if err := log.Restore(entries); !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	return log.Restore(entries)
+}
+
 // update makes a change that other goroutines can read.
 func (s *Shard) update(change func()) {
 	s.mu.Lock()
@@ -135,15 +149,10 @@ func (s *Shard) applyCreate(number uint64, payload []byte) error {
 	info := Info{ID: def.ID, Number: number, Created: def.Created, Config: def.Config}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if earlier := s.byID[def.ID]; earlier != nil { // its removal was lost with a single broker's WAL
-		s.remove(earlier)
-	}
 	p := s.stage(info)
 	p.Info = info
 	p.log.Configure(info.Config.ofLog())
-	s.byID[def.ID] = p
-	s.nextPart = number + 1
-	s.changed.Notify()
+	s.reveal(p)
 	return nil
 }
 

@@ -36,8 +36,8 @@ func (s *Shard) Snapshot() []byte {
 
 // CatchUp brings a copy's logs to a snapshot, by requests to the member that has taken it. For each log it does this:
 //
-//  1. If the part was edited since the applied entry, compare the holes among the offsets that the copy has. Delete what is a hole
-//     at the source, and fetch what is a hole only here.
+//  1. Where the copy's offsets were edited since the applied entry, compare the holes. Delete what is a hole at the source, and fetch
+//     what is a hole only here. If the source is damaged there and the copy is not, wait for the source's repair.
 //  2. Fetch the chunks from the copy's end to the snapshot's.
 //
 // The source goes on applying entries, so the logs may get ahead of the snapshot. All that they receive is committed. A CatchUp
@@ -46,6 +46,7 @@ type CatchUp struct {
 	shard    *Shard
 	snapshot snapshot
 	steps    []Request
+	warned   bool
 }
 
 // NewCatchUp begins to catch up with a snapshot of a later entry than the applied one. It asks for maxBytes at a time.
@@ -63,8 +64,8 @@ func (s *Shard) NewCatchUp(data []byte, maxBytes int) (*CatchUp, error) {
 		s.mu.Unlock()
 		step := Request{Part: p.Number, MinApplied: c.snapshot.Applied.Index, MaxBytes: maxBytes}
 		advanceFirst(p.log, theirs.Log.First)
-		if theirs.Edited > s.applied.Index {
-			c.add(step, extentOf(p.log).Intersect(theirs.Log), true)
+		for _, edited := range theirs.Edits.after(s.applied.Index) {
+			c.add(step, edited.Intersect(extentOf(p.log)), true)
 		}
 		c.add(step, geo.Range{First: p.log.Last() + 1, Last: theirs.Log.Last}, false)
 
@@ -76,12 +77,11 @@ func (s *Shard) NewCatchUp(data []byte, maxBytes int) (*CatchUp, error) {
 	return c, nil
 }
 
-// add adds a step, unless it has no offsets. Damage at the source may hide holes, so a comparison waits for its repair.
-func (c *CatchUp) add(step Request, offsets geo.Range, compare bool) {
+// add adds a step, unless it has no offsets.
+func (c *CatchUp) add(step Request, offsets geo.Range, holes bool) {
 	if offsets.Len() > 0 {
 		step.Offsets = offsets
-		step.Holes = compare
-		step.Intact = compare
+		step.Holes = holes
 		c.steps = append(c.steps, step)
 	}
 }
@@ -107,60 +107,79 @@ func (c *CatchUp) Handle(r *Response) (progress bool, err error) {
 		return false, nil
 	}
 	step := c.steps[0]
-	c.steps = c.steps[1:]
 	p := c.shard.parts[step.Part]
-	if p == nil {
-		return true, nil
-	}
 	log := p.logOf(&step)
 	if r.Outcome == Gone { // an entry after the snapshot removes it here too
 		log.Lose(step.Offsets.Last)
+		c.steps = c.steps[1:]
 		return true, nil
 	}
+	next := max(r.First, r.Covered.Last+1)
+	// The source's log may have been ahead of its snapshot, and have been cut back by a start.
+	if next <= step.Offsets.First || next > MaxOffset+1 {
+		return false, nil
+	}
+
+	hasOffsets := step.Offsets.Last <= log.Last()
 	advanceFirst(log, r.First)
 	switch {
 	case step.Holes:
-		return true, c.compareHoles(log, r)
-	case len(r.Data) == 0:
-	case step.Intact:
-		err = restore(log, r.Data)
+		err = c.compareHoles(log, r)
+	case hasOffsets:
+		err = restoreExport(log, r.Data)
 	default:
 		err = log.Import(r.Data)
 	}
+	if errors.Is(err, errDamage) {
+		c.warn(p, r.Covered)
+		return false, nil
+	}
 	c.shard.backlog += int64(len(r.Data))
-	step.Offsets.First = max(r.First, r.Covered.Last+1, step.Offsets.First)
-	if step.Offsets.Len() > 0 {
-		c.steps = append([]Request{step}, c.steps...)
+	c.steps[0].Offsets.First = next
+	if next > step.Offsets.Last {
+		c.steps = c.steps[1:]
 	}
 	return true, err
+}
+
+func (c *CatchUp) warn(p *partCopy, offsets geo.Range) {
+	if !c.warned {
+		c.warned = true
+		c.shard.opts.Log.Warn("this broker cannot catch up until the leader has repaired a log; if no other broker has a current copy, move this "+
+			"broker's directory away, and the shard continues with the damage", "part", p.ID, "offsets", offsets, "directory", c.shard.opts.Dir)
+	}
 }
 
 func (c *CatchUp) compareHoles(log *commitlog.Log, r *Response) error {
 	list := varint.NewReader(r.Data)
 	theirs := list.Ranges()
+	theirDamage := list.Ranges()
 	if !list.Done() {
 		return errors.New("another broker has sent a malformed list of holes")
 	}
-	own, _, err := log.Holes(r.Covered)
+	own, ownDamage, err := log.Holes(r.Covered)
 	if err != nil {
 		return err
 	}
+	if len(geo.Minus(theirDamage.Intersect(extentOf(log)), ownDamage)) > 0 {
+		return errDamage
+	}
 	log.Delete(geo.Minus(theirs, own))
 	for _, restored := range geo.Minus(own, theirs) {
-		step := r.Request
-		step.Holes = false
-		step.Offsets = restored
-		c.steps = append(c.steps, step)
+		c.add(r.Request, restored, false)
 	}
 	return nil
 }
 
-func restore(log *commitlog.Log, exported []byte) error {
-	entries, err := commitlog.Entries(exported)
+func restoreExport(log *commitlog.Log, data []byte) error {
+	entries, err := commitlog.Entries(data)
 	if err != nil {
 		return err
 	}
-	return log.Restore(entries)
+	if commitlog.HasDamage(data) {
+		return errDamage
+	}
+	return restore(log, entries)
 }
 
 // Install durably replaces the applied state with the snapshot. Next must have returned false.

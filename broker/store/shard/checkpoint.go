@@ -52,9 +52,6 @@ func (s *Shard) Advance() error {
 			return err
 		}
 	}
-	if s.jobs.rewritten.Swap(false) {
-		s.checkpointDue = true
-	}
 	due := s.checkpointDue || s.backlog >= s.opts.CheckpointBytes
 	if s.running != nil || !due {
 		return nil
@@ -88,7 +85,7 @@ func (s *Shard) Checkpoint() error {
 
 func (s *Shard) begin() (*checkpoint, error) {
 	cp := &checkpoint{
-		manifest: manifest{Identity: s.identity, Applied: s.applied, Members: s.members, NextPart: s.nextPart},
+		manifest: manifest{Identity: s.identity, WAL: s.walID, Applied: s.applied, Members: s.members, NextPart: s.nextPart},
 		parts:    s.allParts(), removed: s.removed, backlog: s.backlog,
 	}
 	for _, p := range cp.parts {
@@ -133,8 +130,7 @@ func (s *Shard) write(cp *checkpoint) error {
 	for _, p := range cp.removed {
 		s.jobs.drop(p)
 		_ = p.close() // its files are removed
-		dir := s.partDir(p.Number)
-		if err := errors.Join(vfs.RemoveAll(s.opts.Logs.FS, dir), vfs.RemoveAll(s.opts.Logs.FS, dir+idsSuffix)); err != nil {
+		if err := errors.Join(vfs.RemoveAll(s.opts.Logs.FS, p.dir), vfs.RemoveAll(s.opts.Logs.FS, p.dir+idsSuffix)); err != nil {
 			return err
 		}
 	}
@@ -162,7 +158,10 @@ func (s *Shard) finish(cp *checkpoint) error {
 	return s.wal.Release(cp.manifest.Applied.Index)
 }
 
-// checkSpace updates the result of Writer.Full. If the free space is unknown, writes will show.
+// IsDiskFull reports whether less than Options.MinFree is free.
+func (s *Shard) IsDiskFull() bool { return s.full.Load() }
+
+// checkSpace updates the result of IsDiskFull. If the free space is unknown, writes will show.
 func (s *Shard) checkSpace() {
 	if free, err := s.opts.Logs.FS.Free(); err == nil {
 		s.full.Store(free < s.opts.MinFree)

@@ -175,6 +175,13 @@ func TestEveryFailedSyncIsSurvived(t *testing.T) {
 
 // rejoinKeepsEntries checks that the entries of a rejoined member are durable, because Raft acknowledges them without writing them.
 func rejoinKeepsEntries(disk *vfstest.Disk) error {
+	if _, _, err := Open(smallOptions(disk)); err != nil {
+		return err
+	}
+	disk.Kill()
+	if err := vfs.RemoveAll(disk, path.Join("shard", walDir)); err != nil {
+		return err
+	}
 	s, _, err := Open(smallOptions(disk))
 	if err != nil {
 		return err

@@ -11,5 +11,6 @@ var (
 	ErrExists = errors.New("the part exists")
 
 	errBatch    = errors.New("malformed batch")
+	errDamage   = errors.New("the source's damage may hide a deletion or a restored entry")
 	errManifest = errors.New("no valid copy of the manifest")
 )

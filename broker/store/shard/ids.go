@@ -78,6 +78,8 @@ type recentIDs struct {
 	indexed geo.Offset
 	// expired counts the oldest runs that have left the window by this broker's clock. They stay until the leader forgets them.
 	expired int
+	// incomplete is set if the log had damage when it was loaded. The IDs of deleted entries may then be missing.
+	incomplete bool
 }
 
 // index adds a run to the table, unless it has been added before.
@@ -141,7 +143,9 @@ func (r *recentIDs) forget(through geo.Offset) {
 // loadIDs brings a part's table up to date with its log of IDs. If that is damaged, the IDs are taken from the part's entries.
 func (s *Shard) loadIDs(p *partCopy) error {
 	extent := extentOf(p.ids.log)
-	extent.First = max(extent.First, p.ids.indexed+1)
+	if !p.ids.incomplete {
+		extent.First = max(extent.First, p.ids.indexed+1)
+	}
 	var runs []idRun
 	var damaged geo.Ranges
 	err := scan(p.ids.log, extent, func(b *part.Batch) {
@@ -171,6 +175,11 @@ func (s *Shard) loadIDs(p *partCopy) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if p.ids.incomplete {
+		p.ids.forget(MaxOffset)
+		p.ids.indexed = 0
+	}
+	p.ids.incomplete = len(damaged) > 0
 	p.ids.forget(extentOf(p.ids.log).First - 1)
 	for _, run := range runs {
 		p.ids.index(run)

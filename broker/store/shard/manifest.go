@@ -41,6 +41,8 @@ type manifest struct {
 	// Creating is set until the directory's name is known to be durable.
 	Creating bool `json:",omitzero"`
 	Identity Identity
+	// WAL is the ID of the WAL's files. It stays when the member's ID changes.
+	WAL      uint64
 	Applied  wal.Position
 	Members  []Member
 	NextPart uint64

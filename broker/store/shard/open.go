@@ -48,7 +48,7 @@ func (o Options) withDefaults() Options {
 // create durably creates an empty shard with a new ID. The directory appears only when it is complete, so one without a manifest
 // has lost it.
 func (o *Options) create() (*manifest, error) {
-	m := &manifest{Identity: Identity{ID: NewID()}, NextPart: 1, Creating: true}
+	m := &manifest{Identity: Identity{ID: NewID()}, WAL: NewID(), NextPart: 1, Creating: true}
 	if err := o.createFiles(m); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (o *Options) createFiles(m *manifest) error {
 			return err
 		}
 	}
-	w, err := wal.Create(o.walOptions(dir, m.Identity.ID), wal.Position{}, &raftpb.HardState{})
+	w, err := wal.Create(o.walOptions(dir, m.WAL), wal.Position{}, &raftpb.HardState{})
 	if err != nil {
 		return err
 	}
@@ -145,10 +145,11 @@ func (s *Shard) open() (r Recovered, err error) {
 		return r, err
 	}
 	s.identity = m.Identity
+	s.walID = m.WAL
 	s.applied = m.Applied
 	s.members = m.Members
 	s.nextPart = m.NextPart
-	s.wal, r.Recovered, err = wal.Open(s.opts.walOptions(s.opts.Dir, m.Identity.ID), m.Applied)
+	s.wal, r.Recovered, err = wal.Open(s.opts.walOptions(s.opts.Dir, s.walID), m.Applied)
 	r.Loss, _ = errors.AsType[*wal.LossError](err)
 	if err != nil && r.Loss == nil {
 		return r, err
@@ -251,27 +252,24 @@ func (k keepingFS) Remove(name string) error {
 	return err
 }
 
-// Rejoin gives up the member's ID and its WAL, and keeps the applied state. The new WAL has entries, which must follow that state.
-// After a crash in between, the WAL belongs to another ID, which is a loss again.
+// Rejoin durably gives up the member's ID, and keeps the applied state. entries must be those after that state. If the WAL was lost,
+// they begin a new one. That is created only after the manifest has the new ID, because it no longer shows the loss.
 func (s *Shard) Rejoin(entries []*raftpb.Entry) (Recovered, error) {
 	s.Resign()
-	if s.wal != nil {
-		_ = s.wal.Close() // it is discarded
-		s.wal = nil
-	}
 	s.identity.ID = NewID()
-	if err := s.Checkpoint(); err != nil {
-		return Recovered{}, err
-	}
 	hardState := &raftpb.HardState{Term: new(s.applied.Term), Commit: new(s.applied.Index)}
-	var err error
-	if s.wal, err = wal.Create(s.opts.walOptions(s.opts.Dir, s.identity.ID), s.applied, hardState); err != nil {
-		return Recovered{}, err
+	recovered := Recovered{HardState: hardState, Entries: entries}
+	err := s.Checkpoint()
+	if err != nil || s.wal != nil {
+		return recovered, err
+	}
+	if s.wal, err = wal.Create(s.opts.walOptions(s.opts.Dir, s.walID), s.applied, hardState); err != nil {
+		return recovered, err
 	}
 	if err := s.wal.Save(nil, entries); err != nil {
-		return Recovered{}, err
+		return recovered, err
 	}
-	return Recovered{HardState: hardState, Entries: entries}, s.wal.Sync()
+	return recovered, s.wal.Sync()
 }
 
 // Promise durably records that the member takes part in no generation before g.
@@ -286,19 +284,25 @@ func (s *Shard) Adopt(g Generation) error {
 	return s.Promise(g)
 }
 
-// Found durably begins the promised generation with the applied state, which becomes its snapshot at a position. The parts are unclean.
+// Found durably begins the promised generation with the applied state, which becomes its snapshot at a position. The parts are
+// unclean. What an unfinished CatchUp has copied is kept too, because it was committed, and no other copy may be left.
 func (s *Shard) Found(at wal.Position, members []Member) error {
+	for _, p := range s.allParts() {
+		if err := s.loadIDs(p); err != nil {
+			return fmt.Errorf("load the message IDs of %s: %w", p.ID, err)
+		}
+	}
 	s.identity.Generation = s.identity.Promise
 	s.members = members
+	s.markUnclean()
 	s.mu.Lock()
 	s.applied = at
 	for _, p := range s.allParts() {
-		if p.Number >= s.nextPart { // another part may get its number
-			s.remove(p)
+		if p.Number >= s.nextPart {
+			s.reveal(p)
 		}
 	}
 	s.mu.Unlock()
-	s.markUnclean()
 	return s.Checkpoint()
 }
 

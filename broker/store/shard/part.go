@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
+	"geomq/broker/store/chunk"
 	"geomq/broker/store/commitlog"
 	"geomq/geo"
 )
 
-// MaxOffset is the highest offset of a part.
-const MaxOffset = geo.Offset(1<<63 - 2)
+const (
+	// MaxOffset is the highest offset of a part.
+	MaxOffset = geo.Offset(1<<63 - 2)
+	// MaxEntrySize limits entry.Entry.Size.
+	MaxEntrySize = chunk.MaxEntryBytes
+)
 
 // Config is the replicated configuration of a part.
 type Config struct {
@@ -45,15 +50,18 @@ type Info struct {
 	Cursors [][]byte `json:",omitzero"`
 	// LastID is the message ID of the last entry.
 	LastID []byte `json:",omitzero"`
-	// Edited is the index of the last record that has deleted or restored entries.
-	Edited uint64 `json:",omitzero"`
+	// Edits says where entries have been deleted or restored.
+	Edits Edits `json:",omitzero"`
 }
 
 // partCopy is this broker's copy of a part.
 type partCopy struct {
 	Info // written by the loop, under Shard.mu
+	dir  string
 	log  *commitlog.Log
 	ids  recentIDs
+	// rewrites counts those of the current pass. It belongs to the worker.
+	rewrites int
 }
 
 const (
@@ -61,15 +69,12 @@ const (
 	idsSuffix = ".ids"
 )
 
-func (s *Shard) partDir(number uint64) string {
-	return path.Join(s.opts.Dir, partsDir, strconv.FormatUint(number, 10))
-}
-
 // openPart performs no I/O.
 func (s *Shard) openPart(opts *commitlog.Options, info Info, log, ids commitlog.State) *partCopy {
-	dir := s.partDir(info.Number)
+	dir := path.Join(s.opts.Dir, partsDir, strconv.FormatUint(info.Number, 10))
 	return &partCopy{
 		Info: info,
+		dir:  dir,
 		log:  commitlog.Open(opts, dir, info.Config.ofLog(), log),
 		ids:  recentIDs{log: commitlog.Open(opts, dir+idsSuffix, commitlog.Config{Raw: true}, ids)},
 	}
@@ -84,6 +89,16 @@ func (s *Shard) stage(info Info) *partCopy {
 		s.parts[info.Number] = p
 	}
 	return p
+}
+
+// reveal makes the next staged copy visible. The caller holds s.mu.
+func (s *Shard) reveal(p *partCopy) {
+	if earlier := s.byID[p.ID]; earlier != nil && earlier != p { // its removal was lost with a WAL
+		s.remove(earlier)
+	}
+	s.byID[p.ID] = p
+	s.nextPart = p.Number + 1
+	s.changed.Notify()
 }
 
 // remove hides a copy. The next checkpoint closes it, and removes its files. The caller holds s.mu.

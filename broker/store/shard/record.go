@@ -27,10 +27,9 @@ const (
 	formatPlain = 1
 	formatS2    = 2
 
-	// minCompressed is the smallest batch that is worth compressing.
+	// A batch is compressed if its size is between these. The second limits what a decoder allocates.
 	minCompressed = 4 << 10
-	// maxDecoded limits a decompressed batch. It exceeds the largest message, and the largest state of a part's cursors.
-	maxDecoded = 256 << 20
+	maxDecoded    = 16 << 20
 )
 
 // kind is the type of a record. Its comment describes the payload.
@@ -50,6 +49,7 @@ const (
 	kindCursorSnapshot                 // opaque bytes, which replace the earlier ones
 	kindCursorChanges                  // opaque bytes
 	kindForgetIDs                      // the last offset whose message ID is forgotten
+	kindUnclean                        // nothing; it applies to all parts
 )
 
 // encoder builds the records of a batch.
@@ -103,7 +103,7 @@ func (e *encoder) addEntry(m *entry.Entry) {
 
 // compress returns a plain batch in its smaller form, in new memory.
 func compress(plain []byte, scratch *[]byte) []byte {
-	if len(plain) < minCompressed {
+	if len(plain) < minCompressed || len(plain) > maxDecoded {
 		return slices.Clone(plain)
 	}
 	*scratch = s2.Encode((*scratch)[:cap(*scratch)], plain[1:])
@@ -166,10 +166,11 @@ func readRun(r *varint.Reader, entries []entry.Entry) (previous geo.Offset, _ []
 		e.Kept = e.Time + r.Int()
 		e.Subject = r.Bytes()
 		e.Header = nil
-		if length := int(r.UpTo(maxDecoded)); length > 0 {
+		if length := int(r.UpTo(MaxEntrySize)); length > 0 {
 			e.Header = r.Next(length - 1)
 		}
 		e.Body = r.Bytes()
+		r.Require(e.Size() <= MaxEntrySize)
 		entries = append(entries, e)
 	}
 	return previous, entries

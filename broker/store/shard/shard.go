@@ -65,6 +65,7 @@ type Shard struct {
 
 	// These belong to the loop.
 	wal          *wal.WAL
+	walID        uint64
 	identity     Identity
 	members      []Member
 	decompressed []byte

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -119,8 +120,10 @@ func TestDeletedBytesLeaveTheDisk(t *testing.T) {
 	if filesWith(disk, "a secret") == nil {
 		t.Fatal("the test cannot see the entry's bytes")
 	}
-	s.Tick(epoch.Add(eraseInterval))
-	check(t, settle(s))
+	for _, elapsed := range []time.Duration{eraseInterval, eraseInterval + maintenanceInterval} { // a rewrite, and a checkpoint
+		s.Tick(epoch.Add(elapsed))
+		check(t, settle(s))
+	}
 	if names := filesWith(disk, "a secret"); names != nil {
 		t.Errorf("the deleted entry is still in %v", names)
 	}
@@ -310,67 +313,200 @@ func TestOutdatedManifestDeletesNothing(t *testing.T) {
 	}
 }
 
-// catchUp brings a copy to the state of a source. between runs before each response.
-func catchUp(t *testing.T, to *Shard, from *Solo, between func()) (copied int) {
-	t.Helper()
-	c, err := to.NewCatchUp(from.Snapshot(), 200)
+func TestSingleBrokerIsUncleanAfterATornWrite(t *testing.T) {
+	disk := vfstest.New(1)
+	o := smallOptions(disk)
+	o.CheckpointBytes = 1 << 20
+	s := openSolo(t, o)
+	create(t, s, orders, Config{})
+	publish(t, s, orders, 3)
+	name := filesWith(disk, "m3")[0]
+	mark, err := vfs.ReadFile(disk, "shard/wal/synced")
 	check(t, err)
-	for request, more := c.Next(); more; request, more = c.Next() {
-		between()
-		response := from.Serve(request)
-		copied += len(response.Data)
-		progress, err := c.Handle(&response)
-		if err != nil || !progress {
-			t.Fatalf("%+v: %v", response, err)
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Append(message(4, "a", strings.Repeat("m", 1<<10))) }))
+
+	// The power fails before the mark is on the disk, and the acknowledged batch loses a sector.
+	disk.Kill()
+	disk.Corrupt("shard/wal/synced", 0, mark)
+	data, err := vfs.ReadFile(disk, name)
+	check(t, err)
+	disk.Corrupt(name, int64(bytes.LastIndexByte(data, 'm')&^511), make([]byte, 512))
+
+	afterEveryCrashOfAStart(t, disk, o, func(s *Solo) {
+		expectContents(t, s.Shard, orders, spans(1, 3), nil)
+		if inspect(s, orders, (*Tail).Open) {
+			t.Fatal("the part would use offset 4 again")
+		}
+	})
+	s = openSolo(t, o)
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).BeginEpoch(100) }))
+	disk.PowerCut()
+	if !inspect(openSolo(t, o), orders, (*Tail).Open) {
+		t.Error("the torn write has ended a second epoch")
+	}
+}
+
+func TestSingleBrokerIsCleanAfterAKill(t *testing.T) {
+	disk := vfstest.New(1)
+	s := openSolo(t, smallOptions(disk))
+	create(t, s, orders, Config{})
+	publish(t, s, orders, 3)
+	disk.CrashAfter(2) // after the write, at its sync
+	if err := commit(s, func(w *Writer) { w.Tail(orders).Append(message(4, "a", "m4")) }); err == nil {
+		t.Fatal("the shard has not crashed")
+	}
+	disk.Kill()
+	afterEveryCrashOfAStart(t, disk, smallOptions(disk), func(s *Solo) {
+		if !inspect(s, orders, (*Tail).Open) {
+			t.Fatal("the part is unclean")
+		}
+	})
+}
+
+// afterEveryCrashOfAStart kills a start at each of its file operations, and passes the result of the next start to expect.
+func afterEveryCrashOfAStart(t *testing.T, disk *vfstest.Disk, o Options, expect func(*Solo)) {
+	for n, crashed := 1, true; crashed; n++ {
+		clone := disk.Clone()
+		o.Logs.FS = clone
+		clone.CrashAfter(n)
+		_, err := OpenSolo(o)
+		crashed = err != nil
+		clone.Kill()
+		expect(openSolo(t, o))
+	}
+}
+
+func TestRewritesShareACheckpoint(t *testing.T) {
+	s := openSolo(t, smallOptions(vfstest.New(1)))
+	create(t, s, orders, Config{Raw: true})
+	publish(t, s, orders, 100)
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Delete(everyTenth(1)) }))
+	check(t, s.Checkpoint())
+	s.jobs.addRewrites(s.allParts(), true)
+	rewrites := 0
+	for ; s.rewrite(); rewrites++ {
+		check(t, s.Process())
+		if s.running != nil {
+			t.Fatalf("a checkpoint has begun after %d rewrites", rewrites+1)
 		}
 	}
-	check(t, c.Install())
-	return copied
+	s.Tick(epoch)
+	check(t, s.Process())
+	if rewrites < 3 || s.running == nil {
+		t.Errorf("no checkpoint releases the files of %d rewrites", rewrites)
+	}
 }
 
-func TestCatchUpCopiesOnlyWhatHasChanged(t *testing.T) {
-	source := openSolo(t, smallOptions(vfstest.New(1)))
-	disk := vfstest.New(2)
-	follower := openSolo(t, smallOptions(disk))
-	create(t, source, keys, Config{})
-	create(t, source, orders, Config{DedupeWindow: time.Hour})
-	publish(t, source, keys, 3)
-	publish(t, source, orders, 300)
-	check(t, commit(source, func(w *Writer) { w.Tail(orders).Delete(spans(50, 52)) }))
-	whole := catchUp(t, follower.Shard, source, func() {})
+func everyTenth(first geo.Offset) (offsets geo.Ranges) {
+	for offset := first; offset <= 1000; offset += 10 {
+		offsets = append(offsets, geo.Range{First: offset, Last: offset})
+	}
+	return offsets
+}
 
-	publish(t, source, orders, 5)
-	check(t, commit(source, func(w *Writer) {
-		w.Tail(keys).Remove()
-		w.Tail(orders).Trim(10)
-		w.Tail(orders).Delete(spans(100, 101))
-		w.Tail(orders).Restore([]entry.Entry{*message(51, "a", "m51")})
+func TestErasureEndsDespiteFurtherDeletions(t *testing.T) {
+	disk := vfstest.New(1)
+	o := smallOptions(disk)
+	o.CheckpointBytes = 1 << 20
+	o.Logs.SegmentBytes = 16 << 10
+	s := openSolo(t, o)
+	create(t, s, keys, Config{Raw: true})
+	create(t, s, orders, Config{Raw: true})
+	publish(t, s, keys, 300)
+	check(t, commit(s, func(w *Writer) {
+		w.Tail(orders).Append(message(1, "a", "a secret"))
+		w.Tail(orders).Delete(spans(1, 1))
 	}))
-	if changes := catchUp(t, follower.Shard, source, func() { publish(t, source, orders, 1) }); changes > whole/10 {
-		t.Errorf("the changes took %d bytes, and everything %d", changes, whole)
+	check(t, s.Checkpoint())
+	s.jobs.addRewrites(s.allParts(), true)
+	for offset, more := geo.Offset(1), true; more; offset++ {
+		if offset == 50 {
+			t.Fatal("the worker keeps rewriting")
+		}
+		check(t, commit(s, func(w *Writer) { w.Tail(keys).Delete(spans(offset, offset)) }))
+		more = s.rewrite()
 	}
-	disk.PowerCut()
-	follower = openSolo(t, smallOptions(disk))
-	expectContents(t, follower.Shard, orders, spans(10, 49, 51, 51, 53, 99, 102, 305), nil)
-	if len(follower.Parts()) != 1 || findID(follower, "m3", epoch) != 3 || findID(follower, "m305", epoch) != 305 {
-		t.Errorf("the follower has the parts %v, or has forgotten an ID", follower.Parts())
+	check(t, s.Checkpoint())
+	if names := filesWith(disk, "a secret"); names != nil {
+		t.Errorf("the deleted entry is still in %v", names)
 	}
 }
 
-func TestSourceThatIsBehindOrDamagedRefuses(t *testing.T) {
+func TestWriterForgetsRemovedParts(t *testing.T) {
+	s := openSolo(t, smallOptions(vfstest.New(1)))
+	create(t, s, orders, Config{})
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Remove() }))
+	s.maintain(epoch)
+	if tails := s.Writer().tails; len(tails) > 0 {
+		t.Errorf("the Writer still has %v", tails)
+	}
+}
+
+func TestBatchOfAnySizeCanBeDecoded(t *testing.T) {
+	plain := make([]byte, 1+maxDecoded+1)
+	plain[0] = formatPlain
+	var scratch []byte
+	if records, err := recordsOf(compress(plain, &scratch), &scratch); err != nil || len(records) != maxDecoded+1 {
+		t.Errorf("decoded %d bytes: %v", len(records), err)
+	}
+}
+
+func TestEntryThatNoChunkCanHoldNeverEntersTheWAL(t *testing.T) {
+	s := openSolo(t, smallOptions(vfstest.New(1)))
+	create(t, s, orders, Config{})
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Skip(1) }))
+	body := make([]byte, MaxEntrySize)
+	for _, add := range []func(*Tail){
+		func(tail *Tail) { tail.Append(&entry.Entry{Offset: 2, Body: body}) },
+		func(tail *Tail) { tail.Restore([]entry.Entry{{Offset: 1, Body: body}}) },
+	} {
+		inspect(s, orders, func(tail *Tail) bool {
+			defer func() { _ = recover() }() // the caller has broken a precondition
+			add(tail)
+			return true
+		})
+		if queued := s.Writer().Queued(); queued > 0 {
+			t.Fatalf("the Writer has accepted %d bytes, at which every replay would panic", queued)
+		}
+	}
+}
+
+// badSector fails each read of a text.
+type badSector struct {
+	vfs.FS
+	text string
+}
+
+type fileWithBadSector struct {
+	vfs.File
+	text string
+}
+
+func (b badSector) Open(name string) (vfs.File, error) {
+	f, err := b.FS.Open(name)
+	return fileWithBadSector{f, b.text}, err
+}
+
+func (f fileWithBadSector) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(b, offset)
+	if bytes.Contains(b[:n], []byte(f.text)) {
+		return 0, syscall.EIO
+	}
+	return n, err
+}
+
+func TestRestoreBesideAnUnreadableChunkDoesNotStopTheShard(t *testing.T) {
 	disk := vfstest.New(1)
 	s := openSolo(t, smallOptions(disk))
 	create(t, s, orders, Config{Raw: true})
-	publish(t, s, orders, 9)
+	publish(t, s, orders, 40)
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Delete(spans(8, 8)) }))
 	check(t, s.Checkpoint())
-	request := Request{Part: 1, Offsets: geo.Range{First: 1, Last: 9}, MaxBytes: 1 << 20, Intact: true, MinApplied: s.Applied().Index + 1}
-	outcomes := []Outcome{s.Serve(request).Outcome}
-	request.MinApplied--
-	outcomes = append(outcomes, s.Serve(request).Outcome)
-	corruptText(t, disk, filesWith(disk, "m5")[0], "m5")
-	outcomes = append(outcomes, s.Serve(request).Outcome)
-	if want := []Outcome{Refused, Served, Refused}; !slices.Equal(outcomes, want) {
-		t.Errorf("the outcomes are %v, want %v", outcomes, want)
+	disk.Kill()
+	s = openSolo(t, smallOptions(badSector{disk, "m1\r"}))
+	check(t, commit(s, func(w *Writer) { w.Tail(orders).Restore([]entry.Entry{*message(8, "a", "m8")}) }))
+	if present, damaged, _ := contents(s.Shard, orders); !present.Contains(8) || !damaged.Contains(1) {
+		t.Errorf("the part has entries at %v, and damage at %v", present, damaged)
 	}
 }
 
@@ -400,27 +536,6 @@ func FuzzApply(f *testing.F) {
 		publish(t, s, orders, 3)
 		if s.applyBatch(9, batch) == nil {
 			check(t, s.Checkpoint())
-		}
-	})
-}
-
-func FuzzSnapshot(f *testing.F) {
-	source := openSolo(f, smallOptions(vfstest.New(1)))
-	create(f, source, orders, Config{DedupeWindow: time.Hour})
-	publish(f, source, orders, 3)
-	chunks := source.Serve(Request{Part: 1, Offsets: geo.Range{First: 1, Last: 3}, MaxBytes: 1 << 10})
-	f.Add(source.Snapshot(), chunks.Data)
-	f.Fuzz(func(t *testing.T, snapshot, data []byte) {
-		s := openSolo(t, smallOptions(vfstest.New(1)))
-		c, err := s.NewCatchUp(snapshot, 1<<10)
-		if err != nil {
-			return
-		}
-		for request, more := c.Next(); more && err == nil; request, more = c.Next() {
-			_, err = c.Handle(&Response{Request: request, Outcome: Served, Covered: request.Offsets, Data: data})
-		}
-		if err == nil {
-			check(t, c.Install())
 		}
 	})
 }

@@ -29,17 +29,28 @@ func OpenSolo(o Options) (*Solo, error) {
 		return nil, err
 	}
 	solo := &Solo{s}
-	if recovered.Loss != nil {
-		err = solo.salvage(recovered.Loss)
-	} else {
-		err = solo.apply(recovered.Entries)
-	}
-	if err != nil {
+	if err := solo.recover(recovered); err != nil {
 		_ = s.Close() // the next start repeats the recovery
 		return nil, fmt.Errorf("recover the shard in %s: %w", o.Dir, err)
 	}
 	s.Lead(soloTerm)
 	return solo, nil
+}
+
+// recover replays the WAL. A tail that reads as torn may have been acknowledged, and no peer can tell, so the parts become unclean.
+// That is the first write, with which the WAL stops reporting the tail.
+func (s *Solo) recover(r Recovered) error {
+	if r.Loss != nil {
+		return s.salvage(r.Loss)
+	}
+	if err := s.apply(r.Entries); err != nil || !r.Torn {
+		return err
+	}
+	s.opts.Log.Warn("the WAL ends with an incomplete write; its logs continue in a new epoch", "directory", s.opts.Dir)
+	var unclean encoder
+	unclean.reset()
+	unclean.add(kindUnclean, 0, nil)
+	return s.commit([][]byte{unclean.data})
 }
 
 func (s *Solo) apply(entries []*raftpb.Entry) error {
@@ -75,15 +86,22 @@ func (s *Solo) Process() error {
 	if err := s.Advance(); err != nil {
 		return err
 	}
-	var entries []*raftpb.Entry
+	var batches [][]byte
 	for data := s.Propose(soloBatches); data != nil; data = s.Propose(soloBatches) {
-		index := s.applied.Index + uint64(len(entries)) + 1
-		entries = append(entries, &raftpb.Entry{Index: new(index), Term: new(uint64(soloTerm)), Data: data})
+		batches = append(batches, data)
 	}
-	if len(entries) == 0 {
+	if len(batches) == 0 {
 		return nil
 	}
 	s.Wake() // for the next batches, and for Advance
+	return s.commit(batches)
+}
+
+func (s *Solo) commit(batches [][]byte) error {
+	var entries []*raftpb.Entry
+	for i, data := range batches {
+		entries = append(entries, &raftpb.Entry{Index: new(s.applied.Index + uint64(i) + 1), Term: new(uint64(soloTerm)), Data: data})
+	}
 	if err := s.wal.Save(nil, entries); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // Tail is a part as it will be once the Writer's batches are applied. It must not be used after Remove.
 type Tail struct {
 	writer *Writer
-	info   Info // its Cursors and Edited are not maintained
+	info   Info // its Cursors and Edits are not maintained
 	last   geo.Offset
 
 	// pending has the appended entries that are not applied yet, from head on.
@@ -112,11 +112,20 @@ func (t *Tail) LastMatching(topic geo.Topic) (geo.Offset, error) {
 	return 0, nil
 }
 
-// Append adds a copy of an entry, whose offset must be between Next and MaxOffset. The offsets that it passes become a hole.
+// checkSize panics at an entry that no chunk can hold. Once it was in the WAL, all copies would panic at every replay.
+func (t *Tail) checkSize(e *entry.Entry) {
+	if e.Size() > MaxEntrySize {
+		panic(fmt.Sprintf("an entry of %d bytes at offset %d of %s", e.Size(), e.Offset, t.info.ID))
+	}
+}
+
+// Append adds a copy of an entry, whose offset must be between Next and MaxOffset, and whose size at most MaxEntrySize. The offsets
+// that it passes become a hole.
 func (t *Tail) Append(e *entry.Entry) {
 	if e.Offset <= t.last || e.Offset > MaxOffset {
 		panic(fmt.Sprintf("append at offset %d of %s, which ends at %d", e.Offset, t.info.ID, t.last))
 	}
+	t.checkSize(e)
 	b := t.writer.open()
 	if b.running != t {
 		b.beginRun(kindAppend, t.info.Number, t.last)
@@ -199,7 +208,11 @@ func (t *Tail) Delete(offsets geo.Ranges) {
 }
 
 // Restore puts entries, in ascending order, at offsets that have no readable entry. It ignores the others, and those from Next on.
+// An offset must get the entry that it has had, if any, because a copy that has missed its deletion keeps that one.
 func (t *Tail) Restore(entries []entry.Entry) {
+	for i := range entries {
+		t.checkSize(&entries[i])
+	}
 	b := t.writer.open()
 	b.beginRun(kindRestore, t.info.Number, 0)
 	b.running = nil

@@ -1,6 +1,9 @@
 package shard
 
 import (
+	"encoding/binary"
+	"errors"
+
 	"geomq/broker/store/commitlog"
 	"geomq/broker/store/varint"
 	"geomq/geo"
@@ -12,10 +15,8 @@ type Request struct {
 	// IDs selects the part's log of message IDs.
 	IDs     bool `json:",omitzero"`
 	Offsets geo.Range
-	// Holes asks for the holes among the offsets, instead of the chunks.
+	// Holes asks for the holes and the damage among the offsets, instead of the chunks.
 	Holes bool `json:",omitzero"`
-	// Intact makes the source refuse if it knows of damage among the offsets.
-	Intact bool `json:",omitzero"`
 	// MinApplied is the index that the source must have applied.
 	MinApplied uint64
 	MaxBytes   int
@@ -37,7 +38,7 @@ const (
 type Response struct {
 	Request Request
 	Outcome Outcome
-	// First is the source's first offset. Data has chunks or holes, for the offsets Covered.
+	// First is the source's first offset. Data has chunks, or two sets of ranges, for the offsets Covered.
 	First   geo.Offset
 	Covered geo.Range
 	Data    []byte `json:"-"`
@@ -65,46 +66,53 @@ func (s *Shard) Serve(r Request) Response {
 
 	log := p.logOf(&r)
 	response := Response{Request: r, Outcome: Served}
-	var damaged geo.Ranges
 	var err error
 	if r.Holes {
-		var holes geo.Ranges
-		holes, damaged, err = log.Holes(r.Offsets)
-		response.Covered = r.Offsets
-		response.Data = varint.AppendRanges(nil, holes)
+		response.Data, response.Covered, err = exportHoles(log, r.Offsets, r.MaxBytes)
 	} else {
 		response.Data, response.Covered, err = log.Export(r.Offsets, r.MaxBytes)
-		damaged = log.Damaged().Intersect(response.Covered)
+	}
+	if err != nil {
+		s.opts.Log.Warn("could not read a log for another broker", "error", err)
+		return Response{Request: r}
 	}
 	response.First = extentOf(log).First // last, so that it explains whatever was trimmed meanwhile
-	if err != nil {
-		s.opts.Log.Warn("could not read a log for another broker", "directory", s.partDir(r.Part), "error", err)
-		return Response{Request: r}
-	}
-	if r.Intact && len(damaged) > 0 {
-		return Response{Request: r}
-	}
 	return response
+}
+
+// exportHoles is like commitlog.Log.Export, for the holes and the damage.
+func exportHoles(log *commitlog.Log, r geo.Range, maxBytes int) (data []byte, covered geo.Range, err error) {
+	holes, damaged, err := log.Holes(r)
+	if limit := max(maxBytes/(2*binary.MaxVarintLen64), 1); len(holes) > limit {
+		holes = holes[:limit]
+		r.Last = holes[limit-1].Last
+	}
+	data = varint.AppendRanges(nil, holes)
+	return varint.AppendRanges(data, damaged.Intersect(r)), r, err
 }
 
 // Repairs returns a request for each damaged range that has been found in this copy.
 func (s *Shard) Repairs(maxBytes int) (requests []Request) {
 	for _, p := range s.visibleParts() {
-		for _, log := range p.logs() {
-			for _, r := range log.Damaged() {
-				// A source that has not applied the part's edits would bring back a deleted entry, or hide a restored one.
-				requests = append(requests, Request{Part: p.Number, IDs: log == p.ids.log, Offsets: r, MinApplied: p.Edited, MaxBytes: maxBytes})
-			}
+		for _, r := range p.log.Damaged() {
+			// A source that has not applied an edit would bring back a deleted entry, or hide a restored one.
+			requests = append(requests, Request{Part: p.Number, Offsets: r, MinApplied: p.Edits.lastIndex(r), MaxBytes: maxBytes})
+		}
+		for _, r := range p.ids.log.Damaged() {
+			requests = append(requests, Request{Part: p.Number, IDs: true, Offsets: r, MaxBytes: maxBytes})
 		}
 	}
 	return requests
 }
 
-// Repair uses the response to a request of Repairs, and reports whether there is less damage. Entries that were deleted meanwhile
-// stay hidden. A failure leaves the log as it was.
+// Repair uses the response to a request of Repairs, and reports whether there is less damage. A failure leaves the log as it was.
+// It must not be called during a CatchUp, which would install edits that the response lacks.
 func (s *Shard) Repair(r *Response) (progress bool, err error) {
 	p := s.parts[r.Request.Part]
 	if p == nil || r.Outcome != Served || len(r.Data) == 0 {
+		return false, nil
+	}
+	if !r.Request.IDs && r.Request.MinApplied < p.Edits.lastIndex(r.Request.Offsets) { // they have been edited since the request
 		return false, nil
 	}
 	log := p.logOf(&r.Request)
@@ -112,5 +120,8 @@ func (s *Shard) Repair(r *Response) (progress bool, err error) {
 	err = log.Repair(r.Data)
 	progress = log.Damaged().Len() < before
 	s.checkpointDue = s.checkpointDue || progress
+	if progress && r.Request.IDs {
+		err = errors.Join(err, s.loadIDs(p))
+	}
 	return progress, err
 }

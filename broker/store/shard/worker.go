@@ -2,17 +2,20 @@ package shard
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"geomq/broker/store/commitlog"
+	"geomq/geo"
 	"geomq/internal/sys"
 )
 
 const (
-	// maintenanceInterval is how often the leader compacts its parts, and forgets their old message IDs.
+	// maintenanceInterval is how often the leader compacts its parts, and forgets their old message IDs. It is also the longest time
+	// for which the files that rewrites have replaced wait for a checkpoint.
 	maintenanceInterval = time.Second
 	// eraseInterval is how often the bytes of all deleted entries are removed.
 	eraseInterval = 5 * time.Minute
@@ -113,8 +116,14 @@ func (s *Shard) Tick(now time.Time) {
 		s.jobs.addRewrites(s.allParts(), true)
 	}
 	s.checkSpace()
-	if now.Sub(s.maintainedAt).Abs() >= maintenanceInterval && s.Writer() != nil {
-		s.maintainedAt = now
+	if now.Sub(s.maintainedAt).Abs() < maintenanceInterval {
+		return
+	}
+	s.maintainedAt = now
+	if s.jobs.rewritten.Swap(false) {
+		s.checkpointDue = true
+	}
+	if s.Writer() != nil {
 		s.jobs.add(func() { s.jobs.maintainAt = now })
 	}
 }
@@ -144,19 +153,30 @@ func (s *Shard) Work() (more bool, err error) {
 func (s *Shard) rewrite() bool {
 	for p, erase := s.jobs.nextRewrite(); p != nil; p, erase = s.jobs.nextRewrite() {
 		for _, log := range p.logs() {
-			done, err := log.Rewrite(erase && log == p.log)
+			done, err := log.Rewrite(erase && log == p.log && !s.hasRewrittenAll(p))
 			if err != nil {
-				s.opts.Log.Warn("could not rewrite a segment; it is retried after the next checkpoint", "directory", s.partDir(p.Number), "error", err)
+				s.opts.Log.Warn("could not rewrite a segment; it is retried after the next checkpoint", "error", err)
 			}
 			if done {
+				p.rewrites++
 				s.jobs.rewritten.Store(true)
-				s.Wake()
 				return true
 			}
 		}
+		p.rewrites = 0
 		s.jobs.finishRewrites(p)
 	}
 	return false
+}
+
+// hasRewrittenAll reports whether this pass has been through all segments of a part, which take turns and have at least a file each.
+// Deletions during the pass would otherwise keep it from ever ending.
+func (s *Shard) hasRewrittenAll(p *partCopy) bool {
+	if p.rewrites == 0 {
+		return false
+	}
+	files, err := s.opts.Logs.FS.List(p.dir)
+	return err != nil || p.rewrites > len(files)
 }
 
 // maintain makes the leader's decisions that depend on its clock, or on the subjects of compacted parts.
@@ -167,6 +187,9 @@ func (s *Shard) maintain(now time.Time) {
 	}
 	var compacted []*partCopy
 	w.Lock()
+	if len(w.batches) == 0 { // no removal is in flight
+		maps.DeleteFunc(w.tails, func(_ geo.CommitLog, t *Tail) bool { return t == nil })
+	}
 	for _, p := range s.visibleParts() {
 		if p.Config.History > 0 {
 			compacted = append(compacted, p)
@@ -184,7 +207,7 @@ func (s *Shard) maintain(now time.Time) {
 	for _, p := range compacted {
 		superseded, err := p.log.Superseded(maxSuperseded)
 		if err != nil {
-			s.opts.Log.Warn("could not compact a log", "directory", s.partDir(p.Number), "error", err)
+			s.opts.Log.Warn("could not compact a log", "error", err)
 		}
 		w.Lock()
 		if t := w.tailOf(p); t != nil {

@@ -3,6 +3,7 @@ package shard
 import (
 	"encoding/json"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -21,9 +22,10 @@ const (
 // Except for Done, its methods and those of its Tails need its lock. A caller checks Err before it adds anything, and learns of
 // the outcome through After.
 type Writer struct {
-	shard *Shard
-	term  uint64
-	done  chan struct{}
+	shard     *Shard
+	term      uint64
+	done      chan struct{}
+	peersFull atomic.Bool
 
 	err error
 	// batches are those that are not applied yet, oldest first. The first inFlight have been proposed.
@@ -111,8 +113,11 @@ func (w *Writer) Drain() bool {
 	return len(w.batches) == 0
 }
 
-// Full reports whether the disk is so full that producers must be refused.
-func (w *Writer) Full() bool { return w.shard.full.Load() }
+// Full reports whether this broker's disk, or those of its peers, are so full that producers must be refused.
+func (w *Writer) Full() bool { return w.shard.IsDiskFull() || w.peersFull.Load() }
+
+// SetPeersFull says whether a commit depends on a peer whose disk is full. It needs no lock.
+func (w *Writer) SetPeersFull(full bool) { w.peersFull.Store(full) }
 
 // Queued returns the size of the batches that are not applied yet.
 func (w *Writer) Queued() int {

@@ -147,13 +147,17 @@ func move(w *world) {
 	}
 }
 
-// wound returns a broker whose data a fault may destroy, or nil while the shard has not recovered from the previous one.
+// wound returns a broker whose data a fault may destroy, or nil while the shard has not recovered from the previous one. The first
+// one may strike during a founding, an election, a move or a catch-up.
 func (w *world) wound(event string) *broker {
-	if w.wounds == maxWounds || w.unsettled(false) != "" {
+	if w.wounds == maxWounds || (w.wounds > 0 && w.unsettled(false) != "") {
 		return nil
 	}
 	w.wounds++
-	b := pick(w, w.holders())
+	b := w.victim()
+	if !b.hasDir {
+		b = pick(w, w.holders())
+	}
 	w.note(event, b.name)
 	return b
 }
@@ -165,40 +169,80 @@ func (b *broker) wipe() {
 
 func wipe(w *world) {
 	if b := w.wound("wipe"); b != nil {
-		w.mayLose = w.mayLose || w.placement == nil
+		w.allowLossWithoutPeers()
 		b.wipe()
+	}
+}
+
+func (w *world) allowLossWithoutPeers() {
+	if w.placement == nil {
+		w.allowLoss(0)
+	}
+}
+
+// revert copies the disks, or starts a broker from its copy.
+func revert(w *world) {
+	if w.placement == nil {
+		return
+	}
+	if w.brokers[0].backup == nil {
+		for _, b := range w.brokers {
+			b.backup = b.disk.Clone()
+			b.backup.SetCapacity(capacity)
+		}
+	} else if b := w.wound("revert"); b != nil {
+		b.disk = b.backup.Clone()
+		b.copied = true
+		b.stop(true)
+	}
+}
+
+// retire loses a broker for good, and removes it from the region.
+func retire(w *world) {
+	if len(w.names()) <= 3 {
+		return
+	}
+	if b := w.wound("retire"); b != nil {
+		b.wipe()
+		b.lost = true
+		move(w)
 	}
 }
 
 // disaster wipes all copies but one, which may be behind. Sometimes it also wipes that one during the founding.
 func disaster(w *world) {
-	if w.mayLose && w.chance(0.3) {
+	if w.hasLost && w.chance(0.2) {
 		b := w.victim()
 		w.note("wipe after a disaster", b.name)
+		w.allowLoss(0)
 		b.wipe()
 		return
 	}
 	if w.wounds > 0 || w.placement == nil {
 		return
 	}
-	if survivor := w.wound("disaster"); survivor != nil {
-		w.wounds = maxWounds
-		w.mayLose = true
-		for _, b := range w.brokers {
-			if b != survivor {
-				b.wipe()
-			}
+	survivor := pick(w, w.holders())
+	if survivor.shard == nil {
+		return
+	}
+	w.note("disaster", survivor.name)
+	w.wounds = maxWounds
+	w.allowLoss(survivor.shard.Applied().Index)
+	for _, b := range w.brokers {
+		if b != survivor {
+			b.wipe()
 		}
 	}
 }
 
-// restoreAll starts every broker from a copy of its running disk.
+// restoreAll starts every broker from a copy of its running disk. That loses nothing.
 func restoreAll(w *world) {
-	if w.placement == nil || w.wounds > 0 || w.wound("restore of all") == nil {
+	if w.placement == nil || w.wounds > 0 {
 		return
 	}
+	w.note("restore of all")
 	w.wounds = maxWounds
-	w.mayLose = true
+	w.mayBeUnclean = true
 	for _, b := range w.brokers {
 		b.stop(true)
 		b.copied = true
@@ -223,6 +267,7 @@ func (w *world) corrupt(b *broker, matches func(name string) bool) {
 		garbage = bytes.Repeat([]byte{0xa5}, 512)
 	}
 	w.note("corrupt", b.name, name, offset, len(garbage))
+	w.mayForgetIDs = w.mayForgetIDs || strings.Contains(name, ".ids/")
 	b.disk.Corrupt(name, int64(offset), garbage)
 }
 
@@ -237,7 +282,7 @@ func badSector(w *world) {
 
 func corruptWAL(w *world) {
 	if b := w.wound("corrupt WAL"); b != nil {
-		w.mayLose = w.mayLose || w.placement == nil
+		w.allowLossWithoutPeers()
 		b.stop(false)
 		w.corrupt(b, func(name string) bool { return strings.Contains(name, "/wal/") })
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"geomq/broker/log/part"
@@ -22,17 +23,34 @@ var everything = geo.Range{First: 1, Last: math.MaxInt64 - 1}
 // model is what the clients have seen.
 type model struct {
 	parts map[geo.CommitLog]*partModel
+	// applied is the result of highestIndex.
+	applied uint64
 	// count is the last acknowledged value of saveCursors.
 	count int
-	// mayLose is set once a fault has exceeded what the shard promises to survive.
-	mayLose bool
+	// mayBeUnclean is set once the shard cannot know that it has lost nothing.
+	mayBeUnclean bool
+	// lossAfter is the last index that the faults have left on a disk, until a leader has reported the loss. hasLost stays set.
+	lossAfter uint64
+	hasLost   bool
+	// mayForgetIDs is set once a log of message IDs has been damaged.
+	mayForgetIDs bool
+}
+
+const nothingLost = math.MaxUint64
+
+// allowLoss notes a fault that exceeds what the shard promises to survive.
+func (m *model) allowLoss(after uint64) {
+	m.mayBeUnclean = true
+	m.hasLost = true
+	m.lossAfter = min(m.lossAfter, after)
 }
 
 type partModel struct {
 	// names has the name of each entry that was acknowledged or read: its message ID, or else its body.
 	names map[geo.Offset]string
-	// safe has those offsets, except the ones whose loss was reported. last is the highest.
-	safe map[geo.Offset]bool
+	// safe has those offsets, except the ones whose loss was reported, each with an index at which it had been committed. last is
+	// the highest.
+	safe map[geo.Offset]uint64
 	last geo.Offset
 	// read has the entries that were read.
 	read map[geo.Offset]entry.Entry
@@ -41,7 +59,7 @@ type partModel struct {
 }
 
 func newPartModel() *partModel {
-	return &partModel{names: map[geo.Offset]string{}, safe: map[geo.Offset]bool{}, read: map[geo.Offset]entry.Entry{}}
+	return &partModel{names: map[geo.Offset]string{}, safe: map[geo.Offset]uint64{}, read: map[geo.Offset]entry.Entry{}}
 }
 
 func (p *partModel) mayBeGone(offset geo.Offset) bool { return p.removing.Contains(offset) }
@@ -59,8 +77,20 @@ func (w *world) committed(id geo.CommitLog, offset geo.Offset, name string) {
 		w.failf("offset %d of %s has had two entries: %s and %s", offset, id, earlier, name)
 	}
 	p.names[offset] = name
-	p.safe[offset] = true
+	if p.safe[offset] == 0 {
+		p.safe[offset] = w.highestIndex()
+	}
 	p.last = max(p.last, offset)
+}
+
+// highestIndex returns an index that no committed entry exceeds.
+func (w *world) highestIndex() uint64 {
+	for _, b := range w.brokers {
+		if b.shard != nil {
+			w.applied = max(w.applied, b.shard.Applied().Index+1) // it may be in the middle of an entry
+		}
+	}
+	return w.applied
 }
 
 func nameOf(e *entry.Entry) string {
@@ -136,7 +166,7 @@ func (w *world) saw(id geo.CommitLog, e *entry.Entry) {
 	if !known {
 		p.read[e.Offset] = e.Clone()
 	}
-	if !w.mayLose {
+	if !w.hasLost {
 		w.committed(id, e.Offset, nameOf(e))
 	} else if name, known := p.names[e.Offset]; known && name != nameOf(e) { // a copy that is about to be set aside may have more
 		w.failf("offset %d of %s has had two entries: %s and %s", e.Offset, id, name, nameOf(e))
@@ -176,8 +206,8 @@ func (w *world) confirmedRead(b *broker) {
 // returns its damage.
 func (w *world) acceptLoss(b *broker, id geo.CommitLog, exists bool) geo.Ranges {
 	p := w.parts[id]
-	if !w.mayLose && (exists || len(p.safe) > 0) {
-		w.failf("%s is unclean or missing at broker %s, although no fault could have lost entries", id, b.name)
+	if exists && !w.mayBeUnclean {
+		w.failf("%s is unclean at broker %s, although no fault could have lost entries", id, b.name)
 	}
 	if exists {
 		w.note("unclean", b.name, id)
@@ -188,18 +218,43 @@ func (w *world) acceptLoss(b *broker, id geo.CommitLog, exists bool) geo.Ranges 
 		kept[e.Offset] = true
 	}
 	for _, offset := range slices.Sorted(maps.Keys(p.safe)) {
-		isHole := !kept[offset] && offset <= c.last && !c.damage.Contains(offset)
-		if isHole && id == orders && !p.mayBeGone(offset) {
+		switch {
+		case kept[offset], p.mayBeGone(offset), id == keys:
+		case p.safe[offset] <= w.lossAfter:
+			w.failf("offset %d of %s is lost at broker %s, although a disk still had it", offset, id, b.name)
+		case id == orders && offset <= c.last && !c.damage.Contains(offset):
 			w.failf("offset %d of %s was lost, and is a hole instead of damage", offset, id)
 		}
 	}
-	maps.DeleteFunc(p.safe, func(offset geo.Offset, _ bool) bool { return !kept[offset] })
+	if w.lossAfter == nothingLost {
+		return nil
+	}
+	maps.DeleteFunc(p.safe, func(offset geo.Offset, _ uint64) bool { return !kept[offset] })
 	p.last = min(p.last, c.last)
 	p.removed = nil
 	if info, _ := b.shard.Part(id); id == orders {
 		w.count = min(w.count, countOf(info))
 	}
 	return c.damage
+}
+
+// checkLeader checks that a new leader has the end of each part, and the message IDs. The caller holds its Writer's lock.
+func (w *world) checkLeader(b *broker) {
+	for _, id := range lasting {
+		p := w.parts[id]
+		tail := b.writer.Tail(id)
+		if tail.Next() <= p.last {
+			w.failf("broker %s would use offset %d of %s again", b.name, tail.Next(), id)
+		}
+		if id == replica || w.hasLost || w.mayForgetIDs || w.dedupeWindow < time.Hour {
+			continue
+		}
+		for _, offset := range slices.Sorted(maps.Keys(p.safe)) {
+			if found, _ := tail.FindID([]byte(p.names[offset]), b.clock().UnixNano()); found != offset {
+				w.failf("broker %s has the ID of offset %d of %s at %d", b.name, offset, id, found)
+			}
+		}
+	}
 }
 
 // unsettled returns why the shard is not yet at its placement with equal and intact copies, or "". It finds damage, as a scrubber does.
@@ -255,6 +310,7 @@ func (w *world) checkFinal() {
 		if own := b.shard.Parts(); !slices.EqualFunc(own, infos, sameInfo) {
 			w.failf("broker %s has the parts\n%+v, but the leader %s has\n%+v", b.name, own, leader.name, infos)
 		}
+		w.checkFiles(b)
 	}
 	for _, info := range infos {
 		want, _ := w.scan(leader, info.ID, 1)
@@ -273,8 +329,23 @@ func (w *world) checkFinal() {
 	}
 }
 
+// checkFiles checks that a broker at rest has released its removed parts, and its old WAL.
+func (w *world) checkFiles(b *broker) {
+	const maxWALFiles = 20
+	dirs, _ := b.disk.List(shardDir + "/parts")
+	for _, dir := range dirs {
+		isOf := func(info shard.Info) bool { return strings.TrimSuffix(dir, ".ids") == fmt.Sprint(info.Number) }
+		if !slices.ContainsFunc(b.shard.Parts(), isOf) && !w.hasLost { // a single broker's loss sets files aside
+			w.failf("broker %s still has the directory %s", b.name, dir)
+		}
+	}
+	if files, _ := b.disk.List(shardDir + "/wal"); len(files) > maxWALFiles {
+		w.failf("the WAL of broker %s has the files %v", b.name, files)
+	}
+}
+
 func sameInfo(a, b shard.Info) bool {
-	return a.ID == b.ID && a.Number == b.Number && a.Created.Equal(b.Created) && a.Config == b.Config && a.Unclean == b.Unclean && a.Edited == b.Edited &&
+	return a.ID == b.ID && a.Number == b.Number && a.Created.Equal(b.Created) && a.Config == b.Config && a.Unclean == b.Unclean && slices.Equal(a.Edits, b.Edits) &&
 		maps.Equal(a.Metadata, b.Metadata) && reflect.DeepEqual(a.Cursors, b.Cursors) && bytes.Equal(a.LastID, b.LastID)
 }
 
@@ -327,7 +398,7 @@ func (w *world) maySupersede(c content, offset geo.Offset, subject string) bool 
 			later++
 		}
 	}
-	return later >= history || w.mayLose
+	return later >= history || w.hasLost
 }
 
 // checkOrder checks the producers' order and the message IDs, in all entries that were ever read.
@@ -348,7 +419,7 @@ func (w *world) checkOrder(id geo.CommitLog) {
 		}
 		lastAttempt[m.producer] = attempt
 		earlier, isRepeated := storedAt[m.id]
-		if isRepeated && !w.mayLose && time.Duration(e.Time-earlier.Time) < w.dedupeWindow-2*maxSkew {
+		if isRepeated && !w.hasLost && !w.mayForgetIDs && time.Duration(e.Time-earlier.Time) < w.dedupeWindow-2*maxSkew {
 			w.failf("message %s is at the offsets %d and %d of %s", m.id, earlier.Offset, offset, id)
 		}
 		storedAt[m.id] = e

@@ -45,7 +45,7 @@ type mix struct {
 
 var allFaults = []fault{
 	kill, powerCut, blackout, crash, crash, crashAll, ioError, fullDisk, slowDisk, pause, partition, partition, lossyNetwork, handOver, disconnect,
-	move, wipe, badSector, corruptWAL, corruptManifest,
+	move, wipe, revert, revert, retire, badSector, corruptWAL, corruptManifest,
 }
 
 var mixes = []mix{
@@ -61,8 +61,9 @@ var mixes = []mix{
 	{name: "slow follower", brokers: 3, faults: []fault{slowDisk, pause, partition, crash}, expect: []string{"caught up"}},
 	{name: "full disk", brokers: 3, faults: []fault{fullDisk, slowDisk}, expect: []string{"refused", "failed"}},
 	{name: "ingest disconnected", brokers: 3, faults: []fault{disconnect}, expect: []string{"duplicate"}},
-	{name: "bad sector", brokers: 3, faults: []fault{badSector, partition, kill}, expect: []string{"repaired"}},
+	{name: "bad sector", brokers: 3, faults: []fault{badSector, partition, partition, lossyNetwork, kill}, expect: []string{"repaired"}},
 	{name: "membership", brokers: 5, faults: []fault{move, move, wipe, partition, lossyNetwork, kill}, expect: []string{"removed", "wipe"}},
+	{name: "lost disks", brokers: 4, faults: []fault{wipe, revert, revert, retire, partition, kill}, expect: []string{"revert", "retire"}},
 	{name: "all on one broker", brokers: 1, faults: allFaults},
 	{name: "all", brokers: 4, faults: allFaults},
 }

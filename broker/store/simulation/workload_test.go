@@ -99,11 +99,13 @@ func (b *broker) lead(writer *shard.Writer) {
 		return
 	}
 	w.note("leads", b.name)
+	isUnclean := false
 	for _, id := range lasting {
 		info, exists := b.shard.Part(id)
 		if exists && !info.Unclean {
 			continue
 		}
+		isUnclean = isUnclean || exists
 		damage := w.acceptLoss(b, id, exists)
 		writer.Lock()
 		if !exists {
@@ -112,6 +114,14 @@ func (b *broker) lead(writer *shard.Writer) {
 		tail := writer.Tail(id)
 		tail.Delete(damage)
 		tail.BeginEpoch(w.reserved[id].ceiling + 1)
+		writer.Unlock()
+	}
+	if isUnclean {
+		w.lossAfter = nothingLost
+	}
+	if b.shard.Applied().Index+1 >= w.highestIndex() { // otherwise it may be stale
+		writer.Lock()
+		w.checkLeader(b)
 		writer.Unlock()
 	}
 	b.connect()

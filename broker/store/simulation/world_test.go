@@ -80,6 +80,10 @@ type broker struct {
 	learnsAt  time.Time
 	copied    bool
 	hasDir    bool
+	// backup is an older copy of the disk, or nil.
+	backup *vfstest.Disk
+	// lost is set once the broker has left the region for good.
+	lost bool
 
 	writer   *shard.Writer
 	ingester *publish.Ingester
@@ -106,6 +110,7 @@ func newWorld(seed uint64, brokers int, newDisk func(uint64) *vfstest.Disk) *wor
 	if brokers > 1 {
 		w.placement = w.names()[:3]
 	}
+	w.lossAfter = nothingLost
 	w.initWorkload()
 	return w
 }
@@ -136,9 +141,12 @@ func (w *world) later(limit time.Duration) time.Time { return w.now.Add(w.durati
 
 func pick[T any](w *world, items []T) T { return items[w.rng.IntN(len(items))] }
 
+// names returns the brokers of the region.
 func (w *world) names() (names []string) {
 	for _, b := range w.brokers {
-		names = append(names, b.name)
+		if !b.lost {
+			names = append(names, b.name)
+		}
 	}
 	return names
 }
@@ -204,7 +212,7 @@ func (w *world) deliver(b *broker) {
 		switch {
 		case b.member != nil:
 			b.member.Receive(p.from.name, p.data)
-		case !b.hasDir && !w.now.Before(b.downUntil):
+		case !b.hasDir && !b.lost && !w.now.Before(b.downUntil):
 			if reply := consensus.AnswerAbsent(p.data); reply != nil {
 				w.send(b, p.from, reply)
 			}
@@ -220,7 +228,7 @@ func (b *broker) beginStep() {
 		b.fullUntil = time.Time{}
 		b.disk.SetCapacity(capacity)
 	}
-	if w.now.Before(b.pausedUntil) || w.now.Before(b.downUntil) {
+	if b.lost || w.now.Before(b.pausedUntil) || w.now.Before(b.downUntil) {
 		return
 	}
 	if !slices.Equal(b.placement, w.placement) && !w.now.Before(b.learnsAt) {
@@ -232,6 +240,9 @@ func (b *broker) beginStep() {
 	}
 	if b.shard != nil && !w.now.Before(b.nextTick) {
 		b.nextTick = w.now.Add(shard.TickInterval)
+		if w.chance(0.02) { // a schedule is too short for an erasure to be due
+			b.shard.Tick(b.clock().Add(-time.Hour))
+		}
 		b.driver.Tick(b.clock())
 		if b.ingester != nil {
 			_ = b.ingester.Tick(b.clock()) // run notices the end of the term
@@ -317,6 +328,7 @@ func (b *broker) fail(err error) {
 		w.failf("broker %s has failed without a fault: %w", b.name, err)
 	default:
 		w.note("failed", b.name, err)
+		w.mayBeUnclean = w.mayBeUnclean || w.placement == nil // the failed write may be torn
 	}
 	if b.disk.Crashed() {
 		b.stop(w.chance(0.5))
