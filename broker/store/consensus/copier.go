@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"geomq/broker/store/shard"
+	"geomq/broker/store/wal"
 )
 
 const (
@@ -64,6 +65,12 @@ func (m *Member) beginCatchUp(offer *message) error {
 		m.offer.raft.GetSnapshot().GetMetadata().GetIndex() >= snapshot.GetMetadata().GetIndex() {
 		return nil
 	}
+	if err := m.applyCommitted(offer.raft); err != nil {
+		return err
+	}
+	if snapshot.GetMetadata().GetIndex() <= m.Applied().Index {
+		return nil
+	}
 	catchUp, err := m.NewCatchUp(snapshot.GetData(), m.cfg.CopyBytes)
 	if err != nil {
 		return err
@@ -71,6 +78,26 @@ func (m *Member) beginCatchUp(offer *message) error {
 	m.catchUp = catchUp
 	m.offer = offer
 	return m.continueCatchUp()
+}
+
+// applyCommitted applies the entries that a snapshot shows to be committed. It would discard them, and if the leader is damaged,
+// they may be the only intact copy. An entry is committed if a later one of its term is, so the leader could have sent this append.
+func (m *Member) applyCommitted(offer *raftpb.Message) error {
+	ends := shard.TermEnds(offer.GetSnapshot().GetData())
+	for _, e := range slices.Backward(m.storage.after(m.Applied().Index)) {
+		if slices.ContainsFunc(ends, func(end wal.Position) bool { return end.Term == e.GetTerm() && end.Index >= e.GetIndex() }) {
+			_ = m.node.Step(&raftpb.Message{ // it refuses only local messages and responses
+				Type: raftpb.MsgApp.Enum(), From: offer.From, To: offer.To, Term: offer.Term, Index: e.Index, LogTerm: e.Term, Commit: e.Index,
+			})
+			break
+		}
+	}
+	for m.node.HasReady() {
+		if err := m.handleReady(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (m *Member) continueCatchUp() error {

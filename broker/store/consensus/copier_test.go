@@ -263,6 +263,37 @@ func TestOnlyIntactCopyCatchesUpFromADamagedLeader(t *testing.T) {
 	cl.expect(1, 24, 26, 30+beyondTail)
 }
 
+// b has copied the leader's damage. If compaction went on, c's copy would be too old for a repair, and could not catch up either.
+func TestCompactionDoesNotOutdateTheOnlyIntactCopy(t *testing.T) {
+	cl, a, b, c, _ := startCluster(t)
+	cl.isolate(b)
+	a.outrun()
+	damage(20, a)
+	cl.isolate(c)
+	a.commit(func(w *shard.Writer) { w.Tail(orders).Configure(shard.Config{Raw: true, History: 1}) })
+	a.outrun()
+	cl.tick(longTicks)
+	cl.heal()
+	cl.awaitRepairs()
+	cl.tick(longTicks)
+	cl.expect(2*beyondTail, 2*beyondTail)
+}
+
+// b does not know that its last entry is committed, and a snapshot of a later term has only damage in its place.
+func TestSnapshotDoesNotDiscardTheOnlyIntactCopyInAWAL(t *testing.T) {
+	cl, a, b, c, _ := startCluster(t)
+	cl.isolate(c)
+	a.outrun()
+	a.publish(1)
+	cl.isolate(b)
+	damage(beyondTail+1, a)
+	a.restart()
+	cl.awaitLeader(a).outrun()
+	cl.heal()
+	cl.awaitRepairs()
+	cl.expect(1, 2*beyondTail+1)
+}
+
 func TestFollowerCatchesUpWhenAllCopiesAreDamaged(t *testing.T) {
 	cl, a, b, c, _ := startCluster(t)
 	a.publish(20)

@@ -16,8 +16,12 @@ import (
 	"geomq/geo/entry"
 )
 
-// maxScratch is the largest buffer that is kept for the next batch.
-const maxScratch = 4 << 20
+const (
+	// maxScratch is the largest buffer that is kept for the next batch.
+	maxScratch = 4 << 20
+	// maxTermEnds is the number of terms whose ends are remembered.
+	maxTermEnds = 64
+)
 
 // definition is the payload of kindCreate.
 type definition struct {
@@ -35,6 +39,9 @@ func (s *Shard) Apply(at wal.Position, data []byte) error {
 	}
 	if err := s.applyBatch(at.Index, data); err != nil {
 		return fmt.Errorf("apply entry %d of %s: %w", at.Index, s.opts.Dir, err)
+	}
+	if at.Term != s.applied.Term {
+		s.termEnds = append(s.termEnds[max(len(s.termEnds)+1-maxTermEnds, 0):], s.applied)
 	}
 	s.mu.Lock()
 	s.applied = at

@@ -14,6 +14,7 @@ import (
 // snapshot is the state of a shard at an entry, with the extents of its logs instead of their entries.
 type snapshot struct {
 	Applied  wal.Position
+	TermEnds []wal.Position
 	Members  []Member
 	NextPart uint64
 	Parts    []snapshotPart
@@ -26,12 +27,19 @@ type snapshotPart struct {
 
 // Snapshot returns the applied state, for NewCatchUp at another member.
 func (s *Shard) Snapshot() []byte {
-	snap := snapshot{Applied: s.applied, Members: s.members, NextPart: s.nextPart}
+	snap := snapshot{Applied: s.applied, TermEnds: s.termEnds, Members: s.members, NextPart: s.nextPart}
 	for _, p := range s.visibleParts() {
 		snap.Parts = append(snap.Parts, snapshotPart{Info: p.Info, Log: extentOf(p.log), IDs: extentOf(p.ids.log)})
 	}
 	data, _ := json.Marshal(snap) // it is plain data
 	return data
+}
+
+// TermEnds returns the last committed entry of each recent term, as of a snapshot.
+func TermEnds(data []byte) []wal.Position {
+	var snap snapshot
+	_ = json.Unmarshal(data, &snap) // NewCatchUp reports it
+	return append(snap.TermEnds, snap.Applied)
 }
 
 // CatchUp brings a copy's logs to a snapshot, by requests to the member that has taken it. For each log it does this:
@@ -145,8 +153,8 @@ func (c *CatchUp) Handle(r *Response) (progress bool, err error) {
 func (c *CatchUp) warn(p *partCopy, offsets geo.Range) {
 	if !c.warned {
 		c.warned = true
-		c.shard.opts.Log.Warn("this broker cannot catch up until the leader has repaired a log; if no other broker has a current copy, move this "+
-			"broker's directory away, and the shard continues with the damage", "part", p.ID, "offsets", offsets, "directory", c.shard.opts.Dir)
+		c.shard.opts.Log.Warn("this broker cannot catch up until the leader's damage is repaired or deleted; if the shard has no quorum for that, "+
+			"move this broker's directory away", "part", p.ID, "offsets", offsets, "directory", c.shard.opts.Dir)
 	}
 }
 
@@ -206,6 +214,7 @@ func (c *CatchUp) Install() error {
 		s.byID[p.ID] = p
 	}
 	s.applied = c.snapshot.Applied
+	s.termEnds = c.snapshot.TermEnds
 	s.members = c.snapshot.Members
 	s.nextPart = c.snapshot.NextPart
 	s.mu.Unlock()

@@ -85,7 +85,7 @@ func (s *Shard) Checkpoint() error {
 
 func (s *Shard) begin() (*checkpoint, error) {
 	cp := &checkpoint{
-		manifest: manifest{Identity: s.identity, WAL: s.walID, Applied: s.applied, Members: s.members, NextPart: s.nextPart},
+		manifest: manifest{Identity: s.identity, WAL: s.walID, Applied: s.applied, TermEnds: s.termEnds, Members: s.members, NextPart: s.nextPart},
 		parts:    s.allParts(), removed: s.removed, backlog: s.backlog,
 	}
 	for _, p := range cp.parts {

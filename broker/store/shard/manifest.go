@@ -44,6 +44,7 @@ type manifest struct {
 	// WAL is the ID of the WAL's files. It stays when the member's ID changes.
 	WAL      uint64
 	Applied  wal.Position
+	TermEnds []wal.Position `json:",omitzero"`
 	Members  []Member
 	NextPart uint64
 	Parts    []storedPart

@@ -147,6 +147,7 @@ func (s *Shard) open() (r Recovered, err error) {
 	s.identity = m.Identity
 	s.walID = m.WAL
 	s.applied = m.Applied
+	s.termEnds = m.TermEnds
 	s.members = m.Members
 	s.nextPart = m.NextPart
 	s.wal, r.Recovered, err = wal.Open(s.opts.walOptions(s.opts.Dir, s.walID), m.Applied)

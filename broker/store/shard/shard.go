@@ -64,10 +64,12 @@ type Shard struct {
 	opts Options
 
 	// These belong to the loop.
-	wal          *wal.WAL
-	walID        uint64
-	identity     Identity
-	members      []Member
+	wal      *wal.WAL
+	walID    uint64
+	identity Identity
+	members  []Member
+	// termEnds has the last applied entries of some terms before the current one, oldest first.
+	termEnds     []wal.Position
 	decompressed []byte
 	entries      []entry.Entry
 	checkpointer

@@ -191,7 +191,8 @@ func (s *Shard) maintain(now time.Time) {
 		maps.DeleteFunc(w.tails, func(_ geo.CommitLog, t *Tail) bool { return t == nil })
 	}
 	for _, p := range s.visibleParts() {
-		if p.Config.History > 0 {
+		// Compaction waits for a repair, because it would outdate a lagging peer, which may have the only intact copy.
+		if p.Config.History > 0 && len(p.log.Damaged()) == 0 {
 			compacted = append(compacted, p)
 		}
 		if t := w.tails[p.ID]; t != nil {

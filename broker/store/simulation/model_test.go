@@ -291,8 +291,12 @@ func (w *world) unsettled(exactly bool) string {
 			continue
 		}
 		for _, info := range b.shard.Parts() {
-			if c, ok := w.scan(b, info.ID, 1); !ok || len(c.damage) > 0 || (info.Unclean && info.ID != temporary) {
+			c, ok := w.scan(b, info.ID, 1)
+			if !ok || len(c.damage) > 0 || (info.Unclean && info.ID != temporary) {
 				return fmt.Sprintf("%s at %s is unclean, or has damage at %v", info.ID, b.name, c.damage)
+			}
+			if exactly && info.ID == keys && !c.isCompacted() {
+				return "superseded entries at " + b.name
 			}
 		}
 		if len(b.shard.Repairs(1)) > 0 {
@@ -349,6 +353,17 @@ func sameInfo(a, b shard.Info) bool {
 		maps.Equal(a.Metadata, b.Metadata) && reflect.DeepEqual(a.Cursors, b.Cursors) && bytes.Equal(a.LastID, b.LastID)
 }
 
+func (c content) isCompacted() bool {
+	kept := map[string]int{}
+	for _, e := range c.entries {
+		kept[string(e.Subject)]++
+		if kept[string(e.Subject)] > history {
+			return false
+		}
+	}
+	return true
+}
+
 func (c content) offsets() geo.Ranges {
 	var offsets []geo.Offset
 	for _, e := range c.entries {
@@ -363,10 +378,8 @@ func (w *world) checkPart(id geo.CommitLog, c content) {
 	if revived := geo.Common(present, p.removed); len(revived) > 0 {
 		w.failf("the offsets %v of %s were deleted, but have entries", revived, id)
 	}
-	kept := map[string]int{}
 	for i := range c.entries {
 		w.saw(id, &c.entries[i])
-		kept[string(c.entries[i].Subject)]++
 	}
 	subjects := map[string]string{}
 	for _, m := range w.attempts {
@@ -378,11 +391,6 @@ func (w *world) checkPart(id geo.CommitLog, c content) {
 		}
 		if id != keys || !w.maySupersede(c, offset, subjects[p.names[offset]]) {
 			w.failf("offset %d of %s (%s) is lost; it has %v", offset, id, p.names[offset], present)
-		}
-	}
-	for subject, n := range kept {
-		if id == keys && n > history {
-			w.failf("%s has %d entries of %s", id, n, subject)
 		}
 	}
 	if id != replica {
