@@ -1,14 +1,19 @@
 package cursors
 
 import (
+	"strings"
 	"time"
 
 	"geomq/broker/consume/demand"
 	"geomq/internal/sys"
 )
 
-// successorTimeout is how long a deposed leader collects requests for the next one.
-const successorTimeout = 3 * time.Second
+const (
+	// successorTimeout is how long a deposed leader collects requests for the next one.
+	successorTimeout = 3 * time.Second
+	// lateAckTimeout is how much longer it collects acknowledgements.
+	lateAckTimeout = 100 * time.Millisecond
+)
 
 // remainder is the part of a leader's state that its successor cannot load.
 type remainder struct {
@@ -57,9 +62,30 @@ func (p *leader) handOver(left remainder) {
 		// On failure these consumers end, as they do if their broker fails.
 		_, _ = p.service.Client(p.id).call(p.service.ctx, request{Verb: verbTakeOver, Cursors: left.unstored})
 	}
+	if p.service.clustered() && intact {
+		p.forwardLateAcks()
+	}
 	p.intake.close() // only now, because the next leader drops the acknowledgements for cursors that it does not have yet
 	queued, _ := p.intake.take(nil)
 	p.forward(append(left.inputs, queued...))
+}
+
+// forwardLateAcks keeps collecting acknowledgements in the background. One that a third broker has routed before it knew of the next
+// leader can arrive after that leader's announcement. Most of them reach that leader too, so only those that may be repeated are
+// forwarded, and without their reply subjects.
+func (p *leader) forwardLateAcks() {
+	late := new(intake)
+	late.init(p.cfg.Host, p.intake.stream, nil, p.intake.onError)
+	late.subscribe(&late.members, late.ackPrefix+ackFields, func(subject, _, _, body []byte) {
+		if text := string(body); isFinal(text) && !strings.HasPrefix(text, replyNext) {
+			late.addAck(subject, nil, body)
+		}
+	})
+	time.AfterFunc(lateAckTimeout, func() {
+		late.close()
+		acks, _ := late.take(nil)
+		p.forward(acks)
+	})
 }
 
 // forward repeats the acknowledgements, and asks the senders of pull requests to pull again.

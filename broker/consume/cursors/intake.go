@@ -24,6 +24,9 @@ const (
 	fetchPrefix    = "geomq.consumers.fetch."
 )
 
+// ackFields matches what follows the stream's name in an ack subject.
+const ackFields = "*.*.*.*.*.*"
+
 const (
 	// maxQueued bounds the inputs that wait for a part. Members repeat further pull requests, and the
 	// messages of further acknowledgements are redelivered.
@@ -120,7 +123,7 @@ func (q *intake) listen(on bool) {
 		in.consumer = in.subject[len(q.pullPrefix):]
 		q.add(in)
 	})
-	q.subscribe(&q.members, q.ackPrefix+"*.*.*.*.*.*", func(subject, reply, _, body []byte) { q.addAck(subject, reply, body) })
+	q.subscribe(&q.members, q.ackPrefix+ackFields, func(subject, reply, _, body []byte) { q.addAck(subject, reply, body) })
 	q.subscribe(&q.members, demand.FlowPrefix(q.stream, "*")+"*", func(subject, _, _, _ []byte) {
 		in := newInput(flowInput, subject, nil, nil)
 		in.consumer = strings.Split(in.subject, ".")[3]

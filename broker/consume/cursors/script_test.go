@@ -230,7 +230,13 @@ func (r *runner) actAsClient(l script.Line) bool {
 		inbox := l.Text("reply", "")
 		r.subscribe(inbox)
 		for _, offset := range geo.OffsetsOf(geo.Ranges{script.Range(l.At(2))}) {
-			r.world.publish(r.replyTo(fmt.Sprint(l.At(1), " ", offset)), "", inbox, nil, []byte(l.From(3)))
+			subject := r.replyTo(fmt.Sprint(l.At(1), " ", offset))
+			only := r.brokers[l.Text("only", "")]
+			for _, s := range r.world.matching(subject) {
+				if only == nil || s.broker == only {
+					s.handler([]byte(subject), []byte(inbox), nil, []byte(l.From(3)))
+				}
+			}
 			settle()
 		}
 	case "flow":
