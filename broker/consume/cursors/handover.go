@@ -1,7 +1,6 @@
 package cursors
 
 import (
-	"strings"
 	"time"
 
 	"geomq/broker/consume/demand"
@@ -71,13 +70,13 @@ func (p *leader) handOver(left remainder) {
 }
 
 // forwardLateAcks keeps collecting acknowledgements in the background. One that a third broker has routed before it knew of the next
-// leader can arrive after that leader's announcement. Most of them reach that leader too, so only those that may be repeated are
+// leader can arrive after that leader's announcement. Most of them reach that leader too, so only plain acknowledgements are
 // forwarded, and without their reply subjects.
 func (p *leader) forwardLateAcks() {
 	late := new(intake)
 	late.init(p.cfg.Host, p.intake.stream, nil, p.intake.onError)
 	late.subscribe(&late.members, late.ackPrefix+ackFields, func(subject, _, _, body []byte) {
-		if text := string(body); isFinal(text) && !strings.HasPrefix(text, replyNext) {
+		if len(body) == 0 || string(body) == replyAck {
 			late.addAck(subject, nil, body)
 		}
 	})
