@@ -3,6 +3,7 @@ package chunk
 import (
 	"fmt"
 	"sort"
+	"strings"
 
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -17,7 +18,8 @@ type Builder struct {
 	limit    int64
 	last     geo.Offset
 	complete []*Chunk
-	open     *Chunk // nil if the complete chunks end at last
+	open     *Chunk           // nil if the complete chunks end at last
+	text     *strings.Builder // of the open chunk
 
 	// These are the largest sizes since the last Cut, so that a busy log allocates each buffer once.
 	rows, subjectBytes, payloadBytes int
@@ -46,10 +48,14 @@ func (b *Builder) Add(e *entry.Entry) Totals {
 	if c.rows == nil {
 		c.rows = make([]row, 0, b.rows)
 		c.subjects = make([]byte, 0, b.subjectBytes)
+		b.text = new(strings.Builder)
+		b.text.Grow(b.subjectBytes)
 		c.payload = make([]byte, 0, b.payloadBytes)
 	}
 	r := row{offset: e.Offset, time: e.Time, kept: e.Kept, hasHeader: e.Header != nil}
 	c.subjects = append(c.subjects, e.Subject...)
+	b.text.Write(e.Subject)
+	c.text = b.text.String()
 	r.subjectEnd = uint32(len(c.subjects))
 	c.payload = append(c.payload, e.Header...)
 	r.headerEnd = uint32(len(c.payload))
@@ -147,5 +153,6 @@ func (b *Builder) finish() {
 	if b.open != nil {
 		b.complete = append(b.complete, b.open)
 		b.open = nil
+		b.text = nil
 	}
 }

@@ -2,8 +2,8 @@ package chunk
 
 import (
 	"math"
+	"reflect"
 	"sort"
-	"unsafe"
 
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -57,6 +57,7 @@ type Chunk struct {
 	// These are only appended to, so a copy of the struct is a snapshot.
 	rows     []row
 	subjects []byte
+	text     string // a copy of subjects, so that a scan converts none
 	payload  []byte // the header and the body of each entry; nil if only Subjects were decoded
 }
 
@@ -73,7 +74,8 @@ func (c *Chunk) Len() int { return len(c.rows) }
 
 // Memory returns the number of bytes that c occupies.
 func (c *Chunk) Memory() int {
-	return int(unsafe.Sizeof(*c)) + cap(c.rows)*int(unsafe.Sizeof(row{})) + cap(c.subjects) + cap(c.payload)
+	fixed := int(reflect.TypeFor[Chunk]().Size()) + cap(c.rows)*int(reflect.TypeFor[row]().Size())
+	return fixed + cap(c.subjects) + len(c.text) + cap(c.payload)
 }
 
 // Search returns the number of the first entry at or after an offset, or Len.
@@ -90,7 +92,7 @@ func (c *Chunk) Kept(i int) int64 { return c.rows[i].kept }
 // Subject returns the subject of entry i. It shares the memory of all subjects of c, so clone it to retain it.
 func (c *Chunk) Subject(i int) string {
 	start, _ := c.starts(i)
-	return asString(c.subjects[start:c.rows[i].subjectEnd])
+	return c.text[start:c.rows[i].subjectEnd]
 }
 
 // TotalsOf returns what entry i adds to the totals.
@@ -144,6 +146,3 @@ func (c *Chunk) lengths(i int) (subject, header, body int) {
 	subjectStart, headerStart := c.starts(i)
 	return int(r.subjectEnd - subjectStart), int(r.headerEnd - headerStart), int(r.bodyEnd - r.headerEnd)
 }
-
-// asString avoids a copy for each subject of a scan. b must not change while the result is in use.
-func asString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -205,6 +205,7 @@ func (c *Chunk) readColumns(r *varint.Reader, payloadBytes int64) bool {
 		c.rows[i].bodyEnd = uint32(end)
 	}
 	c.subjects = r.Next(int(subjectEnd))
+	c.text = string(c.subjects)
 	return r.Done() && end == payloadBytes
 }
 

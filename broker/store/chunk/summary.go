@@ -66,8 +66,8 @@ func (s Summary) classify(f *Filter, yield func(name []byte, isPrefix bool, coun
 		match := none
 		switch {
 		case isPrefix:
-			match = f.matchPrefix(asString(name), depth, filter)
-		case f.Matches(asString(name)):
+			match = f.matchPrefix(string(name), depth, filter)
+		case f.Matches(string(name)):
 			match = all
 		}
 		if match == some || (match == all && !yield(name, isPrefix, count>>1)) {

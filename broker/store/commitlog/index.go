@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"reflect"
 	"slices"
 	"sort"
-	"unsafe"
 
 	"geomq/broker/store/chunk"
 	"geomq/broker/store/varint"
@@ -52,9 +52,11 @@ func (x *index) hasGaps() bool {
 }
 
 func (x *index) addTo(cache *Cache) {
+	refSize := int(reflect.TypeFor[chunkRef]().Size())
+	rangeSize := int(reflect.TypeFor[geo.Range]().Size())
 	memory := 0
 	for _, ref := range x.refs {
-		memory += int(unsafe.Sizeof(*ref)) + len(ref.Summary) + cap(ref.Holes)*int(unsafe.Sizeof(geo.Range{})) + 64
+		memory += refSize + len(ref.Summary) + cap(ref.Holes)*rangeSize + 64
 	}
 	cache.put(cacheKey{segment: x.segment, position: indexPosition}, x, memory)
 }
