@@ -35,12 +35,19 @@
 //     replica, and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
 //     million messages.
+//   - engine compares test/enginebroker, which serves a log from the storage engine, with geomq and flush: sync. Each is
+//     one region with one queue, and -dir must be on a real disk. A client of the leader pipelines 200,000 messages without
+//     and with IDs, and publishes 40,000 from 64 goroutines and 2,000 from one. A durable consumer on the part reads them
+//     all. Only the engine compresses its log. -tls adds mutual TLS and a users file to both.
+//   - engine-replicated does the same with three brokers, and also pipelines through a follower. In further rounds it kills
+//     the leader amid 64 publishers, which retry after 100 ms, and reads all acknowledged messages from the other two brokers.
 //
 // The flag -geomq replaces only the server. client.ProduceAsync is always that of the checkout.
 //
 // # Method
 //
-//   - No system uses TLS. Except in rocketmq-sync, every system acknowledges a message once it is in the page cache.
+//   - No system uses TLS by default. Except in rocketmq-sync and the engine's comparisons, every system acknowledges a
+//     message once it is in the page cache.
 //   - RocketMQ gets three rounds of warm-up, Kafka two for each of its two topics, and the others one (three in
 //     volume). A different system begins each round.
 //   - A ratio is geomq's median divided by the peer's, before either is rounded. For Kafka, the better of one and four

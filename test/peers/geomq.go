@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os/exec"
 	"sync/atomic"
@@ -45,21 +46,30 @@ type deployment struct {
 	nodes   []*lab.Node
 	program string
 	home    string
+	// clientTLS is nil without TLS.
+	clientTLS *tls.Config
 }
 
 // deploy starts a deployment and waits until it is healthy. configure may be nil.
 func (s *session) deploy(ctx context.Context, b binary, topology lab.Topology, configure func(*configs.Config) error) (*deployment, error) {
+	d, err := s.launch(ctx, b, lab.Options{Topology: topology}, configure)
+	if err != nil {
+		return nil, err
+	}
+	return d, lab.Until(ctx, lab.Timeout, func(ctx context.Context) error { return d.command(ctx, "status") })
+}
+
+// launch is like deploy, but waits only until the nodes are ready.
+func (s *session) launch(ctx context.Context, b binary, o lab.Options, configure func(*configs.Config) error) (*deployment, error) {
 	var configureErr error
-	started, err := lab.NewDeployment(lab.Options{
-		Topology: topology,
-		Program:  b.program,
-		Dir:      s.dir,
-		Configure: func(c *configs.Config) {
-			if configure != nil && configureErr == nil {
-				configureErr = configure(c)
-			}
-		},
-	})
+	o.Program = b.program
+	o.Dir = s.dir
+	o.Configure = func(c *configs.Config) {
+		if configure != nil && configureErr == nil {
+			configureErr = configure(c)
+		}
+	}
+	started, err := lab.NewDeployment(o)
 	if err != nil {
 		return nil, err
 	}
@@ -77,13 +87,13 @@ func (s *session) deploy(ctx context.Context, b binary, topology lab.Topology, c
 		processes = append(processes, node.Process)
 		dirs = append(dirs, node.Config.Data)
 	}
-	d := &deployment{nodes: started.Nodes, program: b.program, home: s.dir}
+	d := &deployment{nodes: started.Nodes, program: b.program, home: s.dir, clientTLS: started.ClientTLS}
 	d.system = s.addSystem(b.name, b.role, s.watch(processes, dirs))
 	d.pause = s.pause
 	if b.role == subject {
 		d.profiled = d.nodes
 	}
-	return d, lab.Until(ctx, lab.Timeout, func(ctx context.Context) error { return d.command(ctx, "status") })
+	return d, nil
 }
 
 // command runs the command line against the deployment, without the user's settings.
@@ -100,10 +110,11 @@ type natsClient struct {
 }
 
 // connect returns a client that stays connected until the session ends. address may list several servers, in order of preference.
-func (s *session) connect(ctx context.Context, address string) (*natsClient, error) {
+func (s *session) connect(ctx context.Context, address string, options ...nats.Option) (*natsClient, error) {
+	options = append(options, nats.DontRandomize(), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond))
 	var conn *nats.Conn
 	err := lab.Within(ctx, "connect to "+address, func(context.Context) (err error) {
-		conn, err = nats.Connect(address, nats.DontRandomize(), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond))
+		conn, err = nats.Connect(address, options...)
 		return err
 	})
 	if err != nil {

@@ -37,6 +37,8 @@ var comparisons = []comparison{
 	{"logs", "Many logs on three brokers", compareLogs},
 	{"steady", "A link at a steady 1,000 events/s", compareSteadyLinks},
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
+	{"engine", "The storage engine, one broker", compareEngine(1)},
+	{"engine-replicated", "The storage engine, three brokers", compareEngine(3)},
 }
 
 const (
@@ -63,6 +65,7 @@ type options struct {
 	geomq       string
 	baseline    string
 	alone       bool
+	tls         bool
 	heap        string
 	profiles    string
 	dir         string
@@ -109,7 +112,8 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.DurationVar(&o.pause, "pause", 2*time.Second, "the time after a measurement in which geomq starts to seal its log")
 	flags.StringVar(&o.geomq, "geomq", "", "the geomq `binary` (default: built from this checkout)")
 	flags.StringVar(&o.baseline, "baseline", "", "an earlier geomq `binary`, which also takes turns")
-	flags.BoolVar(&o.alone, "alone", false, "leave out RocketMQ's broker, Kafka and plain NATS")
+	flags.BoolVar(&o.alone, "alone", false, "leave out RocketMQ's broker, Kafka and plain NATS, and geomq in the engine's comparisons")
+	flags.BoolVar(&o.tls, "tls", false, "use mutual TLS and a users file in the engine's comparisons")
 	flags.StringVar(&o.heap, "heap", "1g", "the heap of each server's JVM; with several comma-separated `sizes`, each is a system of its own")
 	flags.StringVar(&o.profiles, "profiles", "", "write geomq's CPU profile of each measurement to this `directory`")
 	flags.StringVar(&o.dir, "dir", "", "the parent `directory` of the servers' data (default: the temporary directory)")
@@ -135,6 +139,8 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 		return o, errors.New("-groups, -logs and -queues must be at least 1")
 	case o.history < 0 || o.history > o.events:
 		return o, errors.New("-history must be from 0 to -events")
+	case o.tls && o.profiles != "":
+		return o, errors.New("-profiles does not work with -tls")
 	case o.warmUp < 0 || o.volume < 0:
 		return o, errors.New("-warm-up and -volume must not be negative")
 	}

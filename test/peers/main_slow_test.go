@@ -35,6 +35,8 @@ func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 		"logs":                {results: 6, ratios: 5},
 		"steady":              {results: 10},
 		"volume":              {results: 7, ratios: 7},
+		"engine":              {results: 14, ratios: 14},
+		"engine-replicated":   {results: 17, ratios: 17},
 	}
 	tables := strings.Split(out.String(), "\n### ")[1:]
 	if len(tables) != len(want) {

@@ -12,10 +12,14 @@ import (
 	"geomq/internal/tool/lab"
 )
 
-const (
-	backlogSubjects = 100
-	fetchSize       = 100
-)
+const fetchSize = 100
+
+var backlogSubjects = func() (subjects []string) {
+	for i := range 100 {
+		subjects = append(subjects, fmt.Sprint("orders.backlog.", i))
+	}
+	return subjects
+}()
 
 const (
 	consumeCallback workload = "`Consume`"
@@ -74,11 +78,7 @@ func (server streamServer) measureOrdered(ctx context.Context, t turn) error {
 func (server streamServer) fill(ctx context.Context, s *session) error {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
-	var subjects []string
-	for i := range backlogSubjects {
-		subjects = append(subjects, fmt.Sprint("orders.backlog.", i))
-	}
-	if err := server.client.publishAll(ctx, s.bodies[:s.events], subjects...); err != nil {
+	if err := server.client.publishAll(ctx, s.bodies[:s.events], backlogSubjects...); err != nil {
 		return err
 	}
 	server.messages = s.events
