@@ -151,6 +151,8 @@ func fullSuites(all testSet) []*suite {
 			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
 		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
 			func(t test) bool { return t.Dir == "broker/server/private" }),
+		all.packages(suite{name: "simulate-shards", dir: ".", args: []string{"-schedules=300"}},
+			func(t test) bool { return t.Dir == "broker/store/simulation" }),
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}, timeout: 30 * time.Minute}, all.tagged("load,slow")),
 		isolated(suite{name: "features", workers: 1, build: []string{"-tags=slow,features"}, timeout: 30 * time.Minute},
 			all.tagged("features,slow")),

@@ -19,7 +19,8 @@ import (
 //     with the best log begins again.
 //
 // Since every member takes part, at most one generation can commit at a time, and the founder has every committed entry that
-// any WAL still has. A founding that was not necessary therefore loses nothing.
+// any WAL still has. A founding that was not necessary therefore loses nothing. But if the lost members had elected a leader without
+// the founder, its last entries may be ones that they had replaced, and nothing shows that.
 const (
 	// leaderlessTicks is the time without a leader after which a member probes, and probeTicks the time between its probes.
 	leaderlessTicks = 2*electionTicks + 2

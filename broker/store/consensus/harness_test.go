@@ -292,24 +292,22 @@ func (b *broker) transmit(to string, data []byte) {
 // run runs the loop and the worker until they are idle, or the member ends.
 func (b *broker) run() {
 	for more := true; more && b.Member != nil; {
+		more = b.hasInput()
 		err := b.Process()
-		more = false
 		if err == nil && !b.stalled {
-			more, err = b.Work()
-		}
-		if err == nil {
-			err = b.Process()
+			var hasWork bool
+			hasWork, err = b.Work()
+			more = more || hasWork
 		}
 		if err != nil {
 			b.end(err)
 			return
 		}
-		more = more || (!b.frozen() && b.node.HasReady()) || len(b.inbox) > 0
-		if !more {
-			must.NoError(b.cluster.t, b.Process()) // a leader gets its Writer only when there is no Ready
-		}
+		more = more || b.hasInput()
 	}
 }
+
+func (b *broker) hasInput() bool { return len(b.inbox) > 0 || (!b.frozen() && b.node.HasReady()) }
 
 // end does what the owner of a member does after Run.
 func (b *broker) end(err error) {

@@ -20,6 +20,9 @@ type fault func(*world)
 
 // victim prefers the leader, whose faults matter most.
 func (w *world) victim() *broker {
+	if w.target != nil {
+		return w.target
+	}
 	if leaders := w.leaders(); len(leaders) > 0 && w.chance(0.5) {
 		return pick(w, leaders)
 	}
@@ -105,6 +108,38 @@ func partition(w *world) {
 			if isTotal || w.chance(0.5) {
 				w.cut[link] = until
 			}
+		}
+	}
+}
+
+// bareQuorum has a leader commit with one follower alone, which a fault then strikes. The others must elect a leader without the old
+// one, so the last entries survive only if that follower has synced them, or gives up its ID.
+func bareQuorum(w *world) {
+	leaders := w.leaders()
+	if len(leaders) == 0 || w.placement == nil {
+		return
+	}
+	leader := leaders[0]
+	follower := pick(w, slices.DeleteFunc(w.holders(), func(b *broker) bool { return b == leader }))
+	w.note("bare quorum", leader.name, follower.name)
+	until := w.now.Add(3 * time.Second)
+	for _, b := range w.brokers {
+		if b != follower {
+			w.cut[[2]*broker{leader, b}] = until
+		}
+	}
+	isCrash := w.chance(0.5)
+	if isCrash {
+		follower.faulty = true
+		follower.disk.CrashAfter(1 + w.rng.IntN(6))
+	}
+	w.sequelAt = w.now.Add(3 * stepDuration)
+	w.sequel = func() {
+		w.cut[[2]*broker{leader, follower}] = until
+		if !isCrash {
+			w.target = follower
+			pick(w, []fault{wipe, revert, corruptWAL})(w)
+			w.target = nil
 		}
 	}
 }
@@ -228,6 +263,7 @@ func disaster(w *world) {
 	w.note("disaster", survivor.name)
 	w.wounds = maxWounds
 	w.allowLoss(survivor.shard.Applied().Index)
+	w.allowReplacement(survivor.shard.Applied())
 	for _, b := range w.brokers {
 		if b != survivor {
 			b.wipe()
@@ -303,6 +339,7 @@ func corruptManifest(w *world) {
 // heal ends all faults.
 func (w *world) heal() {
 	w.note("heal")
+	w.sequel = nil
 	clear(w.cut)
 	w.lossyUntil = time.Time{}
 	for _, b := range w.brokers {

@@ -14,6 +14,7 @@ import (
 
 	"geomq/broker/log/part"
 	"geomq/broker/store/shard"
+	"geomq/broker/store/wal"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -23,8 +24,8 @@ var everything = geo.Range{First: 1, Last: math.MaxInt64 - 1}
 // model is what the clients have seen.
 type model struct {
 	parts map[geo.CommitLog]*partModel
-	// applied is the result of highestIndex.
-	applied uint64
+	// applied is the result of highestIndex, and term the highest that it has seen applied.
+	applied, term uint64
 	// count is the last acknowledged value of saveCursors.
 	count int
 	// mayBeUnclean is set once the shard cannot know that it has lost nothing.
@@ -43,6 +44,23 @@ func (m *model) allowLoss(after uint64) {
 	m.mayBeUnclean = true
 	m.hasLost = true
 	m.lossAfter = min(m.lossAfter, after)
+}
+
+// allowReplacement forgets the entries after the applied one of a survivor that has missed a term. Its WAL may have other entries at
+// their offsets. It cannot tell those from committed ones, so it keeps them when it founds the shard again.
+func (m *model) allowReplacement(survivor wal.Position) {
+	if survivor.Term >= m.term {
+		return
+	}
+	for _, p := range m.parts {
+		for offset, index := range p.safe {
+			if index > survivor.Index {
+				delete(p.names, offset)
+				delete(p.safe, offset)
+				delete(p.read, offset)
+			}
+		}
+	}
 }
 
 type partModel struct {
@@ -88,6 +106,7 @@ func (w *world) highestIndex() uint64 {
 	for _, b := range w.brokers {
 		if b.shard != nil {
 			w.applied = max(w.applied, b.shard.Applied().Index+1) // it may be in the middle of an entry
+			w.term = max(w.term, b.shard.Applied().Term)
 		}
 	}
 	return w.applied

@@ -26,8 +26,7 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	faultyPeriod  = 8 * time.Second
-	faultInterval = 700 * time.Millisecond
+	faultyPeriod = 8 * time.Second
 	// settleTimeout is the simulated time in which a shard must converge.
 	settleTimeout = 2 * time.Minute
 )
@@ -45,7 +44,7 @@ type mix struct {
 
 var allFaults = []fault{
 	kill, powerCut, blackout, crash, crash, crashAll, ioError, fullDisk, slowDisk, pause, partition, partition, lossyNetwork, handOver, disconnect,
-	move, wipe, revert, revert, retire, badSector, corruptWAL, corruptManifest,
+	bareQuorum, move, wipe, revert, revert, retire, badSector, corruptWAL, corruptManifest,
 }
 
 var mixes = []mix{
@@ -54,7 +53,7 @@ var mixes = []mix{
 	{name: "stale leader", brokers: 3, faults: []fault{partition, pause, lossyNetwork}, expect: []string{"confirmed read"}},
 	{name: "trimming the WAL", brokers: 1, faults: []fault{crash, powerCut, ioError, slowDisk}, expect: []string{"failed"}},
 	{name: "all brokers lose power", brokers: 3, faults: []fault{blackout, crashAll}, expect: []string{"failed"}},
-	{name: "most disks lost or copied", brokers: 4, faults: []fault{disaster, disaster, restoreAll, partition, lossyNetwork, crash}, expect: []string{"unclean", "superseded"}},
+	{name: "most disks lost or copied", brokers: 4, faults: []fault{disaster, disaster, restoreAll, partition, lossyNetwork, crash, move}, expect: []string{"unclean", "superseded"}},
 	{name: "corrupt WAL of a member", brokers: 3, faults: []fault{corruptWAL, corruptManifest, kill}, expect: []string{"this broker's member", "both manifests"}},
 	{name: "corrupt WAL of a single broker", brokers: 1, faults: []fault{corruptWAL, corruptManifest, crash}, expect: []string{"unclean"}},
 	{name: "torn segments", brokers: 3, faults: []fault{crash, powerCut, ioError}, expect: []string{"failed"}},
@@ -64,6 +63,7 @@ var mixes = []mix{
 	{name: "bad sector", brokers: 3, faults: []fault{badSector, partition, partition, lossyNetwork, kill}, expect: []string{"repaired"}},
 	{name: "membership", brokers: 5, faults: []fault{move, move, wipe, partition, lossyNetwork, kill}, expect: []string{"removed", "wipe"}},
 	{name: "lost disks", brokers: 4, faults: []fault{wipe, revert, revert, retire, partition, kill}, expect: []string{"revert", "retire"}},
+	{name: "bare quorum", brokers: 3, faults: []fault{bareQuorum, bareQuorum, revert}, expect: []string{"wipe", "failed"}},
 	{name: "all on one broker", brokers: 1, faults: allFaults},
 	{name: "all", brokers: 4, faults: allFaults},
 }
@@ -86,6 +86,7 @@ func (m *mix) run(t *testing.T, seed uint64, newDisk func(uint64) *vfstest.Disk)
 		}
 	}()
 
+	faultInterval := 200*time.Millisecond + w.duration(time.Second)
 	for end := w.now.Add(faultyPeriod); w.now.Before(end); w.step() {
 		if w.chance(float64(stepDuration) / float64(faultInterval)) {
 			pick(w, m.faults)(w)
@@ -151,7 +152,6 @@ func firstSeed(t *testing.T) uint64 {
 			t.Fatalf("GEOMQ_SEED: %v", err)
 		}
 	}
-	t.Logf("the seeds begin at GEOMQ_SEED=%d", seed)
 	return seed
 }
 
@@ -202,7 +202,7 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 		t.Fatal(err)
 	}
 	if second, _ := m.run(t, seed, vfstest.New); first.digest != second.digest {
-		t.Errorf("two runs have sent different messages:\n%v\n%v", first.events, second.events)
+		t.Errorf("GEOMQ_SEED=%d: two runs have sent different messages:\n%v\n%v", seed, first.events, second.events)
 	}
 }
 

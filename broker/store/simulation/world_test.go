@@ -51,6 +51,11 @@ type world struct {
 	model
 	// wounds counts the faults that have destroyed data.
 	wounds int
+	// target, if it is set, is the victim of the next fault.
+	target *broker
+	// sequel, if it is set, is the second half of a fault, which strikes at sequelAt.
+	sequel   func()
+	sequelAt time.Time
 }
 
 type packet struct {
@@ -168,6 +173,10 @@ func (w *world) leaders() []*broker {
 
 func (w *world) step() {
 	w.now = w.now.Add(stepDuration)
+	if sequel := w.sequel; sequel != nil && !w.now.Before(w.sequelAt) {
+		w.sequel = nil
+		sequel()
+	}
 	for _, b := range w.brokers {
 		b.beginStep()
 	}
