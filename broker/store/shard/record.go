@@ -106,6 +106,7 @@ func compress(plain []byte, scratch *[]byte) []byte {
 	if len(plain) < minCompressed || len(plain) > maxDecoded {
 		return slices.Clone(plain)
 	}
+	//lint:ignore SA1019 links already use S2, and MinLZ would be another dependency
 	*scratch = s2.Encode((*scratch)[:cap(*scratch)], plain[1:])
 	return slices.Concat([]byte{formatS2}, *scratch)
 }
