@@ -17,8 +17,9 @@ import (
 const (
 	// maxQueuedBytes is the size of a shard's uncommitted batches at which further entries have to wait.
 	maxQueuedBytes = 128 << 20
-	// updateInterval is the minimum time between two updates of a publish.Server, whose cost grows with the number of parts.
-	updateInterval = 10 * time.Millisecond
+	// An update of a publish.Server visits all parts, so the next one waits for this long for each of them. Creating thousands of
+	// parts would otherwise take quadratic time.
+	updateDelayPerPart = 100 * time.Microsecond
 )
 
 // term is the time for which this broker leads a shard with one Writer.
@@ -88,7 +89,7 @@ func (t *term) servePublishes(ctx context.Context) {
 				return
 			}
 		}
-		sys.Sleep(ctx, updateInterval)
+		sys.Sleep(ctx, time.Duration(len(known))*updateDelayPerPart)
 	}
 }
 
