@@ -372,10 +372,17 @@ func TestSlowAdoptInACluster(t *testing.T) {
 	}
 
 	w.stop(brokers[2])
-	began := time.Now()
-	if hints := w.adoptHints(at); len(hints) != 1 || !strings.Contains(hints[0], "left") || time.Since(began) > 5*time.Second {
-		t.Errorf("with a broker down, status suggests %q after %s", hints, time.Since(began))
-	}
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		began := time.Now()
+		hints := append(w.adoptHints(brokers[0]), w.adoptHints(brokers[1])...) // the part's leader reports its consumers
+		if waited := time.Since(began); waited > 5*time.Second {
+			t.Errorf("with a broker down, status takes %s", waited)
+		}
+		if len(hints) != 1 || !strings.Contains(hints[0], "left") {
+			return fmt.Errorf("with a broker down, status suggests %q", hints)
+		}
+		return nil
+	})
 }
 
 func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {

@@ -58,7 +58,7 @@ func (c *durableCache) get(list func() []api.DurableName) ([]api.DurableName, ti
 	return c.names, c.listedAt
 }
 
-// DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
+// DurableNames returns the clients' durable consumers on the parts that this node leads, if their logs have several origins.
 func (c *Coordinator) DurableNames() []api.DurableName {
 	names, listedAt := c.durables.get(c.listDurables)
 	return slices.DeleteFunc(slices.Clone(names), func(d api.DurableName) bool { // the listing may be older than the conversion
