@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // A request and a reply have the same frame. Every number is an unsigned varint, and a text is its length followed by its bytes.
@@ -24,20 +25,24 @@ const version = 1
 func AppendMessages(dst []byte, messages []Message) []byte {
 	dst = appendFrame(dst, len(messages))
 	for _, m := range messages {
-		dst = appendText(dst, m.Subject)
-		dst = appendText(dst, m.Header)
-		dst = appendText(dst, m.Body)
+		dst = varint.AppendBytes(dst, m.Subject)
+		dst = varint.AppendBytes(dst, m.Header)
+		dst = varint.AppendBytes(dst, m.Body)
 	}
 	return dst
 }
 
 // DecodeMessages appends the messages of a request to dst. They share the request's memory. The error wraps ErrFormat.
 func DecodeMessages(dst []Message, request []byte) ([]Message, error) {
-	d := decoder{rest: request}
-	for n := d.frame(); n > 0 && d.err == nil; n-- {
-		dst = append(dst, Message{Subject: d.text(), Header: d.text(), Body: d.text()})
+	r := varint.NewReader(request)
+	n, err := readFrame(r)
+	if err != nil {
+		return nil, err
 	}
-	if err := d.end(); err != nil {
+	for ; n > 0 && !r.Failed(); n-- {
+		dst = append(dst, Message{Subject: readText(r), Header: readText(r), Body: readText(r)})
+	}
+	if err := checkEnd(r); err != nil {
 		return nil, err
 	}
 	return dst, nil
@@ -68,22 +73,27 @@ func AppendResults(dst []byte, results []Result) []byte {
 
 // DecodeResults returns one result for each of a request's count messages. The error wraps ErrFormat.
 func DecodeResults(reply []byte, count int) ([]Result, error) {
-	d := decoder{rest: reply}
-	var results []Result
-	var r Result
-	for n := d.frame(); n > 0 && d.err == nil; n-- {
-		r.Status = Status(d.number(uint64(Duplicate)))
-		r.Stream = d.string()
-		r.Offset = geo.Offset(d.number(math.MaxUint64))
-		r.Code = uint16(d.number(math.MaxUint16))
-		r.ErrCode = uint16(d.number(math.MaxUint16))
-		r.Description = d.string()
-		results = append(results, r)
-	}
-	if err := d.end(); err != nil {
+	r := varint.NewReader(reply)
+	n, err := readFrame(r)
+	if err != nil {
 		return nil, err
 	}
-	if len(results) == 1 && r.Status == Refused {
+	var results []Result
+	var received stringList
+	for ; n > 0 && !r.Failed(); n-- {
+		results = append(results, Result{
+			Status:      Status(r.UpTo(int64(Duplicate))),
+			Stream:      received.read(r),
+			Offset:      geo.Offset(r.Uint()),
+			Code:        uint16(r.UpTo(math.MaxUint16)),
+			ErrCode:     uint16(r.UpTo(math.MaxUint16)),
+			Description: received.read(r),
+		})
+	}
+	if err := checkEnd(r); err != nil {
+		return nil, err
+	}
+	if len(results) == 1 && results[0].Status == Refused {
 		return slices.Repeat(results, count), nil
 	}
 	if len(results) != count {
@@ -96,9 +106,6 @@ func appendFrame(dst []byte, count int) []byte {
 	return binary.AppendUvarint(append(dst, version), uint64(count))
 }
 
-func appendText[T string | []byte](dst []byte, text T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
-}
 
 // stringTable has the number of each string that a reply has sent.
 type stringTable map[string]uint64
@@ -108,73 +115,48 @@ func (t stringTable) append(dst []byte, s string) []byte {
 		return binary.AppendUvarint(dst, n)
 	}
 	t[s] = uint64(len(t) + 1)
-	return appendText(append(dst, 0), s)
+	return varint.AppendBytes(append(dst, 0), []byte(s))
 }
 
-// decoder reads fields. After an error, it returns zero values.
-type decoder struct {
-	rest    []byte
-	strings []string
-	err     error
+// readFrame returns the number of elements that follow.
+func readFrame(r *varint.Reader) (int, error) {
+	v := r.Uint()
+	count := r.Uint()
+	switch {
+	case v != version:
+		return 0, fmt.Errorf("%w: version %d is not supported", ErrFormat, v)
+	case count == 0 || count > MaxMessages:
+		return 0, fmt.Errorf("%w: it must have between 1 and %d messages, not %d", ErrFormat, MaxMessages, count)
+	}
+	return int(count), nil
 }
 
-func (d *decoder) fail(format string, args ...any) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrFormat, fmt.Sprintf(format, args...))
+// readText returns nil for an empty text.
+func readText(r *varint.Reader) []byte {
+	if text := r.Bytes(); len(text) > 0 {
+		return text
 	}
-	d.rest = nil
+	return nil
 }
 
-// frame returns the number of elements that follow.
-func (d *decoder) frame() int {
-	if v := d.number(math.MaxUint64); v != version {
-		d.fail("version %d is not supported", v)
-	}
-	count := d.number(math.MaxUint64)
-	if count == 0 || count > MaxMessages {
-		d.fail("it must have between 1 and %d messages, not %d", MaxMessages, count)
-		return 0
-	}
-	return int(count)
-}
+// stringList has the strings that a reply has sent, in their order.
+type stringList []string
 
-func (d *decoder) number(limit uint64) uint64 {
-	value, n := binary.Uvarint(d.rest)
-	if n <= 0 || value > limit {
-		d.fail("a number is truncated or too large")
-		return 0
+func (l *stringList) read(r *varint.Reader) string {
+	if n := r.UpTo(int64(len(*l))); n > 0 {
+		return (*l)[n-1]
 	}
-	d.rest = d.rest[n:]
-	return value
-}
-
-// text returns nil for an empty text.
-func (d *decoder) text() []byte {
-	length := d.number(math.MaxUint64)
-	if length > uint64(len(d.rest)) {
-		d.fail("it is truncated")
-		return nil
-	}
-	if length == 0 {
-		return nil
-	}
-	text := d.rest[:length:length]
-	d.rest = d.rest[length:]
-	return text
-}
-
-func (d *decoder) string() string {
-	if n := d.number(uint64(len(d.strings))); n > 0 {
-		return d.strings[n-1]
-	}
-	s := string(d.text())
-	d.strings = append(d.strings, s)
+	s := string(r.Bytes())
+	*l = append(*l, s)
 	return s
 }
 
-func (d *decoder) end() error {
-	if len(d.rest) > 0 {
-		d.fail("%d bytes follow its end", len(d.rest))
+func checkEnd(r *varint.Reader) error {
+	switch {
+	case r.Failed():
+		return fmt.Errorf("%w: it is truncated, or a number is too large", ErrFormat)
+	case r.Len() > 0:
+		return fmt.Errorf("%w: %d bytes follow its end", ErrFormat, r.Len())
 	}
-	return d.err
+	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"geomq/broker/store/varint"
+	"geomq/geo/varint"
 )
 
 // A section is a byte string that may be compressed. It is a zstd frame if its stored size is less than its size.

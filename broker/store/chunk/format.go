@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"geomq/broker/store/varint"
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // The content of a chunk has four parts. Its integers are varints, and compress.go describes a section.

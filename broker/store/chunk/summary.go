@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker/store/varint"
+	"geomq/geo/varint"
 )
 
 // Summary is a bounded description of the subjects of some entries. It counts each entry in one class, which is a subject, or

@@ -10,9 +10,9 @@ import (
 	"sort"
 
 	"geomq/broker/store/chunk"
-	"geomq/broker/store/varint"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // The derived files of a closed segment are never synced, because a scan replaces one that is invalid. They state which bytes they

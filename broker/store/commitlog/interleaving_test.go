@@ -149,7 +149,7 @@ func TestDamageThatARewriteOvertakesIsCountedAgain(t *testing.T) {
 	must(t, o.finish())
 }
 
-// If the kernel fails to write unsynced bytes, it may drop them from its cache. The WAL still has them, and only a sync can tell.
+// If the kernel fails to write unsynced bytes, it may drop them from its cache. The WAL still has them, and only a sync reports that.
 func TestRewriteDoesNotMakeALostWritePermanent(t *testing.T) {
 	o, _ := newObserved(t, Config{})
 	o.append(o.newEntries(20))

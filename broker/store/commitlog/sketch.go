@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"geomq/broker/store/chunk"
-	"geomq/broker/store/varint"
+	"geomq/geo/varint"
 )
 
 // sketch estimates a number of distinct subjects from their smallest hashes, which it has in ascending order. It is immutable.

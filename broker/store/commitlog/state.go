@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"geomq/broker/store/chunk"
-	"geomq/broker/store/varint"
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // State is what a manifest stores of a log. It is immutable, and the zero value is an empty log.

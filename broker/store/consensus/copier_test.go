@@ -263,7 +263,7 @@ func TestOnlyIntactCopyCatchesUpFromADamagedLeader(t *testing.T) {
 	cl.expect(1, 24, 26, 30+beyondTail)
 }
 
-// b has copied the leader's damage. If compaction went on, c's copy would be too old for a repair, and could not catch up either.
+// b has copied the leader's damage. If compaction continued, c's copy would be too old for a repair, and could not catch up either.
 func TestCompactionDoesNotOutdateTheOnlyIntactCopy(t *testing.T) {
 	cl, a, b, c, _ := startCluster(t)
 	cl.isolate(b)

@@ -127,7 +127,7 @@ func (c *cluster) start() {
 	c.converge()
 }
 
-// place changes the placement, and opens the members that it lacks.
+// place changes the placement, and opens the missing members.
 func (c *cluster) place(brokers string) {
 	c.placement.Brokers = strings.Split(brokers, "")
 	for _, b := range c.brokers {

@@ -117,7 +117,7 @@ func (m *Member) receiveRaft(msg *message) error {
 		m.quietTicks = 0
 	}
 	switch {
-	case isCurrent && t == raftpb.MsgHeartbeat && m.storage.lacks(rm.GetCommit(), rm.GetLogTerm()):
+	case isCurrent && t == raftpb.MsgHeartbeat && m.storage.isMissing(rm.GetCommit(), rm.GetLogTerm()):
 		// A heartbeat commits only entries that this ID has acknowledged.
 		reason := fmt.Errorf("it has acknowledged entry %d, which its log does not have", rm.GetCommit())
 		return m.rejoin(reason, m.storage.after(m.Applied().Index))

@@ -55,7 +55,7 @@ type Config struct {
 type Placement struct {
 	// Brokers are those that should have a member.
 	Brokers []string
-	// Region has all brokers that may have one. To leave a broker out is to declare its disk lost for good, so it must never lack a
+	// Region has all brokers that may have one. To leave a broker out is to declare its disk lost for good, so it must never omit a
 	// broker merely because it is outdated.
 	Region []string
 }

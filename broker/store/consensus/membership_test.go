@@ -83,7 +83,7 @@ func TestLeaderThatIsRemovedStepsDown(t *testing.T) {
 	cl.awaitLeader(b, c).publish(1)
 }
 
-// a and b have committed an entry. c lacks it, so c must not be elected with the vote of b's successor.
+// a and b have committed an entry. c does not have it, so c must not be elected with the vote of b's successor.
 func expectNoVoteAfter(t *testing.T, loseState func(b *broker)) {
 	cl, a, b, c, _ := startCluster(t)
 	cl.isolate(c)
@@ -200,7 +200,7 @@ func TestMemberThatAStaleLeaderRemovesKeepsItsFiles(t *testing.T) {
 	cl.place("bcd")
 	cl.converge()
 
-	// Both a and d have an outdated placement, and d hears only from a.
+	// Both a and d have an outdated placement, and d receives messages only from a.
 	outdated := Placement{Brokers: []string{"a", "b", "c"}, Region: cl.placement.Region}
 	d.Place(outdated)
 	cl.isolate(d)

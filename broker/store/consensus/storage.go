@@ -90,8 +90,8 @@ func (st *storage) last() wal.Position {
 	return wal.Position{Index: index, Term: term}
 }
 
-// lacks reports whether the log does not have a committed entry, whose term may be 0 for unknown.
-func (st *storage) lacks(index, term uint64) bool {
+// isMissing reports whether the log does not have a committed entry, whose term may be 0 for unknown.
+func (st *storage) isMissing(index, term uint64) bool {
 	own, err := st.Term(index)
 	return errors.Is(err, raft.ErrUnavailable) || (err == nil && term != 0 && own != term)
 }

@@ -114,7 +114,7 @@ func (e *Engine) updateDirectory(update func(old *directory) *directory) {
 	e.changed.Notify()
 }
 
-// startPlacedShards starts the members that this broker lacks. The caller holds e.mu.
+// startPlacedShards starts this broker's missing members. The caller holds e.mu.
 func (e *Engine) startPlacedShards() {
 	for name, brokers := range e.directory.Load().placements {
 		if e.shards[name] == nil && slices.Contains(brokers, e.cfg.Broker) {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"geomq/broker/store/commitlog"
-	"geomq/broker/store/varint"
 	"geomq/broker/store/wal"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/varint"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"geomq/broker/store/commitlog"
-	"geomq/broker/store/varint"
 	"geomq/broker/store/wal"
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // snapshot is the state of a shard at an entry, with the extents of its logs instead of their entries.
@@ -48,7 +48,7 @@ func TermEnds(data []byte) []wal.Position {
 //     what is a hole only here. If the source is damaged there and the copy is not, wait for the source's repair.
 //  2. Fetch the chunks from the copy's end to the snapshot's.
 //
-// The source goes on applying entries, so the logs may get ahead of the snapshot. All that they receive is committed. A CatchUp
+// The source continues to apply entries, so the logs may get ahead of the snapshot. All that they receive is committed. A CatchUp
 // can therefore be abandoned at any point, and the next one does not repeat its copying.
 type CatchUp struct {
 	shard    *Shard

@@ -101,7 +101,7 @@ func (s *Shard) begin() (*checkpoint, error) {
 	return cp, s.wal.Cut()
 }
 
-// write makes the WAL up to a checkpoint unnecessary. The loop may go on applying entries meanwhile. The order matters:
+// write makes the WAL up to a checkpoint unnecessary. The loop may continue to apply entries meanwhile. The order matters:
 //
 //  1. Sync the segments and their directories. After a crash here, a start cuts them back, and replays the same entries.
 //  2. Replace the manifest. From now on, replay begins after the checkpoint's entry.

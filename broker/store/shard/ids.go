@@ -10,9 +10,9 @@ import (
 
 	"geomq/broker/log/part"
 	"geomq/broker/store/commitlog"
-	"geomq/broker/store/varint"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/varint"
 )
 
 // loadBytes is how much of a log is read at once to load message IDs.

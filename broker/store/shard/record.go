@@ -8,9 +8,9 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"geomq/broker/store/varint"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/varint"
 )
 
 // A batch is the data of one entry of the WAL. Its first byte is the format, and says whether the records are compressed.

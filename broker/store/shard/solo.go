@@ -37,7 +37,7 @@ func OpenSolo(o Options) (*Solo, error) {
 	return solo, nil
 }
 
-// recover replays the WAL. A tail that reads as torn may have been acknowledged, and no peer can tell, so the parts become unclean.
+// recover replays the WAL. A tail that reads as torn may have been acknowledged, and there is no peer to ask, so the parts become unclean.
 // That is the first write, with which the WAL stops reporting the tail.
 func (s *Solo) recover(r Recovered) error {
 	if r.Loss != nil {

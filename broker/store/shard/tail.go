@@ -5,9 +5,9 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"geomq/broker/store/varint"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/varint"
 )
 
 // Tail is a part as it will be once the Writer's batches are applied. It must not be used after Remove.

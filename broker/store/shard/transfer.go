@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"geomq/broker/store/commitlog"
-	"geomq/broker/store/varint"
 	"geomq/geo"
+	"geomq/geo/varint"
 )
 
 // Request asks another member of the same generation about some offsets of a log.
@@ -106,7 +106,7 @@ func (s *Shard) Repairs(maxBytes int) (requests []Request) {
 }
 
 // Repair uses the response to a request of Repairs, and reports whether there is less damage. A failure leaves the log as it was.
-// It must not be called during a CatchUp, which would install edits that the response lacks.
+// It must not be called during a CatchUp, which would install edits that are missing from the response.
 func (s *Shard) Repair(r *Response) (progress bool, err error) {
 	p := s.parts[r.Request.Part]
 	if p == nil || r.Outcome != Served || len(r.Data) == 0 {

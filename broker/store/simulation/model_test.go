@@ -47,7 +47,7 @@ func (m *model) allowLoss(after uint64) {
 }
 
 // allowReplacement forgets the entries after the applied one of a survivor that has missed a term. Its WAL may have other entries at
-// their offsets. It cannot tell those from committed ones, so it keeps them when it founds the shard again.
+// their offsets. It cannot distinguish those from committed ones, so it keeps them when it founds the shard again.
 func (m *model) allowReplacement(survivor wal.Position) {
 	if survivor.Term >= m.term {
 		return

@@ -29,7 +29,7 @@ var mutations = []mutant{
 	{"a leader serves before it has applied its own entry", "consensus/leader.go", "&& last == m.Applied() && last.Term", "&& last.Term", "leader change"},
 	{"a catch-up does not compare the holes", "shard/catchup.go", "log.Delete(geo.Minus(theirs, own))", "", "slow follower"},
 	{"a catch-up does not fetch restored entries", "shard/catchup.go", "c.add(r.Request, restored, false)", "_ = restored", "slow follower"},
-	{"a snapshot lacks the message IDs", "shard/catchup.go", "IDs: extentOf(p.ids.log)", "IDs: geo.Range{}", "torn segments"},
+	{"a snapshot omits the message IDs", "shard/catchup.go", "IDs: extentOf(p.ids.log)", "IDs: geo.Range{}", "torn segments"},
 	{"a snapshot's message IDs are not loaded", "shard/catchup.go", "err := s.loadIDs(s.parts[theirs.Number]); err", "err := error(nil); err", "torn segments"},
 	{"a snapshot leaves removed parts", "shard/catchup.go", "s.remove(p)", "", "slow follower"},
 	{"a lost snapshot is not reported", "consensus/copier.go", "m.node.ReportSnapshot(id, raft.SnapshotFailure)", "_ = raft.None", "slow follower"},

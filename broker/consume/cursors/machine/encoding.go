@@ -8,6 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/geo/varint"
 )
 
 // A batch is a sequence of updates. Numbers are varints, and a text is preceded by its length. An update has:
@@ -60,7 +61,9 @@ func (c *Cursor) noteLease(offset geo.Offset) {
 func (c *Cursor) Changed() bool { return c.changed != 0 }
 
 // AppendRemoval appends the removal of a cursor to a batch.
-func AppendRemoval(batch []byte, name string) []byte { return append(appendText(batch, name), 0) }
+func AppendRemoval(batch []byte, name string) []byte {
+	return append(varint.AppendBytes(batch, []byte(name)), 0)
+}
 
 // AppendState appends the whole cursor to a batch.
 func (c *Cursor) AppendState(batch []byte, name string) []byte {
@@ -73,20 +76,20 @@ func (c *Cursor) AppendChanges(batch []byte, name string) []byte {
 	if !c.Changed() {
 		return batch
 	}
-	batch = appendText(batch, name)
+	batch = varint.AppendBytes(batch, []byte(name))
 	batch = binary.AppendUvarint(batch, uint64(c.changed))
 	if c.changed&settingsChanged != 0 {
 		text, _ := json.Marshal(&c.settings) // cannot fail: only numbers, text and a time
-		batch = appendText(batch, string(text))
+		batch = varint.AppendBytes(batch, text)
 	}
 	if c.changed&waitersChanged != 0 {
 		batch = binary.AppendUvarint(batch, uint64(len(c.waiters)))
 		for _, inbox := range c.waiters {
-			batch = appendText(batch, inbox)
+			batch = varint.AppendBytes(batch, []byte(inbox))
 		}
 	}
 	if c.changed&trackedChanged != 0 {
-		batch = appendRanges(batch, c.tracked)
+		batch = varint.AppendRanges(batch, geo.Ranges(c.tracked))
 	}
 	batch = binary.AppendUvarint(batch, uint64(c.last))
 	batch = binary.AppendUvarint(batch, c.sequence)
@@ -120,28 +123,12 @@ func (c *Cursor) appendLeases(batch []byte, offsets []geo.Offset) []byte {
 	return batch
 }
 
-func appendRanges(batch []byte, ranges group.Position) []byte {
-	batch = binary.AppendUvarint(batch, uint64(len(ranges)))
-	var end geo.Offset
-	for _, r := range ranges {
-		batch = binary.AppendUvarint(batch, uint64(r.First-end))
-		batch = binary.AppendUvarint(batch, r.Len())
-		end = r.Last
-	}
-	return batch
-}
-
-func appendText(batch []byte, text string) []byte {
-	batch = binary.AppendUvarint(batch, uint64(len(text)))
-	return append(batch, text...)
-}
-
 // Apply applies a batch to a set of cursors, which is keyed by name. After ErrCorrupt, the set must be discarded.
 func Apply(cursors map[string]*Cursor, batch []byte) error {
-	d := decoder{rest: batch}
-	for len(d.rest) > 0 {
-		name := string(d.text())
-		what := changes(d.number())
+	r := varint.NewReader(batch)
+	for r.Len() > 0 {
+		name := string(r.Bytes())
+		what := changes(r.Uint())
 		switch {
 		case what == 0:
 			delete(cursors, name)
@@ -151,113 +138,53 @@ func Apply(cursors map[string]*Cursor, batch []byte) error {
 		case cursors[name] == nil || what&replaced != 0 || what > everything:
 			return ErrCorrupt
 		}
-		d.update(cursors[name], what)
+		cursors[name].readUpdate(r, what)
 	}
-	return d.err
+	if r.Failed() {
+		return ErrCorrupt
+	}
+	return nil
 }
 
-// decoder reads a batch. After an error, it returns zero values.
-type decoder struct {
-	rest []byte
-	err  error
-}
-
-func (d *decoder) update(c *Cursor, what changes) {
+func (c *Cursor) readUpdate(r *varint.Reader, what changes) {
 	if what&settingsChanged != 0 {
 		var settings Settings
-		if json.Unmarshal(d.text(), &settings) != nil {
-			d.fail()
-		}
+		r.Require(json.Unmarshal(r.Bytes(), &settings) == nil)
 		c.setSettings(settings)
 	}
 	if what&waitersChanged != 0 {
 		c.waiters = nil
-		for range d.count() {
-			c.waiters = append(c.waiters, string(d.text()))
+		for range r.Count() {
+			c.waiters = append(c.waiters, string(r.Bytes()))
 		}
 	}
 	if what&trackedChanged != 0 {
-		c.tracked = d.ranges()
+		c.tracked = group.Position(r.Ranges())
 	}
-	last := geo.Offset(d.number())
-	if last < c.last { // only a replacement moves a cursor back
-		d.fail()
-	}
+	last := geo.Offset(r.Uint())
+	r.Require(last >= c.last) // only a replacement moves a cursor back
 	c.last = last
-	c.sequence = d.number()
-	d.leases(c)
+	c.sequence = r.Uint()
+	c.readLeases(r)
 	c.changed = 0
 	c.changedLeases = nil
 }
 
-func (d *decoder) ranges() (ranges group.Position) {
-	var end geo.Offset
-	for range d.count() {
-		first := end + geo.Offset(d.number())
-		last := first + geo.Offset(d.number()) - 1
-		if first <= end || last < first || last > lastOffset {
-			d.fail()
-			return nil
-		}
-		ranges = append(ranges, geo.Range{First: first, Last: last})
-		end = last
-	}
-	return ranges
-}
-
-func (d *decoder) leases(c *Cursor) {
+func (c *Cursor) readLeases(r *varint.Reader) {
 	var offset geo.Offset
 	var lease Lease
-	for range d.count() {
-		offset += geo.Offset(d.number())
-		lease.State = State(d.number())
-		if lease.State > Exhausted || offset == 0 || offset > c.last {
-			d.fail()
+	for range r.Count() {
+		offset += geo.Offset(r.Uint())
+		lease.State = State(r.UpTo(int64(Exhausted)))
+		r.Require(offset > 0 && offset <= c.last)
+		if r.Failed() {
 			return
 		}
 		if lease.State != complete {
-			lease.Deliveries = d.number()
-			lease.Sequence += uint64(d.difference())
-			lease.Since += d.difference()
+			lease.Deliveries = r.Uint()
+			lease.Sequence += uint64(r.Int())
+			lease.Since += r.Int()
 		}
 		c.set(offset, lease)
 	}
-}
-
-func (d *decoder) fail() {
-	d.rest = nil
-	d.err = ErrCorrupt
-}
-
-func (d *decoder) number() uint64 {
-	value, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.rest = d.rest[n:]
-	return value
-}
-
-// difference reads a zigzag-encoded number.
-func (d *decoder) difference() int64 {
-	value := d.number()
-	return int64(value>>1) ^ -int64(value&1)
-}
-
-// count reads the number of the items that follow, each of which has at least one byte.
-func (d *decoder) count() int {
-	n := d.number()
-	if n > uint64(len(d.rest)) {
-		d.fail()
-		return 0
-	}
-	return int(n)
-}
-
-func (d *decoder) text() []byte {
-	n := d.count()
-	text := d.rest[:n]
-	d.rest = d.rest[n:]
-	return text
 }
