@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -96,7 +98,7 @@ func (b *broker) streamInfo(ctx context.Context) (*server.StreamInfo, error) {
 // host implements cursors.Host as package consumers does, but on the engine. It also implements cursors.Clients and part.Reasons.
 type host struct{ *broker }
 
-func (h host) Parts() []geo.CommitLog                     { return []geo.CommitLog{h.id} }
+func (h host) Parts() []geo.CommitLog                     { return slices.Collect(maps.Keys(h.parts)) }
 func (h host) Elected(id geo.CommitLog) bool              { return h.engine.Leads(id) }
 func (h host) Replicated(geo.CommitLog) bool              { return h.cfg.Broker.Clustered() }
 func (h host) StateLog(id geo.CommitLog) cursors.StateLog { return &stateLog{engine: h.engine, id: id} }

@@ -1,13 +1,15 @@
-// Command enginebroker serves one log from the storage engine, so that test/peers can compare that engine with a release of geomq.
+// Command enginebroker serves logs from the storage engine, so that test/peers can measure that engine.
 //
 //	enginebroker server -c node.yaml
 //
-// It takes geomq's configuration file, and uses its addresses, TLS, users and first log, which must have one queue. It runs geomq's
-// embedded server, gate, sealer and consumer engine. Clients can publish, get the info of the log's part, and create, read, inspect
-// and delete its consumers. It has no links, gossip, retention, offset reservations, memory budget or metrics.
+// It takes geomq's configuration file, and uses its addresses, TLS, users and logs, whose keys must not be headers. It runs geomq's
+// embedded server, gate, sealer and consumer engine. Clients can publish to every log. Only the first part of the first log is
+// sealed, and clients can get its info, and create, read, inspect and delete its consumers. It has no links, gossip, retention,
+// offset reservations, memory budget or metrics.
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -49,7 +51,8 @@ func token(purpose string) string { return access.Token(secret, purpose) }
 
 type broker struct {
 	cfg      *configs.Config
-	id       geo.CommitLog
+	parts    map[geo.CommitLog]*configs.Log
+	id       geo.CommitLog // the first part
 	log      *slog.Logger
 	identity *certs.Identity // nil without TLS
 
@@ -80,10 +83,19 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if len(cfg.Logs) == 0 || cfg.Logs[0].Spread().Several() {
-		return errors.New("the first log must have one queue")
+	b := &broker{cfg: cfg, parts: map[geo.CommitLog]*configs.Log{}, log: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	for i, log := range cfg.Logs {
+		if log.Spread().Header != "" {
+			return fmt.Errorf("the key of %s is a header", log.Name)
+		}
+		for _, id := range log.CommitLogs(cfg.Region) {
+			b.parts[id] = &cfg.Logs[i]
+			b.id = cmp.Or(b.id, id)
+		}
 	}
-	b := &broker{cfg: cfg, id: cfg.Logs[0].CommitLogs(cfg.Region)[0], log: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	if len(b.parts) == 0 {
+		return errors.New("the configuration has no log")
+	}
 	ctx = sys.NewFailureMonitor(b.log, func(sys.Task) bool { return false }).Context(ctx)
 	if err := b.startServer(ctx); err != nil {
 		return err
@@ -115,8 +127,12 @@ func (b *broker) startServer(ctx context.Context) (err error) {
 		Server: running, Plain: access.Password(secret, access.Client), LocalSecret: secret, Keys: [][]byte{secret},
 		RequireCertificate: cfg.TLS.RequiresClientCert(), Log: b.log,
 	}, listed)
+	var topics []geo.Topic
+	for _, log := range cfg.Logs {
+		topics = append(topics, log.Topics...)
+	}
 	b.gate = gate.New(gate.Config{
-		Name: cfg.Node, Cluster: string(cfg.Region), Server: running, Shut: cfg.Logs[0].Topics, SystemAccount: access.SystemAccount,
+		Name: cfg.Node, Cluster: string(cfg.Region), Server: running, Shut: topics, SystemAccount: access.SystemAccount,
 		Token: token, Clustered: cfg.Broker.Clustered(), Log: b.log,
 	})
 	b.server = embedded.New(embedded.Config{
@@ -177,14 +193,7 @@ func (b *broker) systemWire() wire.Config {
 
 // serve creates the parts, and serves clients until ctx is cancelled.
 func (b *broker) serve(ctx context.Context) error {
-	copies := engine.Placement{Copies: max(b.cfg.Broker.Brokers, 1)}
-	if err := b.engine.Create(ctx, b.id, copies, shard.Config{DedupeWindow: b.cfg.Logs[0].EffectiveDedupeWindow()}); err != nil {
-		return err
-	}
-	if err := b.engine.Create(ctx, sealsOf(b.id), engine.Placement{Copies: engine.Everywhere}, shard.Config{}); err != nil {
-		return err
-	}
-	if err := b.gate.Admit(b.cfg.Logs[0].Topics); err != nil {
+	if err := b.createParts(ctx); err != nil {
 		return err
 	}
 	if err := b.serveConsumers(ctx); err != nil {
@@ -213,6 +222,28 @@ func (b *broker) serve(ctx context.Context) error {
 	return nil
 }
 
+func (b *broker) createParts(ctx context.Context) error {
+	copies := engine.Placement{Copies: max(b.cfg.Broker.Brokers, 1)}
+	for i, log := range b.cfg.Logs {
+		for _, id := range log.CommitLogs(b.cfg.Region) {
+			if err := b.engine.Create(ctx, id, copies, shard.Config{DedupeWindow: log.EffectiveDedupeWindow()}); err != nil {
+				return err
+			}
+		}
+		if err := b.admit(&b.cfg.Logs[i]); err != nil {
+			return err
+		}
+	}
+	return b.engine.Create(ctx, sealsOf(b.id), engine.Placement{Copies: engine.Everywhere}, shard.Config{})
+}
+
+func (b *broker) admit(log *configs.Log) error {
+	if log.Spread().Several() {
+		return b.gate.Spread(log.Name, log.Topics, log.Spread())
+	}
+	return b.gate.Admit(log.Topics)
+}
+
 // checkCopy returns an error unless this broker's copy has all entries.
 func (b *broker) checkCopy(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -232,15 +263,24 @@ func (b *broker) checkCopy(ctx context.Context) error {
 type producers struct{ *broker }
 
 func (p producers) Part(id geo.CommitLog) publish.Part {
-	if id != p.id {
+	log := p.parts[id]
+	if log == nil {
 		return publish.Part{}
 	}
-	return publish.Part{Topics: p.cfg.Logs[0].Topics, MaxMessageSize: int(p.cfg.Broker.MaxPayload)}
+	return publish.Part{Topics: log.Topics, Spread: log.Spread(), MaxMessageSize: int(p.cfg.Broker.MaxPayload)}
 }
 
 func (producers) Changed() <-chan struct{} { return nil }
 
-func (p producers) Block([]geo.CommitLog) (unblock func(), _ error) {
-	topics := p.cfg.Logs[0].Topics
-	return func() { _ = p.gate.Admit(topics) }, p.gate.Block(topics) // Admit fails only with gate.Config.Permit
+// Block closes whole logs, and so must not be called for two shards of one log at once.
+func (p producers) Block(ids []geo.CommitLog) (unblock func(), err error) {
+	for _, id := range ids {
+		err = errors.Join(err, p.gate.Block(p.parts[id].Topics))
+	}
+	unblock = func() {
+		for _, id := range ids {
+			_ = p.admit(p.parts[id]) // it has succeeded at the start
+		}
+	}
+	return unblock, err
 }

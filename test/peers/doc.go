@@ -41,6 +41,7 @@
 //     all. Only the engine compresses its log. -tls adds mutual TLS and a users file to both.
 //   - engine-replicated does the same with three brokers, and also pipelines through a follower. In further rounds it kills
 //     the leader amid 64 publishers, which retry after 100 ms, and reads all acknowledged messages from the other two brokers.
+//   - engine-idle measures three such brokers while they are idle. It takes -logs, -queues and -history, as logs does.
 //
 // The flag -geomq replaces only the server. client.ProduceAsync is always that of the checkout.
 //

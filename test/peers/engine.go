@@ -53,11 +53,11 @@ type syncedRegion struct {
 // compareEngine compares test/enginebroker with geomq's flush: sync.
 func compareEngine(brokers int) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
-		program := filepath.Join(s.dir, "enginebroker")
-		if err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./test/enginebroker")); err != nil {
+		engine, err := buildEngineBroker(ctx, s)
+		if err != nil {
 			return err
 		}
-		binaries := []binary{{"The storage engine", subject, program}}
+		binaries := []binary{engine}
 		if !s.alone {
 			binaries = append(binaries, binary{"geomq with `flush: sync`", peer, s.geomq})
 		}
@@ -78,6 +78,12 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 		}
 		return alternate(ctx, s, all, (*syncedRegion).killLeader)
 	}
+}
+
+func buildEngineBroker(ctx context.Context, s *session) (binary, error) {
+	program := filepath.Join(s.dir, "enginebroker")
+	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./test/enginebroker"))
+	return binary{"The storage engine", subject, program}, err
 }
 
 func startSyncedRegion(ctx context.Context, s *session, b binary, brokers int) (*syncedRegion, error) {

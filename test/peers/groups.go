@@ -24,7 +24,7 @@ const (
 )
 
 func compareGroups(ctx context.Context, s *session) error {
-	return inOwnDeployments(ctx, s, func(ctx context.Context, owner *session, b binary, round int) error {
+	return inOwnDeployments(ctx, s, s.streamBinaries(), func(ctx context.Context, owner *session, b binary, round int) error {
 		server, err := startStreamServer(ctx, owner, b, clusterSize, withKeyedQueues)
 		if err != nil {
 			return err
@@ -34,8 +34,7 @@ func compareGroups(ctx context.Context, s *session) error {
 }
 
 // inOwnDeployments calls play for each system and round. The servers that it starts in owner end with that turn.
-func inOwnDeployments(ctx context.Context, s *session, play func(ctx context.Context, owner *session, b binary, round int) error) error {
-	all := s.streamBinaries()
+func inOwnDeployments(ctx context.Context, s *session, all []binary, play func(ctx context.Context, owner *session, b binary, round int) error) error {
 	for _, b := range all {
 		s.results.addColumn(b.name, b.role)
 	}
@@ -133,18 +132,21 @@ func (l *groupLoad) measureIdle(ctx context.Context) error {
 	if err := l.reachAll(ctx); err != nil {
 		return err
 	}
-	sys.Sleep(ctx, l.session.rest)
-	err := l.recordCPU(ctx, "Idle", func(ctx context.Context) error {
-		sys.Sleep(ctx, sampleSeconds*time.Second)
-		return ctx.Err()
-	})
-	if err != nil {
+	if err := l.recordIdleCPU(ctx); err != nil {
 		return err
 	}
 	l.record(row{label: "Idle, memory, MiB"}, float64(l.cluster.memory())/(1<<20))
 	ofConsumers, err := filepath.Glob(filepath.Join(l.system.dirs[0], "jetstream", "*", "_js_", "C-*"))
 	l.record(row{label: "Raft groups per consumer group"}, float64(len(ofConsumers))/float64(l.groups))
 	return err
+}
+
+func (l *groupLoad) recordIdleCPU(ctx context.Context) error {
+	sys.Sleep(ctx, l.session.rest)
+	return l.recordCPU(ctx, "Idle", func(ctx context.Context) error {
+		sys.Sleep(ctx, sampleSeconds*time.Second)
+		return ctx.Err()
+	})
 }
 
 // publishSteadily spreads each second's messages evenly.

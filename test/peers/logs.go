@@ -27,7 +27,7 @@ func logName(log int) string {
 func topicPrefix(log int) string { return strings.ToLower(logName(log)) + "." }
 
 func compareLogs(ctx context.Context, s *session) error {
-	return inOwnDeployments(ctx, s, func(ctx context.Context, owner *session, b binary, round int) error {
+	return inOwnDeployments(ctx, s, s.streamBinaries(), func(ctx context.Context, owner *session, b binary, round int) error {
 		began := time.Now()
 		server, err := startStreamServer(ctx, owner, b, clusterSize, s.withLogs)
 		if err != nil {

@@ -39,6 +39,7 @@ var comparisons = []comparison{
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
 	{"engine", "The storage engine, one broker", compareEngine(1)},
 	{"engine-replicated", "The storage engine, three brokers", compareEngine(3)},
+	{"engine-idle", "The storage engine, idle parts on three brokers", measureIdleEngine},
 }
 
 const (
@@ -103,7 +104,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.events, "events", 200_000, "the size of a backlog; the other measurements scale with it")
 	flags.IntVar(&o.volume, "volume", 5_000_000, "the messages that the comparison volume stores between its measurements")
 	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparison groups")
-	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparison logs")
+	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparisons logs and engine-idle")
 	flags.IntVar(&o.queues, "queues", 4, "the number of queues of each of those logs")
 	flags.IntVar(&o.history, "history", 0, "the number of events that each of their parts stores before it is idle")
 	flags.DurationVar(&o.rest, "rest", 30*time.Second, "the time without messages before idle servers are measured")

@@ -37,6 +37,7 @@ func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 		"volume":              {results: 7, ratios: 7},
 		"engine":              {results: 14, ratios: 14},
 		"engine-replicated":   {results: 17, ratios: 17},
+		"engine-idle":         {results: 3},
 	}
 	tables := strings.Split(out.String(), "\n### ")[1:]
 	if len(tables) != len(want) {
