@@ -21,6 +21,7 @@ type FileLoader struct {
 	store *Store
 	chunk []byte
 
+	stored   uint64 // the store's last message, when it was last read
 	block    *block // nil before the first Load
 	codec    codec
 	position int64  // of the next record in the block's file
@@ -36,7 +37,7 @@ func NewFileLoader(s *Store) *FileLoader {
 // Load loads the message at seq into m, and reports whether it succeeded. Otherwise the caller must ask the store, because
 // the message may be deleted, corrupt, compressed or not yet written to the file.
 func (l *FileLoader) Load(seq uint64, m *Message) bool {
-	if l == nil || !l.selectBlock(seq) || !l.holds(seq) {
+	if l == nil || !l.isStored(seq) || !l.selectBlock(seq) || !l.holds(seq) {
 		return false
 	}
 	r, err := l.next()
@@ -56,6 +57,16 @@ func (l *FileLoader) Load(seq uint64, m *Message) bool {
 		_, err = l.next()
 	}
 	return err == io.EOF
+}
+
+// isStored reports whether the store has reached seq. After a failed fsync, a block and its file are ahead of the store.
+func (l *FileLoader) isStored(seq uint64) bool {
+	if seq > l.stored {
+		l.store.mu.RLock()
+		l.stored = l.store.state.LastSeq
+		l.store.mu.RUnlock()
+	}
+	return seq <= l.stored
 }
 
 // selectBlock advances to the block of seq, and reports whether its file can be used.

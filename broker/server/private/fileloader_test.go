@@ -54,6 +54,22 @@ func TestFileLoaderMatchesServer(t *testing.T) {
 	})
 }
 
+// After a failed fsync, the block and its file have a message that the store has not counted, and that a restart may lose.
+func TestFileLoaderStopsAtTheEndOfTheStore(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), -1)
+	defer natstest.Stop(s.server)
+	s.publish(t, 3)
+	s.mu.Lock()
+	s.state.LastSeq = 2
+	s.mu.Unlock()
+	loader := NewFileLoader(s.Store)
+	for seq, want := range []bool{1: true, 2: true, 3: false} {
+		if got := seq > 0 && loader.Load(uint64(seq), new(Message)); got != want {
+			t.Errorf("Load(%d) = %v", seq, got)
+		}
+	}
+}
+
 func checksummed(m *Message) []byte {
 	return bytes.Join([][]byte{m.SubjectBytes(), m.Header, m.Body}, nil)
 }
