@@ -164,7 +164,6 @@ func (m *Member) receiveRepair(response *shard.Response) {
 		m.log.Warn("could not repair a log from another broker's copy; it is retried", "error", err)
 	}
 	if progress {
-		m.log.Info("repaired damage from another broker's copy", "part", response.Request.Part, "offsets", response.Covered)
 		m.repairs = max(m.repairs-1, 0) // ask the same peer again
 		m.requestRepair()
 	}

@@ -111,6 +111,9 @@ func TestMemberWithDamagedWALDoesNotVote(t *testing.T) {
 	expectNoVoteAfter(t, func(b *broker) {
 		b.corrupt("/wal/", bodyOf(1))
 		b.restart()
+		if b.filesWith("/wal.aside-", "") == nil {
+			t.Error("the WAL was deleted, although its other records may be the only copies")
+		}
 	})
 }
 

@@ -128,6 +128,7 @@ type Recovered struct {
 }
 
 // Open opens a shard at its last checkpoint. If it has no directory, or no valid manifest, Open creates an empty one with a new ID.
+// The caller must ensure that the shard is not open, also in another process.
 func Open(o Options) (*Shard, Recovered, error) {
 	s := &Shard{opts: o.withDefaults(), parts: map[uint64]*partCopy{}, byID: map[geo.CommitLog]*partCopy{}, wake: sys.NewSignal()}
 	s.jobs.wake = sys.NewSignal()
@@ -254,7 +255,7 @@ func (k keepingFS) Remove(name string) error {
 }
 
 // Rejoin durably gives up the member's ID, and keeps the applied state. entries must be those after that state. If the WAL was lost,
-// they begin a new one. That is created only after the manifest has the new ID, because it no longer shows the loss.
+// they begin a new one. The old one is set aside only after the manifest has the new ID and that state, because nothing else shows the loss.
 func (s *Shard) Rejoin(entries []*raftpb.Entry) (Recovered, error) {
 	s.Resign()
 	s.identity.ID = NewID()
@@ -262,6 +263,12 @@ func (s *Shard) Rejoin(entries []*raftpb.Entry) (Recovered, error) {
 	recovered := Recovered{HardState: hardState, Entries: entries}
 	err := s.Checkpoint()
 	if err != nil || s.wal != nil {
+		return recovered, err
+	}
+	aside, err := SetAside(s.opts.Logs.FS, path.Join(s.opts.Dir, walDir))
+	if err == nil {
+		s.opts.Log.Warn("kept a damaged WAL; remove it once the shard's logs are complete again", "directory", aside)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return recovered, err
 	}
 	if s.wal, err = wal.Create(s.opts.walOptions(s.opts.Dir, s.walID), s.applied, hardState); err != nil {

@@ -26,7 +26,7 @@ type Config struct {
 	Fenced bool `json:",omitzero"`
 	// Raw turns compression off.
 	Raw bool `json:",omitzero"`
-	// History is the number of entries that a compacted part keeps of each subject, or 0.
+	// History is the number of entries that a compacted part keeps of each subject, or 0. The leader deletes the others once a second.
 	History int `json:",omitzero"`
 	// DedupeWindow is how long message IDs are remembered.
 	DedupeWindow time.Duration `json:",omitzero"`

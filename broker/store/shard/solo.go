@@ -2,10 +2,7 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -63,21 +60,13 @@ func (s *Solo) apply(entries []*raftpb.Entry) error {
 }
 
 // salvage keeps the intact entries of a damaged WAL. Each append names the offset before it, so the lost ones become damage.
-// The old WAL is replaced only after a checkpoint has those entries, and has marked the parts.
 func (s *Solo) salvage(loss *wal.LossError) error {
 	if err := s.apply(loss.Salvaged); err != nil {
 		return err
 	}
 	s.markUnclean()
-	if err := s.Checkpoint(); err != nil {
-		return err
-	}
-	aside, err := SetAside(s.opts.Logs.FS, path.Join(s.opts.Dir, walDir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	s.opts.Log.Error("the WAL is damaged, so acknowledged messages may be lost; its logs continue in a new epoch", "error", loss, "old_wal", aside)
-	_, err = s.Rejoin(nil)
+	s.opts.Log.Error("the WAL is damaged, so acknowledged messages may be lost; its logs continue in a new epoch", "error", loss)
+	_, err := s.Rejoin(nil)
 	return err
 }
 

@@ -116,12 +116,17 @@ func (s *Shard) Repair(r *Response) (progress bool, err error) {
 		return false, nil
 	}
 	log := p.logOf(&r.Request)
-	before := log.Damaged().Len()
+	before := log.Damaged()
 	err = log.Repair(r.Data)
-	progress = log.Damaged().Len() < before
-	s.checkpointDue = s.checkpointDue || progress
-	if progress && r.Request.IDs {
-		err = errors.Join(err, s.loadIDs(p))
+	repaired := geo.Minus(before, log.Damaged())
+	if len(repaired) == 0 {
+		return false, err
 	}
-	return progress, err
+	s.checkpointDue = true
+	if r.Request.IDs {
+		s.opts.Log.Info("repaired the message IDs of a log from another broker's copy", "log", p.ID)
+		return true, errors.Join(err, s.loadIDs(p))
+	}
+	s.opts.Log.Info("repaired damage from another broker's copy", "log", p.ID, "offsets", repaired.List())
+	return true, err
 }
