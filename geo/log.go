@@ -55,7 +55,7 @@ func (q Queue) Label() string {
 }
 
 // CommitLog identifies one queue of one origin's log: a sequence of entries at offsets 1, 2, 3, …, stored in a
-// JetStream stream with the same name in every region.
+// JetStream stream with the same name in every region. The Queue of a log with one queue is SoleQueue, and not 0.
 type CommitLog struct {
 	Log    LogName
 	Queue  Queue

@@ -4,8 +4,9 @@
 //
 // It takes geomq's configuration file, and uses its addresses, TLS, users and logs, whose keys must not be headers. It runs geomq's
 // embedded server, gate, sealer and consumer engine. Clients can publish to every log. Only the first part of the first log is
-// sealed, and clients can get its info, and create, read, inspect and delete its consumers. It has no links, gossip, retention,
-// offset reservations, memory budget or metrics.
+// sealed, and clients can get its info, and create, read, inspect and delete its consumers. Publishes that expect a stream must name
+// the part, such as ORDERS@us-east. It has no links, gossip, retention, offset reservations, whole batches, memory budget or metrics.
+// Nor does it have recovery, so an unclean part stays closed to producers.
 package main
 
 import (
@@ -30,6 +31,7 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/log/gate"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/engine"
@@ -96,6 +98,11 @@ func run(ctx context.Context, args []string) error {
 	if len(b.parts) == 0 {
 		return errors.New("the configuration has no log")
 	}
+	lock, err := datadir.Lock(cfg.Data)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	ctx = sys.NewFailureMonitor(b.log, func(sys.Task) bool { return false }).Context(ctx)
 	if err := b.startServer(ctx); err != nil {
 		return err
@@ -179,11 +186,13 @@ func (b *broker) openEngine(ctx context.Context) (err error) {
 	}
 	b.engine, err = engine.Open(ctx, engine.Config{
 		Broker: b.cfg.Node, Region: region, FS: vfs.OS(b.storeDir()), System: b.systemWire,
-		App: publish.Broker{Wire: b.server.Wire, Token: token}, Producers: producers{b},
+		App: publish.Broker{Wire: b.server.Wire, Token: token, SendQueue: b.sendQueue}, Producers: producers{b},
 		Publish: publish.Config{Domain: string(b.cfg.Region)}, Log: b.log,
 	})
 	return err
 }
+
+func (b *broker) sendQueue() (publish.SendQueue, error) { return host{b}.Sender() }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
 func (b *broker) systemWire() wire.Config {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -11,13 +12,13 @@ import (
 	"geomq/geo"
 )
 
-// Config configures an Engine.
+// Config configures an Engine. Broker, FS, System, App and Producers are required.
 type Config struct {
 	// Broker is the name of this broker.
 	Broker string
 	// Region lists the brokers of the cluster, and is empty for a standalone broker. See Engine.SetRegion.
 	Region []string
-	// FS is the engine's own directory.
+	// FS is the engine's own directory. The caller must hold a lock on it, because a second Engine would destroy entries.
 	FS vfs.FS
 	// Copied is set if FS may be an older copy of itself. Set it at each start until Engine.Shards has reported no error.
 	Copied bool
@@ -48,6 +49,14 @@ type Producers interface {
 	Changed() <-chan struct{}
 	// Block makes this broker answer its clients' publishes to some parts with "no responders", until unblock is called.
 	Block(ids []geo.CommitLog) (unblock func(), err error)
+}
+
+func (c Config) validate() error {
+	hasApp := c.App.Wire != nil && c.App.Token != nil && c.App.SendQueue != nil
+	if c.Broker == "" || c.FS == nil || c.System == nil || !hasApp || c.Producers == nil {
+		return fmt.Errorf("%w: a required field of the engine's configuration is missing", ErrInvalid)
+	}
+	return nil
 }
 
 func (c Config) withDefaults() Config {

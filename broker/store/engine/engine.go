@@ -46,10 +46,10 @@ var _ part.Stores = (*Engine)(nil)
 // Open starts an Engine, and returns once it has tried to open each of its shards. It reports lasting failures through ctx, and
 // runs until Close.
 func Open(ctx context.Context, cfg Config) (*Engine, error) {
-	cfg = cfg.withDefaults()
-	if cfg.Broker == "" {
-		return nil, fmt.Errorf("%w: the broker has no name", ErrInvalid)
+	if err := cfg.validate(); err != nil {
+		return nil, err
 	}
+	cfg = cfg.withDefaults()
 	found, err := shard.List(cfg.FS)
 	if err != nil {
 		return nil, fmt.Errorf("find the shards: %w", err)

@@ -121,12 +121,29 @@ func (c *cluster) start(names ...string) {
 		b := c.startServer(name)
 		cfg := Config{
 			Broker: name, Region: c.region, FS: b.disk, System: wireOf(b.server, access.System), Producers: b,
-			App:             publish.Broker{Wire: wireOf(b.server, access.Agent), Token: func(purpose string) string { return access.Token(testSecret, purpose) }},
+			App:             c.appOf(b.server),
 			CheckpointBytes: 128 << 10, MinFree: 256 << 10, RebalanceDelay: time.Hour,
 			Log: slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("broker", name),
 		}
 		c.configure(&cfg)
 		b.Engine = must.Get(Open(c.ctx, cfg))(c.t)
+	}
+}
+
+// connQueue implements publish.SendQueue. The real one needs a stream, and these servers run without JetStream's own cluster.
+type connQueue struct{ *wire.Conn }
+
+func (q connQueue) Send(inbox, _, reply string, header, body []byte) {
+	_ = q.Publish(inbox, reply, header, body) // its server may have been killed
+}
+
+func (c *cluster) appOf(s *server.Server) publish.Broker {
+	agent := wireOf(s, access.Agent)
+	queue := connQueue{must.Get(wire.Dial(c.ctx, agent()))(c.t)}
+	return publish.Broker{
+		Wire:      agent,
+		Token:     func(purpose string) string { return access.Token(testSecret, purpose) },
+		SendQueue: func() (publish.SendQueue, error) { return queue, nil },
 	}
 }
 

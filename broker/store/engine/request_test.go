@@ -83,6 +83,11 @@ func checkRequests(c *cluster, b *broker, id geo.CommitLog) {
 	}
 }
 
+func TestIncompleteConfigIsRefused(t *testing.T) {
+	_, err := Open(t.Context(), Config{Broker: "a", FS: vfstest.New(1)})
+	wantError(t, err, ErrInvalid)
+}
+
 func TestInvalidRequestIsRefused(t *testing.T) {
 	c := startCluster(t, "a")
 	c.create(orders, Placement{Copies: 1})

@@ -28,6 +28,16 @@ type Broker struct {
 	Wire func() wire.Config
 	// Token returns a secret subject token for a purpose, as in gate.Config.
 	Token func(purpose string) string
+	// SendQueue returns the queue for a Server's replies. While it fails, the Server receives no publishes.
+	SendQueue func() (SendQueue, error)
+}
+
+// SendQueue sends messages in order, in the logs' account. It is implemented by embedded.Sender.
+//
+// A connection would do, but the server compares each of its messages with all subject mappings. Those grow with the number of logs,
+// and with a single log they already cost more than storing the message.
+type SendQueue interface {
+	Send(inbox, subject, reply string, header, body []byte)
 }
 
 // shareSubject returns where a part's leader receives shares. Like the subjects of a queue, it depends on the queue assignment,

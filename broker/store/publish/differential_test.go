@@ -62,9 +62,9 @@ type comparison struct {
 }
 
 func newComparison(t *testing.T) *comparison {
-	c := &comparison{reference: startServer(t, true), tested: startServer(t, false), shard: newTestShard(t)}
+	c := &comparison{reference: startServer(t), tested: startServer(t), shard: newTestShard(t)}
 	c.shard.run()
-	c.server = runServer(t, c.shard, brokerOf(c.tested), Config{Domain: "us"})
+	c.server = runServer(t, c.shard, brokerOf(t, c.tested), Config{Domain: "us"})
 	return c
 }
 

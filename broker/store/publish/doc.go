@@ -8,7 +8,7 @@
 //	go publish.Splitter{Broker: broker, Gate: gate, Subject: subject}.Run(ctx) // on every broker, for package batch
 //
 // An [Ingester] makes all decisions. It has no goroutine, connection or clock, so a simulation can drive it. A [Server] runs it on one
-// connection to the embedded server. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
+// connection to the embedded server, and replies through a [SendQueue]. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
 //
 // # Replies
 //

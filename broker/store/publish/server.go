@@ -3,6 +3,7 @@ package publish
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -27,9 +28,10 @@ type Server struct {
 	log      *slog.Logger
 	w        *shard.Writer
 	ingester *Ingester
-	out      connSender
-	changed  sys.Signal    // the subscriptions may have to change
-	stopped  chan struct{} // closed when Run has returned
+	out      queueSender
+	conn     atomic.Pointer[wire.Conn] // the latest connection
+	changed  sys.Signal                // the subscriptions may have to change
+	stopped  chan struct{}             // closed when Run has returned
 
 	// version counts the changes, and applied is the last one that the subscriptions reflect.
 	applied  atomic.Uint64
@@ -49,17 +51,17 @@ type source struct {
 	shares  bool
 }
 
-// connSender sends replies on the current connection. Without one they are lost, and their producers retry.
-type connSender struct {
-	conn  atomic.Pointer[wire.Conn]
+// queueSender sends replies through the current queue. Without one they are lost, and their producers retry.
+type queueSender struct {
+	queue atomic.Pointer[SendQueue]
 	ready sys.Signal
 }
 
-func (s *connSender) Notify() { s.ready.Notify() }
+func (s *queueSender) Notify() { s.ready.Notify() }
 
-func (s *connSender) Send(r Reply) {
-	if conn := s.conn.Load(); conn != nil {
-		_ = conn.PublishParts(wire.Pub{Subject: r.Subject, Header: r.Header, Body: r.Body})
+func (s *queueSender) Send(r Reply) {
+	if queue := s.queue.Load(); queue != nil {
+		(*queue).Send(string(r.Subject), "", "", r.Header, r.Body)
 	}
 	if r.Latency != nil {
 		r.Latency(time.Since(r.Arrived))
@@ -90,7 +92,7 @@ func (s *Server) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-s.out.ready:
-			s.ingester.Flush()
+			s.flush()
 			continue
 		case <-tick.C:
 			tick.Reset(sys.UntilTick(tickInterval))
@@ -110,6 +112,24 @@ func (s *Server) Run(ctx context.Context) error {
 			reportedAt = now
 		}
 	}
+}
+
+// flush sends the committed replies. If the queue is gone, it ends the subscriptions, so that no more messages are stored without one.
+func (s *Server) flush() {
+	if err := s.findQueue(); err != nil {
+		if conn := s.conn.Load(); conn != nil {
+			_ = conn.Close() // the next connection reports the error
+		}
+	}
+	s.ingester.Flush()
+}
+
+func (s *Server) findQueue() error {
+	queue, err := s.broker.SendQueue()
+	if err == nil {
+		s.out.queue.Store(&queue)
+	}
+	return err
 }
 
 // Update adds or changes parts, and removes those without topics. Call it also when a part was opened or closed, with or without
@@ -171,7 +191,29 @@ func (s *Server) Drain(ctx context.Context) error {
 	if err := s.commit(ctx); err != nil { // for the messages without a reply subject
 		return err
 	}
-	return s.out.conn.Load().Ping(ctx)
+	return s.awaitSent(ctx)
+}
+
+// awaitSent returns once the server has taken all earlier replies from the queue.
+func (s *Server) awaitSent(ctx context.Context) error {
+	conn := s.conn.Load()
+	inbox := internalPrefix + rand.Text()
+	received := sys.NewSignal()
+	if _, err := conn.Subscribe(inbox, func(*wire.Msg) { received.Notify() }); err != nil {
+		return err
+	}
+	if err := conn.Ping(ctx); err != nil {
+		return err
+	}
+	s.out.Send(Reply{Subject: []byte(inbox)})
+	select {
+	case <-received:
+		return nil
+	case <-conn.Done():
+		return conn.Err()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 func (s *Server) commit(ctx context.Context) error {
@@ -193,7 +235,10 @@ func (s *Server) commit(ctx context.Context) error {
 
 // serve maintains the subscriptions of one connection.
 func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
-	s.out.conn.Store(conn)
+	if err := s.findQueue(); err != nil {
+		return err
+	}
+	s.conn.Store(conn)
 	subs := map[source]*wire.Sub{}
 	termEnded := s.w.Done()
 	for {

@@ -23,6 +23,7 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/log/gate"
 	"geomq/broker/server/datadir"
+	"geomq/broker/server/embedded"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -34,22 +35,19 @@ import (
 const accounts = `
 accounts {
   APP {
-    %s
+    jetstream: enabled
     users: [{user: agent}, {user: client, permissions: {publish: {deny: "geomq.>"}, subscribe: {deny: "geomq.>"}}}]
     exports: [{service: "logs.>"}]
   }
   TEAM {users: [{user: team}], imports: [{service: {account: APP, subject: "logs.>"}}]}
 }
 no_auth_user: client
+jetstream {domain: us}
 `
 
-func startServer(t testing.TB, jetStream bool) *server.Server {
-	text := fmt.Sprintf(accounts, "")
-	if jetStream {
-		text = fmt.Sprintf(accounts, "jetstream: enabled") + "jetstream {domain: us}"
-	}
+func startServer(t testing.TB) *server.Server {
 	path := filepath.Join(t.TempDir(), "server.conf")
-	must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	must.NoError(t, os.WriteFile(path, []byte(accounts), 0o600))
 	return natstest.Start(t, must.Get(server.ProcessConfigFile(path))(t))
 }
 
@@ -61,10 +59,20 @@ func dial(t must.TB, s *server.Server, user string) *wire.Conn {
 	return must.Get(wire.Dial(context.Background(), wireOf(s, user)))(t)
 }
 
-func brokerOf(s *server.Server) Broker {
+const senderStream = "SENDER"
+
+func addSenderStream(t testing.TB, s *server.Server) {
+	js := must.Get(jetstream.New(natstest.Connect(t, s)))(t)
+	must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: senderStream, Storage: jetstream.MemoryStorage}))(t)
+}
+
+func brokerOf(t testing.TB, s *server.Server) Broker {
+	addSenderStream(t, s)
+	senders := new(embedded.Senders)
 	return Broker{
-		Wire:  func() wire.Config { return wire.Config{URL: s.ClientURL(), User: "agent"} },
-		Token: func(purpose string) string { return access.Token([]byte("secret"), purpose) },
+		SendQueue: func() (SendQueue, error) { return senders.Get(s, nil) },
+		Wire:      func() wire.Config { return wire.Config{URL: s.ClientURL(), User: "agent"} },
+		Token:     func(purpose string) string { return access.Token([]byte("secret"), purpose) },
 	}
 }
 
@@ -94,8 +102,8 @@ type deployment struct {
 
 // newDeployment returns a deployment whose shard does not run yet.
 func newDeployment(t testing.TB, s *testShard) *deployment {
-	d := &deployment{t: t, nats: startServer(t, false), shard: s}
-	broker := brokerOf(d.nats)
+	d := &deployment{t: t, nats: startServer(t), shard: s}
+	broker := brokerOf(t, d.nats)
 	d.gate = gate.New(gate.Config{
 		Background: t.Context(), Server: func() *server.Server { return d.nats }, Token: broker.Token, Wire: broker.Wire,
 		Closed: func() bool { return t.Context().Err() != nil }, Log: slog.New(slog.DiscardHandler),
@@ -297,10 +305,21 @@ func TestServerRedials(t *testing.T) {
 	if len(connections) != 1 {
 		t.Fatalf("the shard has %d connections", len(connections))
 	}
-	lost := d.out.conn.Load()
+	lost := d.conn.Load()
 	must.NoError(t, d.nats.DisconnectClientByID(connections[0].Cid))
 	<-lost.Done()
-	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.out.conn.Load() != lost && d.hasInterest("orders.a") })
+	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.conn.Load() != lost && d.hasInterest("orders.a") })
+	d.wantAck("orders.a", 2)
+}
+
+func TestServerWithoutSendQueueReceivesNoPublishes(t *testing.T) {
+	d := newRunningDeployment(t)
+	must.NoError(t, d.js.DeleteStream(t.Context(), senderStream))
+	must.NoError(t, d.nc.PublishRequest("orders.a", "inbox", nil))
+	must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
+	d.wantNoResponders("orders.a")
+	addSenderStream(t, d.nats)
+	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.hasInterest("orders.a") })
 	d.wantAck("orders.a", 2)
 }
 
@@ -354,10 +373,10 @@ func TestDrainWaitsForTheConfirmer(t *testing.T) {
 	}
 }
 
-// stuckConn is a connection whose reads or writes wait while a lock is held.
+// stuckConn is a connection whose reads wait while a lock is held.
 type stuckConn struct {
 	net.Conn
-	readable, writable sync.RWMutex
+	readable sync.RWMutex
 }
 
 func (c *stuckConn) Read(b []byte) (int, error) {
@@ -367,35 +386,43 @@ func (c *stuckConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *stuckConn) Write(b []byte) (int, error) {
-	c.writable.RLock()
-	defer c.writable.RUnlock()
-	return c.Conn.Write(b)
+// stuckQueue is a SendQueue that waits while a lock is held.
+type stuckQueue struct {
+	SendQueue
+	writable sync.RWMutex
 }
 
-// newStuckDeployment returns a deployment without a gate, whose Server buffers only one reply.
-func newStuckDeployment(t *testing.T) (*deployment, *stuckConn) {
-	d := &deployment{t: t, nats: startServer(t, false), shard: newTestShard(t)}
+func (q *stuckQueue) Send(inbox, subject, reply string, header, body []byte) {
+	q.writable.RLock()
+	defer q.writable.RUnlock()
+	q.SendQueue.Send(inbox, subject, reply, header, body)
+}
+
+// newStuckDeployment returns a deployment without a gate.
+func newStuckDeployment(t *testing.T) (*deployment, *stuckConn, *stuckQueue) {
+	d := &deployment{t: t, nats: startServer(t), shard: newTestShard(t)}
+	broker := brokerOf(t, d.nats)
 	conn := &stuckConn{Conn: must.Get(d.nats.InProcessConn())(t)}
-	broker := brokerOf(d.nats)
+	queue := &stuckQueue{SendQueue: must.Get(broker.SendQueue())(t)}
 	broker.Wire = func() wire.Config {
-		return wire.Config{User: "agent", WriteBuffer: 1, Dial: func(context.Context) (net.Conn, error) { return conn, nil }}
+		return wire.Config{User: "agent", Dial: func(context.Context) (net.Conn, error) { return conn, nil }}
 	}
+	broker.SendQueue = func() (SendQueue, error) { return queue, nil }
 	d.shard.create(orders, logPart)
 	d.shard.run()
 	d.Server = runServer(t, d.shard, broker, Config{})
 	d.update(partOf(orders))
 	d.nc = natstest.Connect(t, d.nats)
 	d.js = must.Get(jetstream.New(d.nc))(t)
-	return d, conn
+	return d, conn, queue
 }
 
-func TestUnwrittenRepliesDoNotBlockTheShard(t *testing.T) {
-	d, conn := newStuckDeployment(t)
+func TestUnsentRepliesDoNotBlockTheShard(t *testing.T) {
+	d, _, queue := newStuckDeployment(t)
 	var futures []jetstream.PubAckFuture
 	func() {
-		conn.writable.Lock()
-		defer conn.writable.Unlock()
+		queue.writable.Lock()
+		defer queue.writable.Unlock()
 		for i := range geo.Offset(10) {
 			futures = append(futures, must.Get(d.js.PublishAsync("orders.a", nil))(t))
 			must.WaitFor(t, time.Second, "a commit", func() bool { return d.shard.last(orders) > i })
@@ -407,7 +434,7 @@ func TestUnwrittenRepliesDoNotBlockTheShard(t *testing.T) {
 }
 
 func TestDrainStoresMessagesThatTheServerHasSent(t *testing.T) {
-	d, conn := newStuckDeployment(t)
+	d, conn, _ := newStuckDeployment(t)
 	drained := make(chan error, 1)
 	func() {
 		conn.readable.Lock()
