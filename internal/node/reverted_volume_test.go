@@ -214,6 +214,26 @@ func TestRestoredClusterYieldsToItsReplica(t *testing.T) {
 	}
 }
 
+// A rebuild removes the stream, which ends the recovery at its leader. Another broker must then create it again.
+func TestClusterCreatesLogThatARecoveryHasRemoved(t *testing.T) {
+	parallel.Long(t)
+	w, brokers := newCluster(t, longOpenWait(t))
+	w.holds("eu-west", orders.Stream(), w.publish(w.client(brokers[0]), 10))
+	w.stop("eu-west")
+	for _, name := range brokers {
+		w.stop(name)
+	}
+	w.remount(brokers...)
+	w.start(brokers...)
+	w.awaitRecovering(brokers...)
+	must.NoError(t, w.nodes[brokers[0]].Broker().RemoveOrigin(t.Context(), orders))
+	w.start("eu-west")
+	w.holds("eu-west", orders.Stream(), w.awaitAccepted(w.client(brokers[0])))
+	if offsets := w.awaitEqual(brokers[0], "eu-west"); !slices.Equal(offsets[:10], upTo(10)) {
+		t.Errorf("the log has the offsets %v", offsets)
+	}
+}
+
 // awaitCaughtUp waits until a node has recorded that its directory has every log of its region.
 func (w *deployment) awaitCaughtUp(node geo.Region) {
 	testkit.Await(w.t, startTimeout, func(context.Context) error {

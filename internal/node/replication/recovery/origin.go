@@ -139,8 +139,15 @@ func (origin *Origin) openWait() time.Duration {
 func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
 		if origin.manager.Role.Writes(ctx, origin.Log) {
-			if origin.openLeading(ctx, fresh) == nil {
+			err := origin.openLeading(ctx, fresh)
+			if err == nil {
 				return true
+			}
+			if errors.Is(err, broker.ErrNoLog) { // a rebuild has removed the stream, which has ended its leader's recovery
+				fresh = true
+				if !origin.create(ctx, origin.Store.Placement.BrokerFor(ctx, origin.ID)) {
+					return false
+				}
 			}
 			continue
 		}
@@ -297,7 +304,8 @@ func (origin *Origin) create(ctx context.Context, home string) bool {
 	}
 }
 
-// openLog returns when the log is open, or with the error of ctx. fresh indicates that its stream did not exist before.
+// openLog returns when the log is open, with the error of ctx, or with broker.ErrNoLog. fresh indicates that its stream did not
+// exist before.
 func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 	for {
 		err := origin.queue.Guard(ctx)
@@ -318,6 +326,9 @@ func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 		origin.fail(err)
 		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()
+		}
+		if errors.Is(err, broker.ErrNoLog) {
+			return err
 		}
 	}
 }
