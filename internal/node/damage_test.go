@@ -50,7 +50,7 @@ func (w *deployment) command(at geo.Region, args ...string) (out string, code in
 	return testkit.Run(w.t, append(args, "--admin", w.nodes[at].Admin())...)
 }
 
-var lossCommand = regexp.MustCompile(`record their loss: geomq (log delete \S+ [0-9,-]+)`)
+var lossCommand = regexp.MustCompile(`record their loss[^:]*: geomq (log delete \S+ [0-9,-]+)`)
 
 // awaitLossCommand waits until status reports waiting readers, and returns the arguments of the command that it names.
 func (w *deployment) awaitLossCommand(at geo.Region) (args []string) {

@@ -260,13 +260,12 @@ func hasHaltedLink(s *api.Status, l *api.Log) bool {
 func corruptionProblems(l *api.Log) []api.Problem {
 	var all []api.Problem
 	remedy := "they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and "
-	waiting := "; its readers wait there"
+	recordLoss := "record their loss"
 	if l.Role == api.RoleOrigin {
 		remedy += "docs/on-call.md, corrupt or missing messages"
-		// Only here, because for a replica's damage the command would delete the origin's intact entries.
-		waiting += fmt.Sprintf(", so if no region has them, record their loss: geomq log delete %s %s", l.Stream, offsetsArgument(l.Lacking))
 	} else {
 		remedy += fmt.Sprintf("fetch the whole log: geomq log repair %s --region %s", l.Stream, l.Region)
+		recordLoss += ", which also deletes any intact copy in an unreachable region"
 	}
 	add := func(ranges geo.Ranges, what, more string) {
 		if len(ranges) > 0 {
@@ -275,7 +274,8 @@ func corruptionProblems(l *api.Log) []api.Problem {
 		}
 	}
 	add(l.Damaged, "has corrupt entries", "")
-	add(l.Lacking, "is missing entries for no recorded reason", waiting)
+	add(l.Lacking, "is missing entries for no recorded reason", fmt.Sprintf(
+		"; its readers wait there, so if no region has them, %s: geomq log delete %s %s", recordLoss, l.Stream, offsetsArgument(l.Lacking)))
 	return all
 }
 
