@@ -28,8 +28,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Action: configs.ActionRefuse}
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
-	taken := w.publish(js, 10)
-	w.holds("eu-west", "ORDERS@us-east", uint64(taken))
+	w.awaitLinkStarted("eu-west", orders) // without messages, because the origin learns only later which ones were replicated
 	w.stop("eu-west")
 
 	publish := func() error { // one plain publish
