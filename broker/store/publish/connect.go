@@ -34,8 +34,8 @@ type Broker struct {
 
 // SendQueue sends messages in order, in the logs' account. It is implemented by embedded.Sender.
 //
-// A connection would do, but the server compares each of its messages with all subject mappings. Those grow with the number of logs,
-// and with a single log they already cost more than storing the message.
+// A connection would do, but the server compares each of its messages with all subject mappings. With a single log, that is a tenth
+// of the cost of a publish, and each further log adds mappings.
 type SendQueue interface {
 	Send(inbox, subject, reply string, header, body []byte)
 }
