@@ -77,7 +77,6 @@ var variableParts = []struct {
 	{regexp.MustCompile(`^jetstream/SYS/_js_/([SC])-[^/]+`), "raft/$1"},
 	{regexp.MustCompile(`^jetstream/SYS/_js_/`), "raft/"},
 	{regexp.MustCompile(`^(notes|spares)/.*`), "$1"},
-	{regexp.MustCompile(`^.*/obs/` + damageDurable + `/`), "durable/"},
 	{regexp.MustCompile(`^.*/obs/[^/]+/`), "consumer/"},
 	{regexp.MustCompile(`^` + Log + `@`), "log@"},
 	{regexp.MustCompile(`\d+`), "N"},

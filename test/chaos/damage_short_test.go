@@ -9,7 +9,7 @@ import (
 
 // TestSlowDamagedFilesAreRepaired runs one case of the damage mix for each mechanism of package integrity.
 func TestSlowDamagedFilesAreRepaired(t *testing.T) {
-	for name, kind := range map[string]string{"consumer": `^durable/meta.inf$`, "bucket": `^KV_.*\.blk$`} {
+	for name, kind := range map[string]string{"configuration": `^log@origin/meta.inf$`, "cursors": `^GEOMQ-CURSORS/.*\.blk$`, "bucket": `^KV_.*\.blk$`} {
 		t.Run(name, func(t *testing.T) {
 			plan := damagePlan{region: "us-east", brokers: 1, state: "stopped", how: "zero", only: regexp.MustCompile(kind)}
 			runDamage(t, newResult(damageMix.name, 1, 0), plan)
