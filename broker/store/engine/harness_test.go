@@ -270,7 +270,8 @@ func (c *cluster) publish(b *broker, id geo.CommitLog, bodies ...[]byte) {
 	for _, body := range bodies {
 		options := []jetstream.PublishOpt{jetstream.WithMsgID(rand.Text()), jetstream.WithRetryAttempts(0)}
 		must.Eventually(c.t, testTimeout, func() error {
-			ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
+			// With the race detector, a large message takes seconds, and retries would only add to the load.
+			ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second+time.Duration(len(body))*3*time.Microsecond)
 			defer cancel()
 			_, err := js.Publish(ctx, subjectOf(id), body, options...)
 			return err
