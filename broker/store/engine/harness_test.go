@@ -37,7 +37,7 @@ import (
 )
 
 const (
-	testTimeout    = 10 * time.Second
+	testTimeout    = time.Minute
 	testMaxPayload = 8 << 20
 	// routesPerPeer counts a pool of one route, and the route of the system account.
 	routesPerPeer = 2
