@@ -106,7 +106,6 @@ func appendFrame(dst []byte, count int) []byte {
 	return binary.AppendUvarint(append(dst, version), uint64(count))
 }
 
-
 // stringTable has the number of each string that a reply has sent.
 type stringTable map[string]uint64
 
