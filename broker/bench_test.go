@@ -126,7 +126,7 @@ func benchmarkPublish(b *testing.B, cfg Config, open func(testing.TB, *Broker)) 
 	open(b, broker)
 	js, messages := publisher(b, broker), benchMessages()
 	b.ResetTimer()
-	publish(b, js, messages, b.N)
+	publishTimed(b, js, messages, b.N)
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
@@ -138,7 +138,7 @@ func publisher(b *testing.B, broker *Broker) nats.JetStreamContext {
 	return js
 }
 
-func publish(b *testing.B, js nats.JetStreamContext, messages []*nats.Msg, n int) (took time.Duration) {
+func publishTimed(b *testing.B, js nats.JetStreamContext, messages []*nats.Msg, n int) (took time.Duration) {
 	began := time.Now()
 	for i := range n {
 		m := *messages[i%len(messages)] // publishing sets its reply subject
@@ -164,7 +164,7 @@ func BenchmarkBesideASyncedLog(b *testing.B) {
 	messages, ratios := benchMessages(), make([]float64, b.N)
 	b.ResetTimer()
 	for i := range ratios {
-		ratios[i] = float64(publish(b, sides[0], messages, 10_000)) / float64(publish(b, sides[1], messages, 10_000))
+		ratios[i] = float64(publishTimed(b, sides[0], messages, 10_000)) / float64(publishTimed(b, sides[1], messages, 10_000))
 	}
 	slices.Sort(ratios)
 	b.ReportMetric(ratios[len(ratios)/2], "of-alone")

@@ -29,6 +29,7 @@ var errNotLeader = errors.New("this broker does not lead the stream")
 // origin, where the name of the CommitLog would match.
 type Broadcaster struct {
 	broker      *Broker
+	id          geo.CommitLog
 	stream      string
 	term        uint64
 	teamsOnly   bool
@@ -46,7 +47,7 @@ type Broadcaster struct {
 // NewBroadcaster returns a Broadcaster for a CommitLog whose stream this broker leads. With teamsOnly it leaves out the
 // subscribers in the logs' own account. The caller must close it.
 func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster, err error) {
-	c := &Broadcaster{broker: b, stream: id.Stream(), teamsOnly: teamsOnly}
+	c := &Broadcaster{broker: b, id: id, stream: id.Stream(), teamsOnly: teamsOnly}
 	c.guard = []byte(entry.HeaderStart + server.JSExpectedStream + ": broadcast." + c.stream + "\r\n")
 	if c.term, err = c.leaderTerm(); err != nil {
 		return nil, err
@@ -71,6 +72,12 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 func (c *Broadcaster) Term() uint64 { return c.term }
 
 func (c *Broadcaster) leaderTerm() (uint64, error) {
+	if store := c.broker.store; store != nil {
+		if term, leads := store.Term(c.id); leads {
+			return term, nil
+		}
+		return 0, errNotLeader
+	}
 	raft, err := embedded.RaftOf(c.broker.server(), c.stream)
 	if err != nil || raft == nil {
 		return 0, err

@@ -21,6 +21,8 @@ import (
 	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
 	"geomq/broker/log/jsstore"
+	"geomq/broker/log/logstore"
+	"geomq/broker/log/part"
 	"geomq/broker/log/snapshot"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/backpressure"
@@ -54,7 +56,8 @@ type Broker struct {
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
 	blocks  *blocks.Manager
-	parts   *jsstore.Stores
+	store   *logstore.Store // nil unless usesEngine
+	parts   part.Stores
 	memory  *backpressure.Controller
 
 	seals *storage.SealStreams // set when the first server starts
@@ -106,13 +109,17 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
 	})
 	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
+	if usesEngine {
+		b.store = newStore(b)
+		b.parts = b.store
+	}
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
 	})
 	b.consumers = newConsumers(ctx, b)
-	b.engine = embedded.New(b.embedded())
+	b.engine = embedded.New(b.embedded(ctx))
 	b.openGate(ctx)
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
 		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered(), Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
@@ -130,8 +137,8 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// embedded returns the configuration for each server that the Broker starts.
-func (b *Broker) embedded() embedded.Config {
+// embedded returns the configuration for each server that the Broker starts. Lasting failures are reported through ctx.
+func (b *Broker) embedded(ctx context.Context) embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
 		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
@@ -143,6 +150,10 @@ func (b *Broker) embedded() embedded.Config {
 		}
 	}
 	c.Teams = b.teams.Accounts
+	if b.store != nil {
+		c.Parts = b.store
+		c.Failing = b.store.Failing
+	}
 	c.Recovered = func() {
 		b.blocks.Recovered()
 		if !b.cfg.clustered() {
@@ -171,6 +182,11 @@ func (b *Broker) embedded() embedded.Config {
 		}
 		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
 			return err
+		}
+		if b.store != nil {
+			if err := b.store.Start(context.WithoutCancel(ctx)); err != nil {
+				return err
+			}
 		}
 		if b.cfg.Memory != nil {
 			opts.JetStreamMaxCatchup = min(b.cfg.Memory.Publishes()/2, 64<<20) // at most the server's default
@@ -244,6 +260,11 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
 		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
+	if b.store != nil {
+		if err := b.createSenderStream(ctx); err != nil {
+			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
+		}
+	}
 	if b.hasNode() {
 		b.runUntilClose(ctx, imports.Run)
 	}
@@ -256,6 +277,9 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
+	if b.store != nil {
+		return nil
+	}
 	if b.hasNode() {
 		b.runUntilClose(ctx, b.takeOverDirectGets)
 	}
@@ -334,11 +358,22 @@ func (b *Broker) Restart(ctx context.Context) error {
 	if b.engine.Failing() == nil {
 		b.consumers.Cursors().Flush(ctx)
 	}
+	b.stopStore()
 	if err := b.engine.Restart(ctx); err != nil {
 		return err
 	}
 	b.applyTeamLimits()
 	return nil
+}
+
+// stopStore stops the storage engine. It needs the server, to hand over its leaderships and to send its last acknowledgements.
+func (b *Broker) stopStore() {
+	if b.store == nil {
+		return
+	}
+	if err := b.store.Stop(); err != nil {
+		b.cfg.Log.Warn("the storage has stopped without a checkpoint, so the next start replays its WAL", "error", err)
+	}
 }
 
 // URL returns the client URL, such as nats://127.0.0.1:4222: the advertised address if there is one, otherwise the
@@ -365,7 +400,11 @@ func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 // Stored returns the number of bytes that count against Config.MaxStore: this server's copies of all streams,
 // including those of clients and teams.
 func (b *Broker) Stored() (uint64, error) {
-	return embedded.Stored(b.server())
+	stored, err := embedded.Stored(b.server())
+	if b.store != nil {
+		stored += b.store.Stored()
+	}
+	return stored, err
 }
 
 // Conn returns the agent's connection in account APP, for services and administration. The Broker owns and closes it.
@@ -425,6 +464,7 @@ func (b *Broker) Close() error {
 		b.reports.Close()
 		b.blocks.Close()
 		b.engine.End()
+		b.stopStore()
 		b.memory.Close()
 		b.gate.Close()
 		b.engine.Close()

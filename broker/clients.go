@@ -51,6 +51,9 @@ func (b *Broker) Block(topics []geo.Topic) error {
 // DiscardQueued drops the publishes that a log has received but not begun to store. Their producers get no reply. It does
 // not wait for the disk.
 func (b *Broker) DiscardQueued(id geo.CommitLog) error {
+	if b.store != nil { // it queues none, apart from those that wait for Config.Reserved
+		return nil
+	}
 	return storage.DiscardQueued(b.server(), id)
 }
 
@@ -176,6 +179,9 @@ func (b *Broker) Subscriptions() (subjects []string, err error) {
 
 // Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
 func (b *Broker) Sender(streams []string) (*embedded.Sender, error) {
+	if b.store != nil {
+		streams = nil
+	}
 	return b.senders.Get(b.server(), streams)
 }
 

@@ -126,6 +126,13 @@ func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress 
 		if first <= have.First {
 			break
 		}
+		if store := l.broker.store; store != nil { // it reads nothing
+			if err := store.Trim(ctx, l.id, first); err != nil {
+				return fmt.Errorf("trim %s to %d: %w", l.id, first, err)
+			}
+			reached = first
+			continue
+		}
 		step := trimBytes/(have.Bytes/max(have.Entries, 1)+1) + 1
 		reached = min(first, max(reached, have.First)+geo.Offset(step))
 		l.broker.blocks.Trim(l.id, reached)

@@ -8,20 +8,20 @@ import (
 
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/embedded"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
 // CommitLog embeds these types for their methods.
 type (
 	groupConsumers = consumers.Log
-	sealLog        = storage.Seals
 	metadataLog    = streams.Metadata
 	placementLog   = cluster.Placement
 	fenceLog       = storage.Fencer
-	holeLog        = storage.Holes
 )
 
 // compose wires up the log's components for the stream described by info.
@@ -38,11 +38,18 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	})
 	l.metadataLog = streams.MetadataOf(id, stream)
 	l.groupConsumers = b.consumers.Log(id, b.gate.Admissions(), stream.End)
-	l.sealLog = storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
+	l.sealLog = new(storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) }))
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
 		ID: id, Replica: l.role == streams.Replica, API: b.api, Parts: b.parts,
 		Info: stream.Info, Created: l.Created, End: stream.End, Suspect: holeReasons{b}.Suspect,
+		Current: func() bool {
+			if b.store != nil {
+				return b.store.Follows(id)
+			}
+			_, current := b.api.LocalCopy(id.Stream())
+			return current
+		},
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
 			info, err := stream.Info(ctx)
 			if err != nil {
@@ -51,13 +58,24 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 			return streams.Escaped(&info.Config)
 		},
 	}
-	l.holeLog = storage.NewHoles(storage.HolesConfig{Stream: stream, ID: id, API: b.api, Reading: l.reading})
+	l.holeLog = new(storage.NewHoles(storage.HolesConfig{Stream: stream, ID: id, API: b.api, Reading: l.reading}))
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Standalone: l.role == streams.Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(),
 		MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, Flusher: l.flusher, RemoveFillers: l.RemoveFillers,
 	}
+	if b.store != nil {
+		written.Committed = func(ctx context.Context) (geo.Offset, error) { return b.store.End(ctx, id) }
+		l.sealLog = b.store.Seals(id)
+		l.holeLog = withoutFillers{b.store.Holes(id)}
+	}
 }
+
+// withoutFillers implements holeLog for the storage engine, which needs no fillers to make a hole.
+type withoutFillers struct{ logstore.Holes }
+
+func (withoutFillers) RemoveFillers(context.Context) error            { return nil }
+func (withoutFillers) RemoveStrays(context.Context, geo.Ranges) error { return nil }
 
 // logStream implements streams.Stream, so that those methods are not part of CommitLog's API.
 type logStream struct{ *CommitLog }
@@ -85,6 +103,13 @@ func (l logStream) End(ctx context.Context) (geo.Offset, error) {
 // are serialized.
 func (l logStream) Change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
 	defer l.broker.configs.Lock(l.id.Stream())()
+	if store := l.broker.store; store != nil {
+		err := store.Change(ctx, l.id, edit)
+		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			return lookupError(l.id, err)
+		}
+		return err
+	}
 	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // a private copy, which edit may modify
 	if err != nil {
 		return lookupError(l.id, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
@@ -17,6 +18,9 @@ import (
 
 // Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.
 func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
+	if usesEngine {
+		return storedTopics(data)
+	}
 	dirs, err := os.ReadDir(datadir.Streams(data))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -36,6 +40,20 @@ func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
 			continue
 		}
 		if topics := streams.TopicsOf(&info.StreamConfig); len(topics) > 0 {
+			all[id] = topics
+		}
+	}
+	return all, nil
+}
+
+func storedTopics(data string) (map[geo.CommitLog][]geo.Topic, error) {
+	definitions, err := logstore.Definitions(data)
+	if err != nil {
+		return nil, fmt.Errorf("look for the topics of logs: %w", err)
+	}
+	all := map[geo.CommitLog][]geo.Topic{}
+	for id, definition := range definitions {
+		if topics := streams.TopicsOf(definition); len(topics) > 0 {
 			all[id] = topics
 		}
 	}

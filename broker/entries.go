@@ -19,12 +19,18 @@ func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*sto
 
 // Entry returns the entry at offset with at most one request. The error wraps ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
+	if store := l.broker.store; store != nil {
+		return store.Entry(ctx, l.id, offset)
+	}
 	return l.reading.Entry(ctx, offset)
 }
 
 // OriginTime returns the origin's timestamp of the entry at offset, usually without a request. It may succeed for an entry
 // that has just been deleted.
 func (l *CommitLog) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
+	if store := l.broker.store; store != nil {
+		return store.OriginTime(ctx, l.id, offset)
+	}
 	return l.reading.OriginTime(ctx, offset)
 }
 
@@ -36,14 +42,17 @@ func (l *CommitLog) Written() <-chan struct{} {
 	if !l.Leads() {
 		return nil
 	}
-	if local, ok := l.broker.api.LocalCopy(l.id.Stream()); ok {
-		return local.Written()
+	if local, err := l.broker.parts.Open(l.id); err == nil {
+		return local.Appended()
 	}
 	return nil
 }
 
 // Newest returns the offset of the newest entry that matches any of the topics, or 0 if there is none.
 func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo.Offset, err error) {
+	if store := l.broker.store; store != nil {
+		return store.Newest(ctx, l.id, topics)
+	}
 	for _, topic := range topics {
 		found, err := l.broker.api.NewestAt(ctx, l.id.Stream(), string(topic))
 		if err == nil {
@@ -59,6 +68,9 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo
 // end at cfg.Last. If it does not, the first entry fails with ErrFenced. Another open Appender of the same replica may
 // also fail with that error. Fillers left by a crash are removed. The Appender connects only when it has an entry to
 // write.
-func (l *CommitLog) Appender(ctx context.Context, cfg storage.AppenderConfig) (*storage.Appender, error) {
-	return storage.OpenAppender(ctx, &l.appending, cfg)
+func (l *CommitLog) Appender(ctx context.Context, cfg storage.AppenderConfig) (Appender, error) {
+	if store := l.broker.store; store != nil {
+		return orNil[Appender](store.Appender(ctx, l.id, cfg))
+	}
+	return orNil[Appender](storage.OpenAppender(ctx, &l.appending, cfg))
 }

@@ -12,6 +12,9 @@ import (
 // Flush syncs everything that the log's stream has acknowledged to this server's disk, regardless of the sync policy.
 // It does nothing on a server without a copy.
 func (l *CommitLog) Flush(ctx context.Context) error {
+	if l.broker.store != nil { // it acknowledges only what is on disk
+		return nil
+	}
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
 		return err

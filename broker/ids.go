@@ -12,6 +12,9 @@ import (
 // RecallIDs adds the message IDs of escaped entries within DedupeWindow to the server's duplicate detection. Call it
 // after each server start, before producers are admitted.
 func (l *CommitLog) RecallIDs(ctx context.Context) error {
+	if l.broker.store != nil { // it stores the IDs of all entries
+		return nil
+	}
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
 		return fmt.Errorf("restore the message IDs of %s: %w", l.id, err)

@@ -189,9 +189,9 @@ func capturedBy(t *testing.T, l *CommitLog) string {
 }
 
 // twoAppenders returns an Appender that has written ten entries, and its successor.
-func twoAppenders(t *testing.T, l *CommitLog) (first, second *storage.Appender) {
+func twoAppenders(t *testing.T, l *CommitLog) (first, second Appender) {
 	t.Helper()
-	open := func(cfg storage.AppenderConfig) *storage.Appender {
+	open := func(cfg storage.AppenderConfig) Appender {
 		a, err := l.Appender(deadline(t), cfg)
 		if err != nil {
 			t.Fatal(err)

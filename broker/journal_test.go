@@ -19,7 +19,7 @@ import (
 	"geomq/internal/testkit"
 )
 
-func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) *storage.Journal {
+func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) Journal {
 	t.Helper()
 	if cfg.Name == "" {
 		cfg.Name = "LEDGER"
@@ -31,7 +31,7 @@ func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) *storage.Jo
 	return j
 }
 
-func put(t testing.TB, j *storage.Journal, key, data string) uint64 {
+func put(t testing.TB, j Journal, key, data string) uint64 {
 	t.Helper()
 	seq, err := j.Put(deadline(t), key, []byte(data))
 	if err != nil {
@@ -41,7 +41,7 @@ func put(t testing.TB, j *storage.Journal, key, data string) uint64 {
 }
 
 // contents returns a journal's records as "seq key=data".
-func contents(t testing.TB, j *storage.Journal, from uint64) (all []string) {
+func contents(t testing.TB, j Journal, from uint64) (all []string) {
 	t.Helper()
 	err := j.Each(deadline(t), from, func(r storage.Record) error {
 		if r.At.IsZero() || time.Since(r.At) > time.Minute {
@@ -56,7 +56,7 @@ func contents(t testing.TB, j *storage.Journal, from uint64) (all []string) {
 	return all
 }
 
-func sameContents(t testing.TB, j *storage.Journal, want ...string) {
+func sameContents(t testing.TB, j Journal, want ...string) {
 	t.Helper()
 	if got := contents(t, j, 0); strings.Join(got, "; ") != strings.Join(want, "; ") {
 		t.Errorf("the journal holds %q, want %q", got, want)

@@ -14,7 +14,7 @@ import (
 
 // journalInACluster writes one journal from three brokers while one of them restarts.
 func journalInACluster(t *testing.T, brokers []*Broker) {
-	opened := make([]*storage.Journal, len(brokers))
+	opened := make([]Journal, len(brokers))
 	var all sync.WaitGroup
 	for i, b := range brokers {
 		all.Go(func() {
@@ -63,7 +63,7 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 }
 
 // contested puts the same keys from all brokers concurrently. One wins, and the others get ErrTaken.
-func contested(t *testing.T, opened []*storage.Journal) {
+func contested(t *testing.T, opened []Journal) {
 	var all sync.WaitGroup
 	for n := range 50 {
 		var first atomic.Int32

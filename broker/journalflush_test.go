@@ -20,9 +20,9 @@ type syncs struct {
 	fail  error
 }
 
-func countSyncs(j *storage.Journal) *syncs {
+func countSyncs(j Journal) *syncs {
 	s := &syncs{count: map[string]int{}}
-	j.Flush.Sync = func(path string) error {
+	j.(*storage.Journal).Flush.Sync = func(path string) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.count[filepath.Base(path)]++
@@ -73,7 +73,7 @@ func TestPutSyncsExistingRecord(t *testing.T) {
 func TestWithoutFlushNothingIsSynced(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	put(t, j, "a", "1")
-	if j.Flush != nil {
+	if j.(*storage.Journal).Flush != nil {
 		t.Error("there is a flusher")
 	}
 }

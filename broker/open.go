@@ -115,10 +115,14 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 }
 
 func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
-	if err := b.createOrAdopt(ctx, want, compare); err != nil {
+	if b.store != nil {
+		if err := b.define(ctx, id, want, compare); err != nil {
+			return nil, err
+		}
+	} else if err := b.createOrAdopt(ctx, want, compare); err != nil {
 		return nil, err
 	}
-	if storage.SealsExpected(b.api, id) {
+	if b.store == nil && storage.SealsExpected(b.api, id) {
 		if err := b.openSeals(ctx, id, want.Replicas, want.Placement); err != nil {
 			return nil, err
 		}
@@ -131,11 +135,30 @@ func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.Stre
 	return log, log.RemoveFillers(ctx)
 }
 
+// define creates a log in the storage engine, or updates its definition.
+func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) error {
+	defer b.configs.Lock(want.Name)()
+	_, err := b.store.Info(ctx, id)
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		err = b.store.Create(ctx, id, b.initial(want))
+	}
+	if err != nil {
+		return err
+	}
+	return b.store.Change(ctx, id, func(have *server.StreamInfo) (server.StreamConfig, error) {
+		next, _, found := compare(have, &want)
+		if len(found) > 0 {
+			return next, &jsapi.ConflictError{Stream: want.Name, Differences: found}
+		}
+		return next, nil
+	})
+}
+
 func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, compare adoption) error {
 	defer b.configs.Lock(want.Name)()
 	info, err := b.api.Seen(ctx, want.Name)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		if err = b.create(ctx, want); err != nil {
+		if err = b.api.Create(ctx, b.initial(want)); err != nil {
 			return err
 		}
 		if info, err = b.api.Seen(ctx, want.Name); jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
@@ -153,13 +176,12 @@ func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, co
 	return b.adopt(ctx, info, &want, compare)
 }
 
-// create creates the stream unless it exists. A single-copy queue starts fenced, because the cluster can route to it
-// immediately. The caller must sync the configuration.
-func (b *Broker) create(ctx context.Context, want server.StreamConfig) error {
+// initial returns the configuration of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
+func (b *Broker) initial(want server.StreamConfig) server.StreamConfig {
 	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
-		want = streams.Fence(want, id, b.cfg.Secret)
+		return streams.Fence(want, id, b.cfg.Secret)
 	}
-	return b.api.Create(ctx, want)
+	return want
 }
 
 func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, compare adoption) error {
@@ -196,9 +218,11 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err := b.expose(id); err != nil {
 		return nil, err
 	}
-	b.relax(id)
-	b.blocks.Adopt(id)
-	if role == streams.Origin {
+	if b.store == nil {
+		b.relax(id)
+		b.blocks.Adopt(id)
+	}
+	if b.store == nil && role == streams.Origin {
 		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
 			return nil, err
 		}
@@ -310,8 +334,15 @@ func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
 
 // OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
 // journal. During an election it waits until ctx is cancelled.
-func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (*storage.Journal, error) {
-	return storage.OpenJournal(ctx, storage.JournalHome{
+func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (journal Journal, err error) {
+	if b.store != nil {
+		err = b.api.Await(ctx, "journal "+cfg.Name, func() (err error) {
+			journal, err = orNil[Journal](b.store.OpenJournal(ctx, cfg.Name, int(b.cfg.MaxPayload)-storage.JournalReserve))
+			return err
+		})
+		return journal, err
+	}
+	return orNil[Journal](storage.OpenJournal(ctx, storage.JournalHome{
 		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.engine.Failing, Token: b.token,
-	}, cfg)
+	}, cfg))
 }

@@ -90,6 +90,9 @@ func (b *Broker) disableMirrorGets(ctx context.Context) (done bool, err error) {
 
 // storedParts returns the parts in the data directory.
 func (b *Broker) storedParts() (parts []geo.CommitLog) {
+	if b.store != nil {
+		return b.store.Parts()
+	}
 	dirs, _ := os.ReadDir(datadir.Streams(b.cfg.Data)) // a new broker has none
 	for _, dir := range dirs {
 		if id, err := geo.ParseLogOrView(dir.Name()); err == nil {

@@ -44,6 +44,12 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role
 	} else if err != nil && !errors.Is(err, ErrNoLog) {
 		return err
 	}
+	if b.store != nil {
+		if err := b.store.Remove(ctx, id); err != nil {
+			return fmt.Errorf("remove %s: %w", id, err)
+		}
+		return nil
+	}
 	for _, stream := range streamsOf(id) {
 		if b.cfg.clustered() {
 			break // a cluster records removals in its meta group

@@ -12,7 +12,7 @@ import (
 	"geomq/geo"
 )
 
-func removalJournal(t *testing.T, b *Broker) *storage.Journal {
+func removalJournal(t *testing.T, b *Broker) Journal {
 	t.Helper()
 	j, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "DELETIONS-" + orders.Stream()})
 	if err != nil {

@@ -180,7 +180,7 @@ func skipAndHang(data string) {
 	b, err := Open(ctx, killedConfig(data))
 	for name, c := range killedSteps {
 		var l *CommitLog
-		var a *storage.Appender
+		var a Appender
 		if err == nil {
 			l, err = b.OpenReplica(ctx, streams.ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
 		}
@@ -200,7 +200,7 @@ func skipAndHang(data string) {
 }
 
 // skipTwice purges twice in the log TWICE, so that the killed server loses the second purge.
-func skipTwice(ctx context.Context, a *storage.Appender, name geo.LogName, through geo.Offset) error {
+func skipTwice(ctx context.Context, a Appender, name geo.LogName, through geo.Offset) error {
 	if name != "TWICE" {
 		return a.Skip(ctx, through)
 	}

@@ -33,7 +33,7 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	cfg := consumers.ManagerConfig{
 		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload),
 		Stores: b.parts, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
-		Server: b.server, Token: access.Token(b.cfg.Secret, jsapi.CursorsStream), Cluster: b.reports,
+		Server: b.server, Token: access.Token(b.cfg.Secret, jsapi.CursorsStream), Cluster: b.reports, Store: b.store,
 	}
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)

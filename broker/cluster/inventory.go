@@ -198,6 +198,12 @@ func (v *Inventory) merge(existing []geo.CommitLog, infos map[string]*server.Str
 
 // logNames returns the streams that are named like logs, from the meta leader or else from the cache.
 func (v *Inventory) logNames(ctx context.Context) ([]geo.CommitLog, error) {
+	if v.api.Parts != nil {
+		return slices.DeleteFunc(v.api.Parts.Names(), func(id geo.CommitLog) bool {
+			_, err := geo.ParseCommitLog(id.Stream())
+			return err != nil // a view
+		}), nil
+	}
 	v.cache.mu.Lock()
 	known := slices.Collect(maps.Keys(v.cache.logs))
 	v.cache.mu.Unlock()

@@ -109,7 +109,7 @@ func (c *ConsumerImport) stored(id geo.CommitLog) []*server.ConsumerConfig {
 
 // list returns the names of a part's JetStream consumers. In a cluster, one with a single copy may be at any broker.
 func (c *ConsumerImport) list(ctx context.Context, id geo.CommitLog) (names []string, err error) {
-	if _, finished := c.finished.Load(id); finished || c.api.Standalone {
+	if _, finished := c.finished.Load(id); finished || c.api.Standalone || c.api.Parts != nil {
 		return namesOf(c.stored(id)), nil
 	}
 	for more := true; more; {

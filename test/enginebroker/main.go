@@ -271,8 +271,8 @@ func (b *broker) checkCopy(ctx context.Context) error {
 // producers implements engine.Producers.
 type producers struct{ *broker }
 
-func (p producers) Part(id geo.CommitLog) publish.Part {
-	log := p.parts[id]
+func (p producers) Part(info shard.Info) publish.Part {
+	log := p.parts[info.ID]
 	if log == nil {
 		return publish.Part{}
 	}

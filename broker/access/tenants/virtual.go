@@ -63,8 +63,9 @@ func (s *ClientStreams) list(m *nats.Msg, endpoint string, caller server.ClientI
 		s.refuse(m, Unavailable)
 		return
 	}
+	response = s.parts.AddToList(endpoint, m.Data, response)
 	if endpoint == "STREAM.LIST" {
-		response = s.parts.CompleteList(response)
+		response = access.Redact(s.parts.CompleteList(response))
 	}
 	if isPlainClient(caller) {
 		response = s.WithVirtual(CallerOf(caller), endpoint, m.Data, response)

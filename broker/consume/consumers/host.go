@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
@@ -85,3 +86,14 @@ func (h *host) Subscribers(subject string) int {
 func (h *host) Call(ctx context.Context, subject string, request any) ([]byte, error) {
 	return rpc.Call[[]byte](ctx, h.api.Conn, subject, request, jsapi.Timeout)
 }
+
+// storeHost is a host whose parts are in the storage engine.
+type storeHost struct {
+	*host
+	store *logstore.Store
+}
+
+func (h storeHost) Parts() []geo.CommitLog                     { return h.store.Parts() }
+func (h storeHost) Elected(id geo.CommitLog) bool              { return h.store.Elected(id) }
+func (h storeHost) Replicated(id geo.CommitLog) bool           { return h.store.Replicated(id) }
+func (h storeHost) StateLog(id geo.CommitLog) cursors.StateLog { return h.store.StateLog(id) }

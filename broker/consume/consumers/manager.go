@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -41,6 +42,8 @@ type ManagerConfig struct {
 	// Token is the secret part of the subjects of the stream that stores cursors.
 	Token   string
 	Cluster Cluster
+	// Store, if not nil, has the parts and their cursors.
+	Store *logstore.Store
 }
 
 // Manager runs the consumers on the parts at one broker.
@@ -57,6 +60,9 @@ type Manager struct {
 func NewManager(ctx context.Context, cfg ManagerConfig) *Manager {
 	h := &host{server: cfg.Server, clustered: cfg.Brokers > 1}
 	cfg.Host = h
+	if cfg.Store != nil {
+		cfg.Host = storeHost{h, cfg.Store}
+	}
 	return &Manager{cfg: cfg, host: h, service: cursors.NewService(ctx, cfg.Config)}
 }
 
@@ -86,7 +92,7 @@ func (m *Manager) PrepareCluster(ctx context.Context) {
 // EnsureStateStream creates the stream that stores cursors if there is none. In a cluster, that fails until enough brokers for all
 // copies have started.
 func (m *Manager) EnsureStateStream(ctx context.Context) error {
-	if m.host.state.exists() {
+	if m.cfg.Store != nil || m.host.state.exists() {
 		return nil
 	}
 	err := m.host.state.prepare(ctx)
@@ -101,7 +107,7 @@ const forgetTimeout = time.Second
 
 // Forget removes the stored cursors of a log that was removed.
 func (m *Manager) Forget(ctx context.Context, id geo.CommitLog) {
-	if !m.host.state.exists() {
+	if m.cfg.Store != nil || !m.host.state.exists() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -129,6 +130,9 @@ func (a *API) complete(id geo.CommitLog, info *server.StreamInfo, state server.S
 	info.Config.AllowDirect = HasDirectGets(id)
 	metadata := map[string]string{}
 	maps.Copy(metadata, info.Config.Metadata)
+	if a.Reader.api.Parts != nil {
+		delete(metadata, streams.EscapedKey) // an origin returns all entries as their producers have sent them
+	}
 	maps.Copy(metadata, a.Annotations.Metadata(id))
 	info.Config.Metadata = metadata
 }

@@ -179,17 +179,7 @@ func (t *AppendTarget) writable(ctx context.Context, last geo.Offset) (through g
 	if err != nil {
 		return 0, err
 	}
-	if !streams.IsFenced(&info.Config) {
-		return 0, fmt.Errorf("%w: the origin is not fenced, so producers write it", streams.ErrRole)
-	}
-	escaped, err := streams.Escaped(&info.Config)
-	if err != nil {
-		return 0, err
-	}
-	if announced := escaped.Intersect(geo.Range{First: last + 1, Last: ^geo.Offset(0)}); len(announced) > 0 && announced[0].First == last+1 {
-		return announced[0].Last, nil
-	}
-	return last, nil
+	return streams.WritableThrough(&info.Config, last)
 }
 
 func newAppender(l *AppendTarget, cfg AppenderConfig) *Appender {

@@ -32,6 +32,8 @@ type Ingest struct {
 	Replica bool
 	API     *jsapi.Client
 	Secret  []byte // subjects are derived from it
+	// Committed, if not nil, returns the exact end without a probe.
+	Committed func(context.Context) (geo.Offset, error)
 }
 
 // Prefix returns the log's current ingest prefix.
@@ -72,6 +74,9 @@ const maxDisagreement = 10 * time.Second
 
 // ExactEnd returns the log's end after all messages that the server has accepted at prefix.
 func (i *Ingest) ExactEnd(ctx context.Context, prefix string) (geo.Offset, error) {
+	if i.Committed != nil {
+		return i.Committed(ctx)
+	}
 	type ends struct{ accepted, stored geo.Offset }
 	var previous ends
 	var changed time.Time

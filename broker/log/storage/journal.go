@@ -68,7 +68,7 @@ type JournalHome struct {
 // OpenJournal opens a journal, creating it if necessary. It returns a *jsapi.ConflictError if a stream of that name is not a
 // journal. During an election it waits until ctx is cancelled.
 func OpenJournal(ctx context.Context, home JournalHome, cfg JournalConfig) (*Journal, error) {
-	if err := checkName(cfg.Name); err != nil {
+	if err := CheckJournalName(cfg.Name); err != nil {
 		return nil, fmt.Errorf("open journal %q: %w", cfg.Name, err)
 	}
 	j := &Journal{home: home, stream: JournalStream(cfg.Name)}
@@ -90,7 +90,8 @@ func OpenJournal(ctx context.Context, home JournalHome, cfg JournalConfig) (*Jou
 	return j, nil
 }
 
-func checkName(name string) error {
+// CheckJournalName returns ErrJournalName for an invalid name.
+func CheckJournalName(name string) error {
 	if name == "" || len(name) > maxName {
 		return fmt.Errorf("%w: a journal's name has 1 to %d characters", ErrJournalName, maxName)
 	}
@@ -159,7 +160,7 @@ func (j *Journal) config(replicas int) server.StreamConfig {
 func (j *Journal) Name() string { return strings.TrimPrefix(j.stream, JournalStream("")) }
 
 // MaxData returns the maximum record size in bytes.
-func (j *Journal) MaxData() int { return int(j.home.MaxPayload) - reserve }
+func (j *Journal) MaxData() int { return int(j.home.MaxPayload) - JournalReserve }
 
-// reserve leaves space for the header of Append.
-const reserve = 256
+// JournalReserve leaves space for the header of Append.
+const JournalReserve = 256

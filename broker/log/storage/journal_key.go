@@ -20,6 +20,12 @@ func plainInKey(c byte) bool {
 	return letter || digit || c == '-' || c == '_'
 }
 
+// RecordSubject returns the subject under which a key's record is stored. The error is ErrKey.
+func RecordSubject(key string) (string, error) {
+	token, err := keyToken(key)
+	return journalPrefix + token, err
+}
+
 // keyToken encodes a key. The error is ErrKey.
 func keyToken(key string) (string, error) {
 	if len(key) > MaxKey {

@@ -24,6 +24,9 @@ type (
 	HeldAck = private.HeldAck
 )
 
+// HeldAckOf returns an acknowledgement of the storage engine as a HeldAck.
+func HeldAckOf(offset geo.Offset, ack private.Ack) HeldAck { return private.HeldAckOf(offset, ack) }
+
 // InstallTap attaches the Tap that newTap returns to the server's copy of a stream. It does nothing if there is no copy.
 func InstallTap(s *server.Server, account, name string, newTap func() Tap) error {
 	stream, err := private.StreamOf(s, account, name)

@@ -50,6 +50,8 @@ type ReadSource struct {
 	Replica bool
 	API     *jsapi.Client
 	Parts   part.Stores
+	// Current reports whether this broker's copy is the leader's, or follows a live leader.
+	Current func() bool
 	// Info returns the stream's info according to its leader.
 	Info func(ctx context.Context) (*server.StreamInfo, error)
 	// Created returns the creation time of the stream.
@@ -108,7 +110,7 @@ func OpenReader(ctx context.Context, log ReadSource, from geo.Offset, window int
 
 // openLocal switches to this broker's copy, if that is current and not far behind end.
 func (r *Reader) openLocal(end geo.Offset) {
-	if _, current := r.log.API.LocalCopy(r.log.ID.Stream()); !current {
+	if !r.log.Current() {
 		return
 	}
 	if local, err := r.log.Parts.Open(r.log.ID); err == nil && local.Extent().Last+maxFollowerLag >= end {
@@ -302,7 +304,7 @@ func (r *Reader) stale() bool {
 	if r.log.API.Standalone || time.Since(r.current) < time.Second {
 		return false
 	}
-	if _, ok := r.log.API.LocalCopy(r.log.ID.Stream()); ok {
+	if r.log.Current() {
 		r.current = time.Now()
 	}
 	return time.Since(r.current) > staleTimeout

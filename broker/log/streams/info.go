@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -16,7 +17,7 @@ func Extent(info *server.StreamInfo) geo.Extent {
 		First: geo.Offset(info.State.FirstSeq), Last: geo.Offset(info.State.LastSeq),
 		Entries: info.State.Msgs, Bytes: info.State.Bytes, LastTime: info.State.LastTime, Epochs: epochs,
 	}
-	if e.Entries == 0 {
+	if e.Entries == 0 && info.State.NumDeleted == 0 {
 		e.First = e.Last + 1
 	}
 	return e
@@ -40,6 +41,26 @@ func TopicsOf(c *server.StreamConfig) (topics []geo.Topic) {
 // Escaped returns the offsets of an origin that are stored as in a replica, because they were or will be restored.
 func Escaped(c *server.StreamConfig) (geo.Ranges, error) {
 	return ParseRanges(c.Metadata[EscapedKey])
+}
+
+// WritableThrough returns the last offset that an Appender may write after last. An origin must be fenced, and accepts only the
+// offsets that were announced.
+func WritableThrough(c *server.StreamConfig, last geo.Offset) (geo.Offset, error) {
+	const unlimited = ^geo.Offset(0)
+	if role, _ := RoleOf(c); role == Replica {
+		return unlimited, nil
+	}
+	if !IsFenced(c) {
+		return 0, fmt.Errorf("%w: the origin is not fenced, so producers write it", ErrRole)
+	}
+	escaped, err := Escaped(c)
+	if err != nil {
+		return 0, err
+	}
+	if announced := escaped.Intersect(geo.Range{First: last + 1, Last: unlimited}); len(announced) > 0 && announced[0].First == last+1 {
+		return announced[0].Last, nil
+	}
+	return last, nil
 }
 
 // SpreadOf returns the queue assignment recorded in an origin.

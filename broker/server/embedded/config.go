@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/certs"
@@ -37,6 +38,10 @@ type Config struct {
 
 	// SharingKey, if set, returns the key with which Shared is encrypted for new brokers, or nil if it must not be sent yet.
 	SharingKey func() []byte
+	// Parts is that of jsapi.Config.
+	Parts jsapi.Parts
+	// Failing, if set, returns another reason why the server must be restarted.
+	Failing func() error
 	// Teams returns the team accounts, which have JetStream enabled.
 	Teams func() []string
 	// Before may modify the options before each server is created.

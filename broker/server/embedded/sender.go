@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/geo/entry"
 )
@@ -68,7 +69,7 @@ func (ss *Senders) Get(s *server.Server, streams []string) (*Sender, error) {
 	}
 	// geomq's own streams are mostly idle, and clients cannot delete them.
 	rank := func(name string) int {
-		return slices.IndexFunc([]string{"GEOMQ@", "GEOMQ", "@", ""}, func(part string) bool { return strings.Contains(name, part) })
+		return slices.IndexFunc([]string{jsapi.SenderStream, "GEOMQ@", "GEOMQ", "@", ""}, func(part string) bool { return strings.Contains(name, part) })
 	}
 	slices.SortFunc(streams, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 	c, err := newSender(s, streams)

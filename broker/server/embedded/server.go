@@ -83,7 +83,7 @@ func (e *Server) Start(ctx context.Context) error {
 	}
 	e.api = jsapi.New(jsapi.Config{
 		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(),
-		Server: e.Running, Data: e.cfg.Data, Syncer: &e.syncer, Log: e.cfg.Log,
+		Server: e.Running, Data: e.cfg.Data, Syncer: &e.syncer, Log: e.cfg.Log, Parts: e.cfg.Parts,
 	})
 	return nil
 }
@@ -150,6 +150,11 @@ func (e *Server) Failing() error {
 		return fmt.Errorf("%w: server %s logged: %s", ErrEngine, e.cfg.Name, log.writeFailure())
 	case !s.JetStreamEnabled():
 		return fmt.Errorf("%w: server %s has shut its storage down: %s", ErrEngine, e.cfg.Name, log.lastError())
+	case e.cfg.Failing == nil:
+		return nil
+	}
+	if err := e.cfg.Failing(); err != nil {
+		return fmt.Errorf("%w: %w", ErrEngine, err)
 	}
 	return nil
 }

@@ -60,6 +60,8 @@ type Config struct {
 	Data       string                // its data directory
 	Syncer     *datadir.Syncer       // syncs its files
 	Log        *slog.Logger
+	// Parts, if not nil, describes the logs.
+	Parts Parts
 }
 
 // Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
@@ -191,6 +193,9 @@ func (c *Client) Read(ctx context.Context, endpoint string, request, response an
 // possibly before it has replayed its log. Such responses lack LeaderSince and are retried. The error is errNoLeader if
 // there is no leader within Timeout.
 func (c *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if id, isPart := c.partOf(stream); isPart {
+		return c.Parts.Info(ctx, id)
+	}
 	if c.slots != nil {
 		return c.infoNow(ctx, stream)
 	}

@@ -40,7 +40,12 @@ func (c *Client) Store(stream string) server.StreamStore {
 }
 
 // Leads reports whether this broker's copy of a stream is authoritative.
-func (c *Client) Leads(stream string) bool { return c.Standalone || c.leaderStore(stream) != nil }
+func (c *Client) Leads(stream string) bool {
+	if id, isPart := c.partOf(stream); isPart && !c.Standalone {
+		return c.Parts.Leads(id)
+	}
+	return c.Standalone || c.leaderStore(stream) != nil
+}
 
 // leaderStore is like Store, but also returns the store of a stream that this broker leads with a quorum.
 func (c *Client) leaderStore(stream string) server.StreamStore {
@@ -65,6 +70,9 @@ func (c *Client) LocalInfo(ctx context.Context, stream string) *server.StreamInf
 // StoredInfo returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
 // there is no direct access.
 func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if id, isPart := c.partOf(stream); isPart {
+		return c.Parts.Info(ctx, id)
+	}
 	if info := c.LocalInfo(ctx, stream); info != nil {
 		return info, nil
 	}
@@ -75,6 +83,9 @@ func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamI
 // cluster the result may list no followers, and while copies are being moved it may have the current placement instead of
 // the requested one. It must not be modified.
 func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if id, isPart := c.partOf(stream); isPart {
+		return c.Parts.Info(ctx, id)
+	}
 	if info := c.ledInfo(stream, false); info != nil && ctx.Err() == nil {
 		return info, nil
 	}
@@ -96,6 +107,9 @@ func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo
 // Seen returns the result of StoredInfo on a standalone broker, and otherwise that of Current. Use StoredInfo to change the
 // configuration.
 func (c *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if id, isPart := c.partOf(stream); isPart {
+		return c.Parts.Info(ctx, id)
+	}
 	if c.Standalone {
 		return c.StoredInfo(ctx, stream)
 	}

@@ -26,19 +26,43 @@ type HeldAck struct {
 	sender Sender
 	inbox  string
 	body   []byte
+	other  Ack // replaces the three fields above
 }
+
+// Ack is an acknowledgement that no stream has created.
+type Ack interface {
+	Size() int
+	Send()
+	Replace(reply []byte)
+}
+
+// HeldAckOf returns an Ack as a HeldAck.
+func HeldAckOf(offset geo.Offset, ack Ack) HeldAck { return HeldAck{Offset: offset, other: ack} }
 
 // Size returns the approximate number of bytes that the acknowledgement occupies.
 func (a HeldAck) Size() int {
+	if a.other != nil {
+		return a.other.Size()
+	}
 	const overhead = 96
 	return overhead + len(a.inbox) + len(a.body)
 }
 
 // Send sends the acknowledgement.
-func (a HeldAck) Send() { a.Replace(a.body) }
+func (a HeldAck) Send() {
+	if a.other != nil {
+		a.other.Send()
+		return
+	}
+	a.Replace(a.body)
+}
 
 // Replace sends another reply instead of the acknowledgement.
 func (a HeldAck) Replace(reply []byte) {
+	if a.other != nil {
+		a.other.Replace(reply)
+		return
+	}
 	sendOutbound(a.sender.queue, newOutbound(a.inbox, "", "", nil, reply, nil, released))
 }
 

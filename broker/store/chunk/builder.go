@@ -36,7 +36,7 @@ func (b *Builder) Last() geo.Offset { return b.last }
 
 // Add copies an entry, whose offset must be after Last, and returns what it adds to the totals. The offsets between are a hole.
 func (b *Builder) Add(e *entry.Entry) Totals {
-	size := entryBytes(len(e.Subject), len(e.Header), len(e.Body))
+	size := EntryBytes(len(e.Subject), len(e.Header), len(e.Body))
 	if e.Offset <= b.last || size > MaxEntryBytes {
 		panic(fmt.Sprintf("chunk: cannot add %d bytes at offset %d after offset %d", size, e.Offset, b.last))
 	}

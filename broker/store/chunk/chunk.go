@@ -18,8 +18,8 @@ func (t Totals) Plus(u Totals) Totals { return Totals{t.Entries + u.Entries, t.B
 // Minus returns t without u.
 func (t Totals) Minus(u Totals) Totals { return Totals{t.Entries - u.Entries, t.Bytes - u.Bytes} }
 
-// entryBytes returns what an entry adds to Totals.Bytes.
-func entryBytes(subject, header, body int) int64 {
+// EntryBytes returns what an entry adds to Totals.Bytes.
+func EntryBytes(subject, header, body int) int64 {
 	const overhead, headerOverhead = 30, 4
 	size := int64(overhead + subject + header + body)
 	if header > 0 {
@@ -97,7 +97,7 @@ func (c *Chunk) Subject(i int) string {
 
 // TotalsOf returns what entry i adds to the totals.
 func (c *Chunk) TotalsOf(i int) Totals {
-	return Totals{Entries: 1, Bytes: entryBytes(c.lengths(i))}
+	return Totals{Entries: 1, Bytes: EntryBytes(c.lengths(i))}
 }
 
 // Entry sets e to entry i. Its slices share the memory of c, and must not be modified. c must have more than its Subjects.

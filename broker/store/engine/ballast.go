@@ -64,40 +64,36 @@ func (b *ballast) release() error {
 	return nil
 }
 
-// run maintains the file until ctx is cancelled.
+// run maintains the file until ctx is cancelled. It takes one step at a time, so that it does not slow down the start of a broker.
 func (b *ballast) run(ctx context.Context) {
 	task := sys.Task{Name: "reserve disk space"}
 	for ok := true; ok; ok = sys.Tick(ctx, ballastInterval) {
-		var err error
-		for more := true; more && err == nil && ctx.Err() == nil; {
-			more, err = b.step()
-		}
-		task.Report(ctx, err)
+		task.Report(ctx, b.step())
 	}
 }
 
-// step brings the file closer to its wanted size, and reports whether it has. It grows only if that leaves room for producers.
-func (b *ballast) step() (more bool, err error) {
+// step brings the file closer to its wanted size. It grows only if that leaves room for producers.
+func (b *ballast) step() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	size := b.size.Load()
 	next := min(size+ballastStep, b.wanted.Load())
 	if next == size {
-		return false, nil
+		return nil
 	}
 	if free, err := b.Free(); err != nil || (next > size && free < b.minFree) {
-		return false, err
+		return err
 	}
 	f, err := b.Open(ballastName)
 	if errors.Is(err, fs.ErrNotExist) && size > 0 { // an operator has removed it
 		b.size.Store(0)
-		return true, nil
+		return nil
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = b.Create(ballastName)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	if next > size {
 		data := make([]byte, next-size)
@@ -108,8 +104,8 @@ func (b *ballast) step() (more bool, err error) {
 	}
 	// A sync for each step keeps the next fsync of a WAL from waiting for the whole file.
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return false, err
+		return err
 	}
 	b.size.Store(next)
-	return true, nil
+	return nil
 }

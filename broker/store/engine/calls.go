@@ -33,7 +33,7 @@ const (
 	opReport   operation = "report" // on call.Shard, or on all shards if that is ""
 	opBlock    operation = "block"  // see blockProducers
 	opHandOver operation = "hand over"
-	opState    operation = "state"
+	opRead     operation = "read"
 	opChange   operation = "change"
 	opCreate   operation = "create"
 	opRemove   operation = "remove"
@@ -48,6 +48,7 @@ type call struct {
 	// Fence, if not 0, must be the leader's.
 	Fence   uint64  `json:",omitzero"`
 	Request Request `json:",omitzero"`
+	Query   Query   `json:",omitzero"`
 
 	// Successor is the broker to hand over to, or "" for any. Parts and Subject are the arguments of blockProducers.
 	Successor string          `json:",omitzero"`
@@ -58,7 +59,7 @@ type call struct {
 type reply struct {
 	ID      uint64
 	Error   *remoteError  `json:",omitzero"`
-	State   State         `json:",omitzero"`
+	Result  Result        `json:",omitzero"`
 	Reports []shardReport `json:",omitzero"`
 	Closing bool          `json:",omitzero"`
 	// Parts have only their IDs and creation times.
@@ -99,7 +100,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	case <-ctx.Done():
 	case <-e.tasks.ctx.Done():
 	}
-	if c.Op == opReport || c.Op == opState {
+	if c.Op == opReport || c.Op == opRead {
 		return reply{}, fmt.Errorf("%w: broker %s does not respond; see geomq status", ErrUnavailable, broker)
 	}
 	return reply{}, fmt.Errorf("%w: broker %s has not responded", ErrUnknown, broker)
@@ -151,8 +152,8 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 	switch t := r.term.Load(); c.Op {
 	case opHandOver:
 		return reply{}, t.requestHandover(ctx, c.Successor)
-	case opState:
-		return t.read(ctx, c.Request.Part)
+	case opRead:
+		return t.read(ctx, &c.Query)
 	case opChange, opCreate, opRemove, opList:
 		return t.write(ctx, c)
 	}

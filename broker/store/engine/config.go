@@ -8,6 +8,7 @@ import (
 
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
+	"geomq/broker/store/shard"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
 )
@@ -43,8 +44,9 @@ type Config struct {
 
 // Producers is the broker's policy for publishes.
 type Producers interface {
-	// Part returns how a part receives publishes. It has no topics if the part receives none.
-	Part(id geo.CommitLog) publish.Part
+	// Part returns how a part receives publishes. It has no topics if the part receives none. It is called again whenever the
+	// part's metadata has changed.
+	Part(info shard.Info) publish.Part
 	// Changed returns a channel that is closed when a result of Part may have changed.
 	Changed() <-chan struct{}
 	// Block makes this broker answer its clients' publishes to some parts with "no responders", until unblock is called.

@@ -200,16 +200,6 @@ func (e *Engine) Leads(id geo.CommitLog) bool {
 	return r != nil && r.leads(time.Now()) && r.has(id)
 }
 
-// Parts lists the parts of which this broker has a copy.
-func (e *Engine) Parts() (ids []geo.CommitLog) {
-	for _, s := range e.supervisors() {
-		if r := s.replica.Load(); r != nil {
-			ids = append(ids, r.parts(e.directory.Load())...)
-		}
-	}
-	return ids
-}
-
 // Shards describes this broker's copies of shards, in the order of their names.
 func (e *Engine) Shards() (all []Status) {
 	for _, s := range e.supervisors() {

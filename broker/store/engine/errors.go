@@ -20,6 +20,8 @@ var (
 	ErrExists = errors.New("the log exists with another number of copies")
 	// ErrFull means that the leader's disk has no room for further entries.
 	ErrFull = errors.New("the disk is nearly full")
+	// ErrDamaged means that damaged entries may conceal the result of a search.
+	ErrDamaged = errors.New("the log is damaged")
 	// ErrInvalid means that an argument is invalid.
 	ErrInvalid = errors.New("invalid request")
 
@@ -27,7 +29,7 @@ var (
 )
 
 // errorCodes numbers the errors in replies. Add new ones at the end.
-var errorCodes = []error{ErrUnknown, ErrUnavailable, ErrConflict, ErrNoPart, ErrFull, ErrInvalid}
+var errorCodes = []error{ErrUnknown, ErrUnavailable, ErrConflict, ErrNoPart, ErrFull, ErrInvalid, ErrDamaged}
 
 // remoteError is an error of another broker.
 type remoteError struct {

@@ -100,8 +100,7 @@ func (t *term) requestHandover(ctx context.Context, successor string) error {
 }
 
 // handOver drains s, and transfers the leadership. Without a wanted broker it takes the best one, and drains s even if there is none.
-// parts says whether each part has topics.
-func (t *term) handOver(ctx context.Context, s *publish.Server, parts map[geo.CommitLog]bool, wanted string) (drained bool, _ error) {
+func (t *term) handOver(ctx context.Context, s *publish.Server, parts map[geo.CommitLog]servedPart, wanted string) (drained bool, _ error) {
 	r := t.replica
 	peers, successor := t.findSuccessor(ctx, wanted)
 	switch {
@@ -113,8 +112,8 @@ func (t *term) handOver(ctx context.Context, s *publish.Server, parts map[geo.Co
 		return false, fmt.Errorf("%w: broker %s has no member of shard %s that has caught up", ErrUnavailable, wanted, r.name)
 	}
 	var open []geo.CommitLog
-	for id, hasTopics := range parts {
-		if hasTopics {
+	for id, served := range parts {
+		if served.hasTopics {
 			open = append(open, id)
 		}
 	}

@@ -217,8 +217,8 @@ func (c *cluster) setRegion(names ...string) {
 	}
 }
 
-func (b *broker) Part(id geo.CommitLog) publish.Part {
-	return publish.Part{Topics: geo.Topics{geo.Topic(subjectOf(id))}, MaxMessageSize: testMaxPayload}
+func (b *broker) Part(info shard.Info) publish.Part {
+	return publish.Part{Topics: geo.Topics{geo.Topic(subjectOf(info.ID))}, MaxMessageSize: testMaxPayload}
 }
 
 func (b *broker) Changed() <-chan struct{} { return nil }
@@ -228,7 +228,7 @@ func (b *broker) Block(ids []geo.CommitLog) (func(), error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, id := range ids {
-			topics := b.Part(id).Topics
+			topics := b.Part(shard.Info{ID: id}).Topics
 			b.blocked[topics[0]] += delta
 			if b.blocked[topics[0]] > 0 {
 				err = b.gate.Block(topics)
@@ -358,7 +358,7 @@ func (c *cluster) shardsWith(id geo.CommitLog) (names []string) {
 	e := c.running()[0].Engine
 	return slices.DeleteFunc(names, func(name string) bool {
 		err := e.retry(c.ctx, func() error {
-			_, err := e.forward(c.ctx, &call{Op: opState, Shard: name, Request: Request{Part: id}})
+			_, err := e.forward(c.ctx, &call{Op: opRead, Shard: name, Query: Query{Part: id}})
 			return err
 		}, ErrUnavailable)
 		if err != nil {

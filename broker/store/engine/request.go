@@ -7,7 +7,6 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"geomq/broker/log/part"
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -29,9 +28,15 @@ type Request struct {
 	IfNext geo.Offset `json:",omitzero"`
 	// IfMetadata has the values of some keys, with "" for a key that must be absent.
 	IfMetadata map[string]string `json:",omitzero"`
-	// IfOpen requires a part that accepts producers.
-	IfOpen bool `json:",omitzero"`
+	// IfOpen requires a part that accepts producers, and IfClosed one that does not.
+	IfOpen   bool `json:",omitzero"`
+	IfClosed bool `json:",omitzero"`
+	// IfNumber is the part's shard.Info.Number.
+	IfNumber uint64 `json:",omitzero"`
+	// IfLeader is the leadership under which the request must be executed.
+	IfLeader Leadership `json:",omitzero"`
 
+	// With a Config, Do also waits until the part receives the publishes that it should.
 	Config   *shard.Config     `json:",omitzero"`
 	Metadata map[string]string `json:",omitzero"`
 	// Append and Restore have entries with ascending offsets.
@@ -48,39 +53,26 @@ type Request struct {
 	IsSnapshot bool   `json:",omitzero"`
 }
 
-// State is the state of a part at its leader. Its map and its slices must not be modified.
-type State struct {
-	shard.Info
-	Extent        part.Extent
-	Shard, Leader string
-}
-
 // Do has the leader of a part execute a request, and returns once that is committed. It does not keep r.
 func (e *Engine) Do(ctx context.Context, r Request) error {
-	if _, err := e.request(ctx, opChange, r); err != nil {
+	if _, err := e.request(ctx, &call{Op: opChange, Request: r}); err != nil {
 		return fmt.Errorf("change %s: %w", r.Part, err)
 	}
 	return nil
 }
 
-// State returns the state of a part, with everything that was committed before the call.
-func (e *Engine) State(ctx context.Context, id geo.CommitLog) (State, error) {
-	result, err := e.request(ctx, opState, Request{Part: id})
-	if err != nil {
-		return State{}, fmt.Errorf("get the state of %s: %w", id, err)
-	}
-	return result.State, nil
-}
-
-func (e *Engine) request(ctx context.Context, op operation, r Request) (result reply, err error) {
+// request has the leader of c.Request.Part execute c.
+func (e *Engine) request(ctx context.Context, c *call) (result reply, err error) {
+	r := &c.Request
 	if err := r.validate(); err != nil {
 		return reply{}, err
 	}
 	err = e.retry(ctx, func() error {
 		d := e.directory.Load()
 		if name := e.shardOf(d, r.Part); name != "" {
+			c.Shard = name
 			var err error
-			if result, err = e.forward(ctx, &call{Op: op, Shard: name, Request: r}); !errors.Is(err, ErrNoPart) {
+			if result, err = e.forward(ctx, c); !errors.Is(err, ErrNoPart) {
 				return err
 			}
 		}
@@ -94,7 +86,7 @@ func (e *Engine) request(ctx context.Context, op operation, r Request) (result r
 
 // validate returns ErrInvalid for a request of a caller.
 func (r *Request) validate() error {
-	if parsed, err := geo.ParseLogOrView(r.Part.Stream()); err != nil || parsed != r.Part {
+	if parsed, err := parseID(r.Part.Stream()); err != nil || parsed != r.Part {
 		return fmt.Errorf("%w: that is not the name of a log", ErrInvalid)
 	}
 	return r.validateChanges()
@@ -143,8 +135,14 @@ func (r *Request) check(t *shard.Tail) error {
 	if r.IfNext != 0 && r.IfNext != t.Next() {
 		return fmt.Errorf("%w: the next offset is %d, not %d", ErrConflict, t.Next(), r.IfNext)
 	}
+	if r.IfNumber != 0 && r.IfNumber != t.Number() {
+		return fmt.Errorf("%w: the log has been removed and created again", ErrConflict)
+	}
 	if r.IfOpen && !t.Open() {
 		return fmt.Errorf("%w: the log is closed to producers", ErrConflict)
+	}
+	if r.IfClosed && t.Open() {
+		return fmt.Errorf("%w: the log is open to producers", ErrConflict)
 	}
 	for key, value := range r.IfMetadata {
 		if t.Metadata(key) != value {

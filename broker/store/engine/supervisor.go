@@ -212,14 +212,14 @@ func (r *replica) leads(now time.Time) bool {
 }
 
 // parts lists the shard's parts, without those that the directory has in another shard.
-func (r *replica) parts(d *directory) (ids []geo.CommitLog) {
+func (r *replica) parts(d *directory) (infos []shard.Info) {
 	for _, info := range r.Parts() {
 		name := d.shardOf(info.ID)
 		if info.ID != directoryID && (name == "" || name == r.name) {
-			ids = append(ids, info.ID)
+			infos = append(infos, info)
 		}
 	}
-	return ids
+	return infos
 }
 
 // follow starts a term for each Writer, passes the placement to the member, and takes the directory from the control shard.

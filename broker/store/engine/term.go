@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,8 @@ const (
 	// An update of a publish.Server visits all parts, so the next one waits for this long for each of them. Creating thousands of
 	// parts would otherwise take quadratic time.
 	updateDelayPerPart = 100 * time.Microsecond
+	// updateTimeout limits the wait for the subscriptions, which cannot change while the server is down.
+	updateTimeout = time.Second
 )
 
 // term is the time for which this broker leads a shard with one Writer.
@@ -30,10 +33,19 @@ type term struct {
 	// stored, because a later term has another one, and has applied every record of this one that is ever committed.
 	fence     atomic.Uint64
 	handovers chan handover
+	// updates has channels that are closed after the next update of the publish.Server.
+	updates chan chan struct{}
+
+	leadership Leadership
+	since      time.Time
 }
 
 func newTerm(r *replica, w *shard.Writer) *term {
-	t := &term{replica: r, writer: w, handovers: make(chan handover)}
+	t := &term{replica: r, writer: w, handovers: make(chan handover), updates: make(chan chan struct{}), since: time.Now()}
+	t.leadership = Leadership{Leader: r.engine.cfg.Broker, Term: r.Applied().Term}
+	if r.member == nil {
+		t.leadership.Term = 0
+	}
 	t.fence.Store(shard.NewID())
 	return t
 }
@@ -65,7 +77,8 @@ func (t *term) servePublishes(ctx context.Context) {
 		cancel()
 	})
 
-	known := map[geo.CommitLog]bool{} // whether each part has topics
+	known := map[geo.CommitLog]servedPart{}
+	var waiting []chan struct{}
 	configChanged := e.cfg.Producers.Changed()
 	for ctx.Err() == nil {
 		shardChanged := t.replica.Changed()
@@ -77,7 +90,13 @@ func (t *term) servePublishes(ctx context.Context) {
 		if !e.closing.Load() {
 			t.update(ctx, s, known, reload)
 		}
+		for _, updated := range waiting {
+			close(updated)
+		}
+		waiting = nil
 		select {
+		case updated := <-t.updates:
+			waiting = append(waiting, updated)
 		case <-shardChanged:
 		case <-directoryChanged:
 		case <-configChanged:
@@ -90,21 +109,57 @@ func (t *term) servePublishes(ctx context.Context) {
 			}
 		}
 		sys.Sleep(ctx, time.Duration(len(known))*updateDelayPerPart)
+		waiting = append(waiting, t.takeUpdates()...)
 	}
 }
 
-// update passes the parts that were added or removed to s, or all with reload. s also drops the subscriptions of closed parts, and
+// takeUpdates returns the channels of all who are about to wait for an update.
+func (t *term) takeUpdates() (waiting []chan struct{}) {
+	for {
+		select {
+		case updated := <-t.updates:
+			waiting = append(waiting, updated)
+		default:
+			return waiting
+		}
+	}
+}
+
+// awaitUpdate returns once the publish.Server has the applied state of all parts, or after updateTimeout.
+func (t *term) awaitUpdate(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	updated := make(chan struct{})
+	for requests := t.updates; ; requests = nil {
+		select {
+		case requests <- updated:
+			continue
+		case <-updated:
+		case <-t.writer.Done():
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// servedPart is what a publish.Server was last told about a part.
+type servedPart struct {
+	metadata  map[string]string
+	hasTopics bool
+}
+
+// update passes the parts that were added, changed or removed to s, or all with reload. s also drops the subscriptions of closed parts, and
 // all of them once the term has ended.
-func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.CommitLog]bool, reload bool) {
+func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.CommitLog]servedPart, reload bool) {
 	e := t.replica.engine
 	var changed []publish.Part
 	current := map[geo.CommitLog]bool{}
-	for _, id := range t.replica.parts(e.directory.Load()) {
-		current[id] = true
-		if _, isKnown := known[id]; reload || !isKnown {
-			p := e.cfg.Producers.Part(id)
-			p.ID = id
-			known[id] = len(p.Topics) > 0
+	for _, info := range t.replica.parts(e.directory.Load()) {
+		current[info.ID] = true
+		if served, isKnown := known[info.ID]; reload || !isKnown || !maps.Equal(served.metadata, info.Metadata) {
+			p := e.cfg.Producers.Part(info)
+			p.ID = info.ID
+			known[info.ID] = servedPart{metadata: info.Metadata, hasTopics: len(p.Topics) > 0}
 			changed = append(changed, p)
 		}
 	}
@@ -114,25 +169,9 @@ func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.Comm
 			changed = append(changed, publish.Part{ID: id})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	_ = s.Update(ctx, changed...) // without a connection, the change applies later
-}
-
-// read returns the current state of a part.
-func (t *term) read(ctx context.Context, id geo.CommitLog) (reply, error) {
-	r := t.replica
-	confirmed := make(chan error, 1)
-	r.driver.Confirm(func(err error) { confirmed <- err })
-	if await(ctx, confirmed) != nil {
-		return reply{}, errNoLeader(r.name)
-	}
-	info, found := r.Part(id)
-	store, err := r.Read(id)
-	if !found || err != nil {
-		return reply{}, ErrNoPart
-	}
-	return reply{State: State{Info: info, Extent: store.Extent(), Shard: r.name, Leader: r.engine.cfg.Broker}}, nil
 }
 
 // write executes a call under the Writer's lock, and waits for the commit. So does a refusal, because a deposed leader's may be wrong.
@@ -159,6 +198,8 @@ func (t *term) write(ctx context.Context, c *call) (reply, error) {
 		return reply{}, fmt.Errorf("%w: shard %s has not confirmed the commit: %v", ErrUnknown, t.replica.name, err)
 	case c.Op == opList:
 		return reply{Parts: t.listParts()}, refusal
+	case c.Op == opChange && c.Request.Config != nil && refusal == nil:
+		t.awaitUpdate(ctx)
 	}
 	return reply{}, refusal
 }
@@ -182,7 +223,9 @@ func (t *term) decide(c *call) error {
 		return nil
 	case tail == nil:
 		return ErrNoPart
-	case addsEntries && t.writer.Full() && !r.Part.Control(): // a failover must not depend on free space
+	case r.IfLeader != (Leadership{}) && r.IfLeader != t.leadership:
+		return fmt.Errorf("%w: shard %s has a new leader", ErrConflict, t.replica.name)
+	case addsEntries && t.writer.Full() && !r.Part.Control() && !IsAuxiliary(r.Part): // failovers and deletions must not depend on free space
 		return fmt.Errorf("%w on broker %s; enlarge it, or lower the retention of its logs", ErrFull, t.replica.engine.cfg.Broker)
 	case addsEntries && t.writer.Queued() >= maxQueuedBytes:
 		return fmt.Errorf("%w: shard %s is overloaded", ErrUnavailable, t.replica.name)

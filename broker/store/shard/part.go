@@ -146,3 +146,14 @@ func (s *Shard) Read(id geo.CommitLog) (part.Store, error) {
 	}
 	return nil, part.ErrNoCopy
 }
+
+// LastOf is like commitlog.Log.LastOf. Any goroutine may call it.
+func (s *Shard) LastOf(id geo.CommitLog, subject string) (geo.Offset, error) {
+	s.mu.Lock()
+	p := s.byID[id]
+	s.mu.Unlock()
+	if p == nil {
+		return 0, part.ErrClosed
+	}
+	return p.log.LastOf(subject)
+}

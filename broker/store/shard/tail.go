@@ -35,6 +35,9 @@ type pendingEntry struct {
 // Config returns the part's configuration.
 func (t *Tail) Config() Config { return t.info.Config }
 
+// Number returns Info.Number.
+func (t *Tail) Number() uint64 { return t.info.Number }
+
 // Open reports whether the part accepts producers.
 func (t *Tail) Open() bool {
 	return !t.info.Config.Replica && !t.info.Config.Fenced && !t.info.Unclean

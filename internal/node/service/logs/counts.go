@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/node/service/ledger"
 )
 
 // counts caches the number of ledger entries per log.
 type counts struct {
-	journal *storage.Journal
+	journal broker.Journal
 
 	// Only the caller of Count uses these fields.
 	at   time.Time

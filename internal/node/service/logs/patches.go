@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"geomq/broker"
 	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/internal/node/service/scrub"
@@ -18,7 +19,7 @@ import (
 // own keys before the block's key points to them, so a crash leaves the old patch, the new one, or none. A missing
 // patch is fetched again.
 type Patches struct {
-	journal *storage.Journal
+	journal broker.Journal
 	log     geo.CommitLog
 }
 

@@ -36,18 +36,18 @@ type Records struct {
 	Provisional *ProvisionalDeletions
 	Ledger      *ledger.Ledger
 	Counts      counts
-	patches     *storage.Journal
+	patches     broker.Journal
 	// closedThrough is a sequence of the ledger's journal up to which no record is open.
 	closedThrough atomic.Uint64
 	// Generations records the queue layouts of the logs.
-	Generations *storage.Journal
+	Generations broker.Journal
 	// Added is called after entries were added to the ledger.
 	Added func(log geo.CommitLog, r geo.Range, entries int, reason string)
 }
 
 // OpenRecords opens the journals, creating them if necessary.
 func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, replicas int) (*Records, error) {
-	open := func(name string) (*storage.Journal, error) {
+	open := func(name string) (broker.Journal, error) {
 		return b.OpenJournal(ctx, storage.JournalConfig{Name: name, Replicas: replicas, Flush: true})
 	}
 	deleted, err := open(deletionsJournal)
@@ -101,7 +101,7 @@ func (r *Records) AnyOpen(ctx context.Context) (bool, error) {
 }
 
 // ledgerStore stores a ledger in a journal.
-type ledgerStore struct{ journal *storage.Journal }
+type ledgerStore struct{ journal broker.Journal }
 
 func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
 	return s.journal.PutAll(ctx, all, func(present storage.Record, data []byte) error { return taken(stored(present), data) })

@@ -152,7 +152,7 @@ func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Of
 }
 
 // appender translates the errors of a broker's Appender.
-type appender struct{ *storage.Appender }
+type appender struct{ broker.Appender }
 
 func (a appender) Err() error { return Translate(a.Appender.Err()) }
 

@@ -1,0 +1,5 @@
+//go:build engine
+
+package broker
+
+const usesEngine = true

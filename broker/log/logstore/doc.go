@@ -1,0 +1,25 @@
+// Package logstore stores a broker's logs, seals, journals and cursors in the storage engine.
+//
+//	s := logstore.New(cfg)
+//	err := s.Start(ctx)
+//	err = s.Create(ctx, id, definition)
+//	appender, err := s.Appender(ctx, id, storage.AppenderConfig{Last: last})
+//	store, err := s.Open(id)
+//
+// # Definitions
+//
+// A log's definition has its role, topics, limits and metadata. It has the form of a JetStream stream's configuration, because
+// clients and backups see it in that form. It is stored in the part's metadata, so it changes in one order with the entries.
+// A part without a definition is not a log yet: its creation is in progress, or was interrupted.
+//
+// # Retention
+//
+// The leader of a part enforces its limits in the background. A log never begins with a hole: the offsets before its first entry, or
+// before its first damage, are trimmed.
+//
+// # Concurrency and failure
+//
+// All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns. A call
+// waits for a leader for at most jsapi.Timeout. If jsapi.Temporary accepts its error, it may or may not have had an effect, and can
+// be repeated. If a log does not exist, the error has jsapi.CodeStreamNotFound.
+package logstore

@@ -1,0 +1,109 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/log/part"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/store/chunk"
+	"geomq/broker/store/engine"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+const (
+	// retentionInterval is the time for which a log may exceed its limits.
+	retentionInterval = 200 * time.Millisecond
+	// retentionBatch is how much is read at once to find the entries that exceed a limit on size or count.
+	retentionBatch = 256 << 10
+)
+
+// enforceRetention trims the parts that this broker leads, until ctx is cancelled.
+func (s *Store) enforceRetention(ctx context.Context, e *engine.Engine) {
+	task := sys.Task{Name: "enforce the retention of logs"}
+	for sys.Tick(ctx, retentionInterval) {
+		trims := s.dueTrims(e, time.Now())
+		errs := make([]error, len(trims))
+		indexes := make([]int, len(trims))
+		for i := range indexes {
+			indexes[i] = i
+		}
+		forEach(indexes, func(i int) {
+			if err := s.do(ctx, trims[i]); !isConflict(err) {
+				errs[i] = jsapi.IgnoreNoStream(err)
+			}
+		})
+		task.Report(ctx, errors.Join(errs...))
+	}
+}
+
+// dueTrims returns a request for each part that has offsets to remove. It fails if the part's limits have changed meanwhile.
+func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Request) {
+	for _, info := range e.Copies() {
+		if !e.Leads(info.ID) {
+			continue
+		}
+		store, err := e.Open(info.ID)
+		if err != nil {
+			continue
+		}
+		limits, err := s.definitions.of(&info)
+		if err != nil {
+			limits = &server.StreamConfig{}
+		}
+		extent := store.Extent()
+		if first := firstToKeep(store, &extent, limits, now); first > extent.First {
+			unchanged := map[string]string{definitionKey: info.Metadata[definitionKey]}
+			trims = append(trims, engine.Request{Part: info.ID, IfMetadata: unchanged, Trim: first})
+		}
+	}
+	return trims
+}
+
+// firstToKeep returns the first offset that the limits retain, and that is not a hole.
+func firstToKeep(store part.Store, extent *part.Extent, limits *server.StreamConfig, now time.Time) geo.Offset {
+	first := extent.First
+	if cutoff := now.Add(-limits.MaxAge); limits.MaxAge > 0 && extent.Entries > 0 && extent.FirstTime.Before(cutoff) {
+		first = store.OffsetAt(cutoff)
+	}
+	first = max(first, firstWithinSize(store, extent, limits))
+	if extent.Absent == 0 || first > extent.Last {
+		return first
+	}
+	err := store.Subjects(geo.Range{First: first, Last: first}, func(geo.Offset, string) bool { return false })
+	if hole, isHole := errors.AsType[*part.HoleError](err); isHole && !hole.Corrupt {
+		return hole.Offsets.Last + 1
+	}
+	return first
+}
+
+// firstWithinSize returns the first offset from which on the extent is within the limits on size and count. If a read fails, it
+// returns an earlier one.
+func firstWithinSize(store part.Store, extent *part.Extent, limits *server.StreamConfig) geo.Offset {
+	entries := int64(extent.Entries)
+	bytes := int64(extent.Bytes)
+	exceeds := func() bool {
+		return (limits.MaxMsgs > 0 && entries > limits.MaxMsgs) || (limits.MaxBytes > 0 && bytes > limits.MaxBytes)
+	}
+	first := extent.First
+	batch := part.Batch{Uncached: true}
+	for exceeds() && !batch.End {
+		if err := store.ReadBatch(first, retentionBatch, &batch); err != nil {
+			return first
+		}
+		if current := store.Extent(); current.First != extent.First || current.Absent != extent.Absent {
+			return first // the totals include entries that are gone, so others would be removed in their place
+		}
+		for i := 0; i < len(batch.Entries) && exceeds(); i++ {
+			e := &batch.Entries[i]
+			entries--
+			bytes -= int64(chunk.EntryBytes(len(e.Subject), len(e.Header), len(e.Body)))
+			first = e.Offset + 1
+		}
+	}
+	return first
+}

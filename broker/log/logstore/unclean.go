@@ -1,0 +1,57 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"geomq/broker/store/engine"
+	"geomq/geo"
+)
+
+// The engine closes a part that may have lost acknowledged entries. The node must then recover it, and learns of that in one of two
+// ways. The info of a replicated origin has streams.DoubtKey, until a Change removes it. An origin with one copy is reported through
+// Config.TailLost, when its broker starts.
+
+// uncleanOrigins returns this broker's single-copy origins that may have lost entries.
+func uncleanOrigins(e *engine.Engine) (ids []geo.CommitLog) {
+	for _, info := range e.Copies() {
+		if info.Unclean && isLog(&info) && !info.Config.Replica && !e.Replicated(info.ID) {
+			ids = append(ids, info.ID)
+		}
+	}
+	return ids
+}
+
+// reportLostTails passes the responsibility for the unclean origins to the node. Without a node they stay closed.
+func (s *Store) reportLostTails(ctx context.Context, e *engine.Engine) error {
+	if s.cfg.TailLost == nil {
+		return nil
+	}
+	for _, id := range uncleanOrigins(e) {
+		if err := s.cfg.TailLost(id); err != nil {
+			return fmt.Errorf("record that %s may have lost its newest entries: %w", id, err)
+		}
+		if err := e.Do(ctx, engine.Request{Part: id, Epoch: 1}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Failing returns why the Store must be stopped and started again, or nil.
+func (s *Store) Failing() error {
+	e := s.engine.Load()
+	if e == nil {
+		return nil
+	}
+	for _, status := range e.Shards() {
+		if status.Error != "" && !s.clustered() {
+			return errors.New(status.Error)
+		}
+	}
+	if ids := uncleanOrigins(e); len(ids) > 0 && s.cfg.TailLost != nil {
+		return fmt.Errorf("a write has failed, so %s may have lost its newest entries", ids[0])
+	}
+	return nil
+}

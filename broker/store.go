@@ -1,0 +1,120 @@
+package broker
+
+import (
+	"context"
+	"net"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/access"
+	"geomq/broker/log/logstore"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
+	"geomq/broker/store/publish"
+	"geomq/geo"
+)
+
+// newStore returns the broker's storage, which is started before each server.
+func newStore(b *Broker) *logstore.Store {
+	return logstore.New(logstore.Config{
+		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
+		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
+		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Log: b.cfg.Log,
+	})
+}
+
+// systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
+func (b *Broker) systemWire() wire.Config {
+	dial := func(context.Context) (net.Conn, error) {
+		if s := b.server(); s != nil && s.Running() {
+			return s.InProcessConn()
+		}
+		return nil, server.ErrServerNotRunning
+	}
+	return wire.Config{Dial: dial, User: access.System, Password: access.Password(b.localSecret, access.System), Log: b.cfg.Log}
+}
+
+func (b *Broker) sendQueue() (publish.SendQueue, error) {
+	if b.server() == nil {
+		return nil, server.ErrServerNotRunning
+	}
+	sender, err := b.Sender(nil)
+	if err != nil {
+		return nil, err
+	}
+	return sender, nil
+}
+
+// createSenderStream creates the empty stream whose send queue carries this broker's deliveries and acknowledgements.
+func (b *Broker) createSenderStream(ctx context.Context) error {
+	cfg := server.StreamConfig{Name: jsapi.SenderStream, Storage: server.FileStorage, Replicas: 1}
+	if b.cfg.clustered() {
+		cfg.Name += "-" + b.token("sender at " + b.cfg.Name)[:8]
+		cfg.Placement = streams.PlacementAt(b.cfg.Name)
+	}
+	cfg.Subjects = []string{"geomq.sender." + cfg.Name} // clients may not publish there
+	return b.Await(ctx, "the stream for deliveries", func() error {
+		if _, err := b.api.LocalStore(cfg.Name); err == nil {
+			return nil
+		}
+		if err := b.api.Create(ctx, cfg); err != nil {
+			return err
+		}
+		return b.api.SyncConfiguration(cfg.Name)
+	})
+}
+
+// producers implements logstore.Producers.
+type producers struct{ b *Broker }
+
+func (p producers) Policy(id geo.CommitLog) (policy publish.Part) {
+	cfg := &p.b.cfg
+	if cfg.Reserved != nil && !cfg.clustered() {
+		policy.Reservation = reservation{id, cfg.Reserved}
+	}
+	if id.Log.Internal() {
+		return policy
+	}
+	policy.Checker = p
+	if cfg.PublishLatency != nil {
+		policy.Latency = cfg.PublishLatency(id)
+	}
+	if cfg.Confirmer == nil {
+		return policy
+	}
+	if c := cfg.Confirmer(id); c != nil {
+		policy.Confirmer = confirmer{c}
+	}
+	return policy
+}
+
+// CheckPublish implements publish.Checker.
+func (p producers) CheckPublish(id geo.CommitLog, subject string, header func(string) string) publish.Verdict {
+	if !p.b.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
+		return publish.Verdict{}
+	}
+	return publish.Verdict(p.b.virtual.CheckPublish(id, subject, header))
+}
+
+func (p producers) Block([]geo.CommitLog) (unblock func(), err error) { return func() {}, nil }
+
+// reservation implements publish.Reservation with Config.Reserved.
+type reservation struct {
+	id       geo.CommitLog
+	reserved storage.Reserved
+}
+
+func (r reservation) Covers(last geo.Offset) bool {
+	reserved, _ := r.reserved(r.id, last)
+	return reserved
+}
+
+// confirmer implements publish.Confirmer.
+type confirmer struct{ storage.Confirmer }
+
+func (c confirmer) Hold(ack publish.HeldAck) bool {
+	return c.Confirmer.Hold(storage.HeldAckOf(ack.Offset, ack))
+}

@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"geomq/broker/store/shard"
+	"geomq/broker/store/vfs"
+	"geomq/geo"
+)
+
+// auxiliaryOrigin is not the name of any region.
+const auxiliaryOrigin = "+"
+
+// Auxiliary returns the ID of a part that is not a log, such as a journal.
+func Auxiliary(name string) geo.CommitLog {
+	return geo.CommitLog{Log: geo.LogName(name), Queue: geo.SoleQueue, Origin: auxiliaryOrigin}
+}
+
+// IsAuxiliary reports whether an ID is a result of Auxiliary.
+func IsAuxiliary(id geo.CommitLog) bool { return id.Origin == auxiliaryOrigin }
+
+// parseID is the inverse of geo.CommitLog.Stream for the IDs that a Request may name.
+func parseID(stream string) (geo.CommitLog, error) {
+	if name, found := strings.CutSuffix(stream, "@"+auxiliaryOrigin); found && name != "" {
+		return Auxiliary(name), nil
+	}
+	return geo.ParseLogOrView(stream)
+}
+
+// Parts lists the parts of which this broker has a copy.
+func (e *Engine) Parts() (ids []geo.CommitLog) {
+	for _, info := range e.Copies() {
+		ids = append(ids, info.ID)
+	}
+	return ids
+}
+
+// Copies is like Parts, but returns the state of each copy. That of a follower may lag.
+func (e *Engine) Copies() (infos []shard.Info) {
+	for _, s := range e.supervisors() {
+		if r := s.replica.Load(); r != nil {
+			infos = append(infos, r.parts(e.directory.Load())...)
+		}
+	}
+	return infos
+}
+
+// AllParts lists the parts of the region, as far as this broker knows them. Some may be in the middle of their creation or removal.
+func (e *Engine) AllParts() (ids []geo.CommitLog) {
+	d := e.directory.Load()
+	for _, id := range e.Parts() {
+		if d.shardOf(id) == "" {
+			ids = append(ids, id)
+		}
+	}
+	for key := range d.info.Metadata {
+		stream, isPart := strings.CutPrefix(key, partPrefix)
+		if id, err := parseID(stream); isPart && err == nil && d.shardOf(id) != "" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Follows reports whether this broker has a copy of a part, whose shard has a leader.
+func (e *Engine) Follows(id geo.CommitLog) bool {
+	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
+	return r != nil && r.has(id) && (r.member == nil || r.member.Status().Leader != "")
+}
+
+// Elected reports whether this broker takes itself for the leader of a part. Unlike Leads, that needs no quorum.
+func (e *Engine) Elected(id geo.CommitLog) bool {
+	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
+	return r != nil && r.Writer() != nil && r.has(id)
+}
+
+// Replicated reports whether a part is known to be in a shard with consensus.
+func (e *Engine) Replicated(id geo.CommitLog) bool {
+	name := e.shardOf(e.directory.Load(), id)
+	return name != "" && copiesOf(name) != 1
+}
+
+// Peek is like shard.Peek for all shards in the directory of an Engine that is not running.
+func Peek(fsys vfs.FS) (all []shard.Info, _ error) {
+	names, err := fsys.List(".")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the shards: %w", err)
+	}
+	for _, name := range names {
+		isShard := name == soloDir || name == controlShard || copiesOf(name) > 1
+		if !isShard || strings.Contains(name, ".") { // see shard.List
+			continue
+		}
+		infos, err := shard.Peek(fsys, name)
+		if err != nil {
+			return nil, fmt.Errorf("read shard %s: %w", name, err)
+		}
+		all = append(all, infos...)
+	}
+	return all, nil
+}
