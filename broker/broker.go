@@ -135,11 +135,12 @@ func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
 		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
+		c.Keys = b.logins.Keys
 		c.SharingKey = func() []byte {
 			if !b.joined.Load() {
 				return nil // its own secret may be wrong
 			}
-			return b.logins.PrimaryKey()
+			return b.logins.Keys()[0]
 		}
 	}
 	c.Teams = b.teams.Accounts

@@ -33,12 +33,11 @@ type Config struct {
 	// NoAdvertise keeps the server from announcing the addresses of the cluster to clients.
 	NoAdvertise bool
 
-	// Brokers is the number of servers in the cluster. With 0 or 1 the server is standalone and the next three fields
+	// Brokers is the number of servers in the cluster. With 0 or 1 the server is standalone and the next two fields
 	// are unused. Routes are the ClusterListen addresses of the other servers.
-	Brokers          int
-	ClusterListen    string
-	ClusterAdvertise string
-	Routes           []string
+	Brokers       int
+	ClusterListen string
+	Routes        []string
 
 	// LeafListen is host:port for leaf nodes, or empty to disable them. LeafAdvertise is the address advertised to
 	// them, if it differs.
@@ -146,7 +145,7 @@ func (c Config) clustered() bool { return c.Brokers > 1 }
 func (c Config) embedded() embedded.Config {
 	return embedded.Config{
 		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise, NoAdvertise: c.NoAdvertise,
-		Brokers: c.Brokers, ClusterListen: c.ClusterListen, ClusterAdvertise: c.ClusterAdvertise, Routes: c.Routes,
+		Brokers: c.Brokers, ClusterListen: c.ClusterListen, Routes: c.Routes,
 		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
 		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncAlways,
 		Secret: c.Secret, Shared: c.Secret, PresentedKey: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,

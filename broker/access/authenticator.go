@@ -168,11 +168,11 @@ func (auth *Authenticator) node(c server.ClientAuthentication) *server.User {
 	return nil
 }
 
-// PrimaryKey returns the first of the current keys.
-func (auth *Authenticator) PrimaryKey() []byte {
+// Keys returns the current keys, primary first. The caller must not modify them.
+func (auth *Authenticator) Keys() [][]byte {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	return auth.keys[0]
+	return auth.keys
 }
 
 // SetKeys replaces the keys of other nodes and closes connections that used a removed key. Links reconnect immediately.

@@ -124,10 +124,3 @@ func (id *Identity) Self() *tls.Config {
 	cfg.ServerName = id.Host()
 	return cfg
 }
-
-// Peers returns a mutual TLS configuration that serves for both accepting and dialing.
-func (id *Identity) Peers() *tls.Config {
-	cfg := id.Server(RequireClientCert)
-	cfg.GetClientCertificate = id.Client().GetClientCertificate
-	return cfg
-}

@@ -95,7 +95,6 @@ func TestClientAuthPolicies(t *testing.T) {
 		{"a server with another CA", untrusted.Server(NoClientCert), app.Client(), true, true},
 		{"a server at another host", elsewhere.Server(RequireClientCert), app.Client(), true, true},
 		{"itself, at any address", elsewhere.Server(RequireClientCert), elsewhere.Self(), false, false},
-		{"another node", node.Peers(), node.Peers(), false, false},
 	} {
 		_, err, denied := connect(t, one.server, one.client)
 		if (err != nil) != one.fails || (denied != nil) != one.denied {

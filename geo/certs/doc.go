@@ -8,8 +8,8 @@
 // Certificates and CAs are read from PEM files and reloaded when the files change, so they can be replaced without a
 // restart. That affects only new connections. An [Identity] ignores a certificate that its peers would reject, and a CA
 // file that does not verify its own certificate, so that a truncated or wrong file does not cut the node off. Go's TLS
-// client has no hook for changing its CAs, so each dialer calls [Current] before it connects, and a broker passes the
-// CAs to nats-server for its routes.
+// client has no hook for changing its CAs, so each dialer calls [Current] before it connects. nats-server cannot do
+// that for its routes, so [Identity.Routes] verifies the server in a callback.
 //
 // A new certificate must keep the hosts of the loaded one. geomq config check cannot verify that, because it sees only
 // the files.
@@ -24,6 +24,20 @@
 // check the region when they connect to another node's broker or admin API, and when a link starts. In a cluster, only
 // the broker to which a link connects sees the link's certificate. Other messages between regions, such as votes, are
 // authenticated by the gossip key alone.
+//
+// # Routes
+//
+// A route gives access to all accounts of a cluster. Both of its ends therefore require that the other's certificate
+//
+//   - is signed by a trusted CA;
+//   - names a host, unlike a client's;
+//   - names no other region, and names this one if the verifier's own certificate does and has the same issuer;
+//   - is endorsed with a current gossip key.
+//
+// An endorsement is an additional certificate at the end of the chain. It has the broker's public key, and is signed with
+// an Ed25519 key that derives from the gossip key. A broker creates it for each handshake. A key rotation thus locks out
+// even a thief who also has a broker's certificate. The password of routes could not do that, because a running
+// nats-server cannot change it without reloading its accounts.
 //
 // # Rejected peers
 //

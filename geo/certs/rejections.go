@@ -70,6 +70,7 @@ func (r refusal) Error() string { return string(r) }
 // reasons maps substrings of crypto/tls errors to explanations.
 var reasons = []struct{ part, why string }{
 	{ErrRegion.Error(), ""}, // self-explanatory
+	{ErrNotBroker.Error(), ""},
 	{"signed by unknown authority", "its certificate is not signed by a CA in tls.ca"},
 	{"is before ", "its certificate is not valid yet, or the clock of one side is wrong"},
 	{"certificate has expired", "its certificate has expired"},

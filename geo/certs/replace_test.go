@@ -79,7 +79,7 @@ func (s *site) checkConnects(when string, server, client *tls.Config) {
 func TestRunningPeersConnectThroughoutCAReplacement(t *testing.T) {
 	s := newSite(t)
 	node, client := s.load(s.node), s.load(s.client)
-	server, dialer := node.Peers(), ForRegion(client.Client(), "us")
+	server, dialer := node.Server(RequireClientCert), ForRegion(client.Client(), "us")
 	oldClient := &tls.Config{Certificates: []tls.Certificate{*client.certificate()}}
 	for range 2 {
 		before := node.Authorities()

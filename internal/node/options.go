@@ -48,36 +48,11 @@ func brokerConfig(cfg *configs.Config, storageSecret []byte, keys [][]byte, iden
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,
 		Listen: cfg.Listen.NATS, ClientAdvertise: cfg.Advertise.NATS, NoAdvertise: cfg.Broker.NoAdvertise,
-		Brokers: cfg.Broker.Brokers, ClusterListen: cfg.Listen.Cluster, ClusterAdvertise: routeAddress(cfg, identity), Routes: cfg.Broker.Routes,
+		Brokers: cfg.Broker.Brokers, ClusterListen: cfg.Listen.Cluster, Routes: cfg.Broker.Routes,
 		LeafListen: cfg.Listen.Leaf, LeafAdvertise: cfg.Advertise.Leaf,
 		MaxPayload: int64(cfg.Broker.MaxPayload), MaxStore: int64(cfg.Broker.MaxStore),
 		Secret: storageSecret, Keys: keys, Identity: identity, Verify: cfg.TLS.Verify, Optional: cfg.TLS.Optional, Shut: blocked, Log: log,
 	}
-}
-
-// routeAddress returns the address that the brokers of a cluster announce for this one, or "" for its IP address.
-//
-// A broker that learns of another from a third one dials the announced address. At an IP address, nats-server expects a
-// certificate for that address or for the host of a configured route. A certificate that names only the node's own host
-// is rejected, and the server dials again without end. Such a node therefore announces its name. Other nodes do not,
-// because their advertised name may belong to a load balancer without the cluster port.
-func routeAddress(cfg *configs.Config, identity *certs.Identity) string {
-	if cfg.Broker.Brokers <= 1 || identity == nil || cfg.TLS.Optional {
-		return ""
-	}
-	name, _, _ := net.SplitHostPort(cfg.Advertise.Gossip) // empty if the option is not set
-	_, port, _ := net.SplitHostPort(cfg.Listen.Cluster)
-	pair, _ := identity.Peers().GetCertificate(nil) // cannot fail
-	if net.ParseIP(name) != nil || port == "0" || pair.Leaf.VerifyHostname(name) != nil {
-		return ""
-	}
-	for _, route := range cfg.Broker.Routes {
-		host, _, _ := net.SplitHostPort(route)
-		if host != name && pair.Leaf.VerifyHostname(host) == nil { // the brokers share a certificate
-			return ""
-		}
-	}
-	return net.JoinHostPort(name, port)
 }
 
 // natsURL returns the broker's URL for clients and other regions.

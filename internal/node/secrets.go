@@ -15,6 +15,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/wire"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/sys"
 )
@@ -84,7 +85,8 @@ func openBroker(ctx context.Context, cfg broker.Config) (*broker.Broker, error) 
 	if cfg.Brokers <= 1 || len(cfg.Keys) == 0 || datadir.HasStreams(cfg.Data) {
 		return broker.Open(ctx, cfg)
 	}
-	peers := wire.Peers{Cluster: cfg.Cluster, Routes: cfg.Routes, Identity: cfg.Identity}
+	secure := cfg.Identity.Routes(geo.Region(cfg.Cluster), func() [][]byte { return cfg.Keys })
+	peers := wire.Peers{Cluster: cfg.Cluster, Routes: cfg.Routes, TLS: secure}
 	secret := peers.FetchSecret(ctx, cfg.Keys)
 	if secret == nil {
 		// The cluster is new, or its other brokers are down. In the second case they may return with another secret.

@@ -103,7 +103,7 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 }
 
 // The second and the third broker learn of each other only from the first. Their certificates name a host, but no IP address.
-func TestBrokersDiscoverEachOtherByCertifiedName(t *testing.T) {
+func TestBrokersDiscoverEachOtherWithoutCertifiedAddresses(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
 	names := []geo.Region{"us-east-1", "us-east-2", "us-east-3"}

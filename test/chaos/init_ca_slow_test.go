@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/configs"
 	"geomq/geo/certs"
 	"geomq/internal/testkit/must"
 )
@@ -105,6 +106,11 @@ func (g *generated) awaitRefusal(step, text string) {
 func (g *generated) checkRouteDialTrusts(stopped *daemon) {
 	id, err := certs.Load(certs.In(g.path(stopped.name), "node"))
 	must.NoError(g.t, err)
+	cfg, err := configs.Load(g.path(stopped.name, "geomq.yaml"))
+	must.NoError(g.t, err)
+	key, err := cfg.Gossip.Key.Derived()
+	must.NoError(g.t, err)
+	secure := id.Routes("east", func() [][]byte { return [][]byte{key} })
 	listener, err := net.Listen("tcp", stopped.host+":6222")
 	must.NoError(g.t, err)
 	defer listener.Close()
@@ -114,7 +120,7 @@ func (g *generated) checkRouteDialTrusts(stopped *daemon) {
 	must.NoError(g.t, err)
 	defer conn.Close()
 	must.NoError(g.t, conn.SetDeadline(deadline))
-	if err := tls.Server(conn, id.Peers()).Handshake(); err != nil {
+	if err := tls.Server(conn, secure).Handshake(); err != nil {
 		g.t.Fatalf("a running broker cannot open a route to %s: %v", stopped.name, err)
 	}
 }

@@ -35,6 +35,8 @@ type Config struct {
 	Users                        bool // clients may be listed users, who can always present certificates
 	Log                          *slog.Logger
 
+	// Keys, if set, returns the current keys that endorse the certificates of routes, primary first. The default is Shared.
+	Keys func() [][]byte
 	// SharingKey, if set, returns the key with which Shared is encrypted for new brokers, or nil if it must not be sent yet.
 	SharingKey func() []byte
 	// Teams returns the team accounts, which have JetStream enabled.

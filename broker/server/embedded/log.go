@@ -70,6 +70,8 @@ func sequenceMismatch(format string, args []any) (id streamID, found bool) {
 
 const plaintextWarning = "Plaintext passwords detected, use nkeys or bcrypt"
 
+const unverifiedRoutesWarning = "TLS certificate chain and hostname of solicited routes will not be verified. DO NOT USE IN PRODUCTION!"
+
 // serverLog forwards the server's log to slog and records write errors and the last error. With a custom logger the
 // server's Fatalf does not exit, so the last error is the only information about a failed start.
 type serverLog struct {
@@ -115,6 +117,9 @@ func (l *serverLog) Tracef(format string, args ...any) {}
 func (l *serverLog) Warnf(format string, args ...any) {
 	if format == plaintextWarning {
 		return // they are derived, and stored only in a private file
+	}
+	if format == unverifiedRoutesWarning {
+		return // certs.Identity.Routes verifies them in a callback
 	}
 	l.log.Warn(fmt.Sprintf(format, args...))
 	if warning, ok := private.ParseWarning(format, args); ok && l.unloadable != nil {

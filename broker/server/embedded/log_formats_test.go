@@ -40,6 +40,7 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 		"Noticef(" + strconv.Quote(leaderNotice) + ", account, streamName)",
 		"Noticef(" + strconv.Quote(consumerLeaderNotice) + ", ca.Client.serviceAccount(), streamName, consumerName)",
 		"Warnf(" + strconv.Quote(plaintextWarning),
+		"clusterTLSInsecureWarning = " + strconv.Quote(unverifiedRoutesWarning),
 		"Errorf(" + strconv.Quote(streamWriteError) + ", mset.acc.Name, mset.cfg.Name, err)",
 		// These add the prefixes below.
 		`Errorf(fmt.Sprintf("Filestore [%s] %s", fs.cfg.Name, format), args...)`,

@@ -7,12 +7,10 @@ import (
 	"net"
 	"strconv"
 	"syscall"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/server/private"
 	"geomq/geo/certs"
 	"geomq/internal/sys"
 )
@@ -20,9 +18,6 @@ import (
 // handshakeTimeout is the server's timeout for TLS and for the login, in seconds. The default of 2 is too short on a machine that
 // starts many brokers, and on a path with a full queue.
 const handshakeTimeout = 10.0
-
-// routeCAInterval is shorter than the second after which the server dials a failed route again.
-const routeCAInterval = 500 * time.Millisecond
 
 // secure enables TLS, with certificates that are reloaded when they change.
 func (c Config) secure(opts *server.Options) {
@@ -35,30 +30,7 @@ func (c Config) secure(opts *server.Options) {
 		opts.LeafNode.TLSConfig, opts.LeafNode.TLSTimeout = c.Identity.Server(c.clientAuth()), handshakeTimeout
 	}
 	if c.Clustered() && !c.Optional { // see openRoutes
-		opts.Cluster.TLSConfig, opts.Cluster.TLSTimeout = c.Identity.Peers(), handshakeTimeout
-	}
-}
-
-// reloadRouteCAs gives s the current CAs for the routes that it dials, until it shuts down. initial is the
-// configuration with which it was started. For the connections that it accepts, each handshake reloads the CAs.
-func reloadRouteCAs(s *server.Server, initial *tls.Config) {
-	stopped := make(chan struct{})
-	go func() {
-		s.WaitForShutdown()
-		close(stopped)
-	}()
-	ticker := time.NewTicker(routeCAInterval)
-	defer ticker.Stop()
-	for applied := initial; ; {
-		select {
-		case <-stopped:
-			return
-		case <-ticker.C:
-		}
-		if current := certs.Current(initial); current.RootCAs != applied.RootCAs {
-			private.SetRouteTLS(s, current)
-			applied = current
-		}
+		opts.Cluster.TLSConfig, opts.Cluster.TLSTimeout = c.routeTLS(), handshakeTimeout
 	}
 }
 
@@ -97,7 +69,7 @@ func (e *Server) openRoutes() error {
 		e.cfg.ClusterAdvertise = listener.Addr().String()
 	}
 	e.cfg.ClusterListen = "127.0.0.1:0"
-	e.routes = openRoutePort(certs.NewDualListener(listener, e.cfg.Identity.Server(certs.RequireClientCert)), func() *net.TCPAddr {
+	e.routes = openRoutePort(certs.NewDualListener(listener, e.cfg.routeTLS()), func() *net.TCPAddr {
 		if s := e.Running(); s != nil {
 			return s.ClusterAddr()
 		}

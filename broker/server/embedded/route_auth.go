@@ -1,16 +1,26 @@
 package embedded
 
 import (
+	"context"
 	"crypto/subtle"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/access"
 	"geomq/broker/server/private"
 	"geomq/broker/server/wire"
+	"geomq/geo"
+	"geomq/geo/certs"
 )
 
-// routeAuthenticator admits the routes of a cluster's brokers, and answers requests for their secret.
+// routeAuthenticator answers requests for the cluster's secret, and admits the routes of brokers that have it. That keeps
+// out a broker whose streams would have other subjects. With TLS, the handshake has already authenticated the peer.
 type routeAuthenticator struct{ cfg Config }
 
 // Check implements server.Authentication.
@@ -32,5 +42,43 @@ func isSecretRequest(args []any) bool {
 }
 
 func (c Config) peers() wire.Peers {
-	return wire.Peers{Cluster: c.Cluster, Routes: c.Routes, Identity: c.Identity}
+	return wire.Peers{Cluster: c.Cluster, Routes: c.Routes, TLS: c.routeTLS()}
+}
+
+// routeTLS returns the TLS configuration for both ends of routes, or nil without TLS.
+func (c Config) routeTLS() *tls.Config {
+	keys := c.Keys
+	if keys == nil {
+		keys = func() [][]byte { return [][]byte{c.Shared} }
+	}
+	return c.Identity.Routes(geo.Region(c.Cluster), keys)
+}
+
+// checkPeers logs why this broker refuses the certificates of running peers. The node would report that only once it has
+// joined the cluster. It returns an error if a peer runs an earlier release and no other peer is acceptable.
+func (c Config) checkPeers(ctx context.Context) error {
+	if !c.Clustered() || c.Identity == nil {
+		return nil
+	}
+	results := make([]error, len(c.Routes))
+	var dialing sync.WaitGroup
+	for i, route := range c.Routes {
+		dialing.Go(func() { _, results[i] = c.routeInfo(ctx, route) })
+	}
+	dialing.Wait()
+
+	var outdated []string
+	for i, err := range results {
+		switch {
+		case errors.Is(err, certs.ErrNoEndorsement):
+			outdated = append(outdated, c.Routes[i])
+		case errors.Is(err, certs.ErrNotBroker), certs.Refused(err) && !c.Optional:
+			c.Log.Warn("cannot open a route to a broker of this region", "address", c.Routes[i], "error", err)
+		}
+	}
+	if len(outdated) == 0 || slices.Contains(results, nil) {
+		return nil
+	}
+	return fmt.Errorf("this version cannot share a cluster with 0.5.0 or earlier, which still runs at %s: "+
+		"drain the region, stop all its brokers, and then start them with this version", strings.Join(outdated, ", "))
 }

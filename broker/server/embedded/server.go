@@ -63,6 +63,9 @@ func (e *Server) Start(ctx context.Context) error {
 	if err := e.checkPorts(); err != nil {
 		return err
 	}
+	if err := e.cfg.checkPeers(ctx); err != nil {
+		return err
+	}
 	if err := e.cfg.AwaitUniqueName(ctx); err != nil {
 		return err
 	}
@@ -392,9 +395,6 @@ func (e *Server) launch(ctx context.Context) error {
 		}
 	}
 	e.keepPorts(s)
-	if opts.Cluster.TLSConfig != nil {
-		go reloadRouteCAs(s, opts.Cluster.TLSConfig)
-	}
 	return nil
 }
 

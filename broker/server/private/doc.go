@@ -34,7 +34,6 @@
 //	connections' backlogs and sockets   connections.go  backpressure.TestOnlyProducersAreSlowedUntilPeerPressureExpires
 //	queued bytes, pacing consumers      queues.go       backpressure.TestJetStreamConsumerWaitsForMemory
 //	removing imports                    imports.go      TestServerFunctionSignatures
-//	the CAs of new routes               routes.go       TestServerFunctionSignatures, chaos.TestSlowCAReplacement
 //	delivering messages to clients      sender.go       TestServerFunctionSignatures
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
 //	the status of a replaced consumer   mask.go         broker.TestImportKeepsMembersAndPendingMessages

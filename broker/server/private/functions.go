@@ -47,16 +47,6 @@ func findID(stream unsafe.Pointer, id string) *ID
 //go:linkname addID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
 func addID(stream unsafe.Pointer, id *ID)
 
-// getOptions returns the server's options.
-//
-//go:linkname getOptions github.com/nats-io/nats-server/v2/server.(*Server).getOpts
-func getOptions(s *server.Server) *server.Options
-
-// setOptions replaces the server's options, without applying them to anything that is running.
-//
-//go:linkname setOptions github.com/nats-io/nats-server/v2/server.(*Server).setOpts
-func setOptions(s *server.Server, opts *server.Options)
-
 // removeServiceImport removes an account's import from another account.
 //
 //go:linkname removeServiceImport github.com/nats-io/nats-server/v2/server.(*Account).removeServiceImport

@@ -14,23 +14,21 @@ import (
 	"math"
 	"net"
 	"time"
-
-	"geomq/geo/certs"
 )
 
 // Peers are the route ports of a cluster's other brokers, which a broker queries before it joins them.
 type Peers struct {
-	Cluster  string
-	Routes   []string
-	Identity *certs.Identity // nil without TLS
+	Cluster string
+	Routes  []string
+	TLS     *tls.Config // from certs.Identity.Routes; nil without TLS
 }
 
 // Dial connects to a route address. The connection is closed when ctx is cancelled.
 func (p Peers) Dial(ctx context.Context, route string) (conn net.Conn, lines *bufio.Scanner, err error) {
-	if p.Identity == nil {
+	if p.TLS == nil {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", route)
 	} else {
-		conn, err = (&tls.Dialer{Config: p.Identity.Peers()}).DialContext(ctx, "tcp", route)
+		conn, err = (&tls.Dialer{Config: p.TLS}).DialContext(ctx, "tcp", route)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -41,7 +39,7 @@ func (p Peers) Dial(ctx context.Context, route string) (conn net.Conn, lines *bu
 	return conn, lines, nil
 }
 
-// Routes are authenticated with the cluster's first key, which a broker with a new disk may no longer have. Before it has
+// A cluster's secret derives from its first key, which a broker with a new disk may no longer have. Before it has
 // joined, it knows only the route addresses of its peers. It therefore connects to those as SecretUser. A peer refuses that
 // route, and its error message carries the secret, encrypted with its current key.
 const (

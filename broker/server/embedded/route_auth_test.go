@@ -1,0 +1,58 @@
+package embedded
+
+import (
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"geomq/geo/certs"
+	"geomq/internal/testkit/must"
+)
+
+// routePeer returns the address of a route port that greets its callers.
+func routePeer(t *testing.T, secure *tls.Config) string {
+	listener := must.Get(tls.Listen("tcp", "127.0.0.1:0", secure))(t)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.WriteString(conn, "INFO {}\r\n") // fails if the caller refuses the certificate
+			conn.Close()
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func TestStartExplainsRefusedPeers(t *testing.T) {
+	files := must.Get(certs.Create(t.TempDir(), "brokers", []string{"127.0.0.1"}))(t)
+	own := Config{Cluster: "us-east", Brokers: 3, Shared: []byte("key"), Identity: must.Get(certs.Load(files))(t)}
+	stranger := own
+	stranger.Shared = []byte("another key")
+	current, otherKey := routePeer(t, own.routeTLS()), routePeer(t, stranger.routeTLS())
+	outdated := routePeer(t, own.Identity.Server(certs.RequireClientCert))
+
+	for _, c := range []struct {
+		name             string
+		routes           []string
+		failure, warning string
+	}{
+		{"an earlier release", []string{outdated}, "0.5.0 or earlier, which still runs at " + outdated, ""},
+		{"an earlier release beside this one", []string{outdated, current}, "", ""},
+		{"another key", []string{otherKey, current}, "", "differ in gossip.key"},
+	} {
+		var logged strings.Builder
+		own.Routes, own.Log = c.routes, slog.New(slog.NewTextHandler(&logged, nil))
+		err := own.checkPeers(t.Context())
+		if (err == nil) != (c.failure == "") || err != nil && !strings.Contains(err.Error(), c.failure) {
+			t.Errorf("%s: got %v, want %q", c.name, err, c.failure)
+		}
+		if !strings.Contains(logged.String(), c.warning) {
+			t.Errorf("%s: the log lacks %q: %s", c.name, c.warning, &logged)
+		}
+	}
+}
