@@ -56,7 +56,7 @@ type Broker struct {
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
 	blocks  *blocks.Manager
-	store   *logstore.Store // nil unless usesEngine
+	store   *logstore.Store // nil unless UsesEngine
 	parts   part.Stores
 	memory  *backpressure.Controller
 
@@ -109,7 +109,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
 	})
 	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
-	if usesEngine {
+	if UsesEngine {
 		b.store = newStore(b)
 		b.parts = b.store
 	}

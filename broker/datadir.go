@@ -18,7 +18,7 @@ import (
 
 // Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.
 func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
-	if usesEngine {
+	if UsesEngine {
 		return storedTopics(data)
 	}
 	dirs, err := os.ReadDir(datadir.Streams(data))

@@ -2,5 +2,5 @@
 
 package broker
 
-// usesEngine is set by the build tag engine. It stores logs in package logstore instead of JetStream's streams.
-const usesEngine = false
+// UsesEngine is set by the build tag engine. Logs are then stored by package logstore instead of JetStream. Only tests set it.
+const UsesEngine = false

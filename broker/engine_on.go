@@ -2,4 +2,5 @@
 
 package broker
 
-const usesEngine = true
+// UsesEngine is set by the build tag engine.
+const UsesEngine = true

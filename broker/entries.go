@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"geomq/broker/log/storage"
-	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -49,17 +48,10 @@ func (l *CommitLog) Written() <-chan struct{} {
 }
 
 // Newest returns the offset of the newest entry that matches any of the topics, or 0 if there is none.
-func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo.Offset, err error) {
-	if store := l.broker.store; store != nil {
-		return store.Newest(ctx, l.id, topics)
-	}
-	for _, topic := range topics {
-		found, err := l.broker.api.NewestAt(ctx, l.id.Stream(), string(topic))
-		if err == nil {
-			newest = max(newest, geo.Offset(found.Sequence))
-		} else if !jsapi.HasCode(err, jsapi.CodeNoMessage) {
-			return 0, fmt.Errorf("look for the newest entry of %s in %s: %w", topic, l.id, err)
-		}
+func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (geo.Offset, error) {
+	newest, err := l.broker.api.Newest(ctx, l.id, topics)
+	if err != nil {
+		return 0, fmt.Errorf("look for the newest entry of %q in %s: %w", topics, l.id, err)
 	}
 	return newest, nil
 }

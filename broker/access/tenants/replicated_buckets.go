@@ -83,11 +83,8 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 // enableReads waits until the bucket has caught up with the log, and then enables the direct gets with which clients
 // read. Before that, existing keys would appear to be missing.
 func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
-	last := uint64(0)
-	newest, err := b.API.NewestAt(ctx, log.Stream(), string(bucket.Topic()))
-	if err == nil {
-		last = newest.Sequence
-	} else if !jsapi.HasCode(err, jsapi.CodeNoMessage) {
+	last, err := b.API.Newest(ctx, log, geo.Topics{bucket.Topic()})
+	if err != nil {
 		return err
 	}
 	for {
@@ -95,7 +92,7 @@ func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.Com
 		if err != nil {
 			return err
 		}
-		if info.State.LastSeq >= last {
+		if info.State.LastSeq >= uint64(last) {
 			next := info.Config
 			next.AllowDirect = true
 			if err := b.API.UpdateStream(ctx, next); err != nil {

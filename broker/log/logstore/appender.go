@@ -51,7 +51,7 @@ func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg storage.Appe
 		a.kept = info.State.LastTime.UnixNano()
 	}
 	a.applied.Store(uint64(cfg.Last))
-	a.running, a.stop = context.WithCancelCause(context.Background())
+	a.running, a.stop = context.WithCancelCause(*s.running.Load())
 	return a, nil
 }
 

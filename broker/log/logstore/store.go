@@ -49,6 +49,8 @@ type Store struct {
 	cfg         Config
 	engine      atomic.Pointer[engine.Engine] // nil while the Store is stopped
 	definitions definitionCache
+	// running is cancelled when the engine stops.
+	running atomic.Pointer[context.Context]
 
 	lifecycle sync.Mutex // held by Start and Stop
 	stopTasks func()
@@ -81,19 +83,20 @@ func (s *Store) Start(ctx context.Context) error {
 	if err := s.reportLostTails(ctx, e); err != nil {
 		return errors.Join(err, e.Close())
 	}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	s.running.Store(&ctx)
 	s.engine.Store(e)
 
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.enforceRetention(ctx, e) })
 	s.stopTasks = func() {
-		cancel()
+		cancel(classified{errStopped, jsapi.ErrRefused})
 		tasks.Wait()
 	}
 	return nil
 }
 
-// Stop hands over this broker's leaderships, and closes the engine and all readers. It is idempotent.
+// Stop hands over this broker's leaderships, and closes the engine, all readers and all Appenders. It is idempotent.
 func (s *Store) Stop() error {
 	s.lifecycle.Lock()
 	defer s.lifecycle.Unlock()

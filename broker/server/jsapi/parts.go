@@ -14,6 +14,8 @@ type Parts interface {
 	Info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error)
 	// Infos describes all logs, apart from those whose leaders are silent.
 	Infos(ctx context.Context) (infos []*server.StreamInfo, silent []geo.CommitLog, err error)
+	// Newest returns the offset of the newest entry that matches a topic, or 0.
+	Newest(ctx context.Context, id geo.CommitLog, topics geo.Topics) (geo.Offset, error)
 	// Names lists all logs.
 	Names() []geo.CommitLog
 	Leads(id geo.CommitLog) bool
@@ -26,4 +28,20 @@ func (c *Client) partOf(stream string) (geo.CommitLog, bool) {
 	}
 	id, err := geo.ParseLogOrView(stream)
 	return id, err == nil
+}
+
+// Newest returns the offset of a log's newest entry that matches any of the topics, or 0 if there is none.
+func (c *Client) Newest(ctx context.Context, id geo.CommitLog, topics geo.Topics) (newest geo.Offset, _ error) {
+	if c.Parts != nil {
+		return c.Parts.Newest(ctx, id, topics)
+	}
+	for _, topic := range topics {
+		found, err := c.NewestAt(ctx, id.Stream(), string(topic))
+		if err == nil {
+			newest = max(newest, geo.Offset(found.Sequence))
+		} else if !HasCode(err, CodeNoMessage) {
+			return 0, err
+		}
+	}
+	return newest, nil
 }
