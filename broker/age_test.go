@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -9,9 +10,11 @@ import (
 
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // It covers a replica and a restored origin.
@@ -56,17 +59,23 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.replicas}); err != nil {
 		t.Fatal(err)
 	}
-	js, err := connect(t, l.broker).JetStream(nats.MaxWait(testkit.RequestTimeout))
+	client := connect(t, l.broker)
+	js, err := client.JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
+	isCanonical := UsesEngine && l.role == streams.Origin // clients read what the producer has sent, with the origin's time
 	for i := range entries {
-		var response server.JSApiMsgGetResponse
-		if err := l.broker.api.Call(deadline(t), "STREAM.MSG.GET."+l.id.Stream(), server.JSApiMsgGetRequest{Seq: uint64(i) + 1}, &response); err != nil {
-			t.Fatal(err)
+		response := apiResponse[server.JSApiMsgGetResponse](t, client, jsapi.GetEndpoint+l.id.Stream(), fmt.Sprintf(`{"seq":%d}`, i+1))
+		stored := response.Message.Time
+		if isCanonical {
+			stored = time.Unix(0, must.Get(l.Entry(deadline(t), geo.Offset(i+1)))(t).Kept)
 		}
-		if off := response.Message.Time.Sub(now.Add(-kept[i])); off < 0 || off > time.Minute {
+		if off := stored.Sub(now.Add(-kept[i])); off < 0 || off > time.Minute {
 			t.Errorf("entry %d of age %s has a timestamp that is %s too new", i+1, ages[i], off)
+		}
+		if isCanonical {
+			continue
 		}
 		header, err := nats.DecodeHeadersMsg(response.Message.Header)
 		if err != nil || header.Get("Gq-Nats-Msg-Id") != "same" {
@@ -81,6 +90,9 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	next, err := l.broker.Lookup(deadline(t), target)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if isCanonical {
+		return
 	}
 	for i, e := range readTo(t, next, 1, 5) { // same offsets, but they must not be decoded as escaped entries
 		if entry.Value(e.Header, "Geomq-Time") == nil || string(e.Subject) != "next."+string(l.id.Log)+".x" {

@@ -14,6 +14,7 @@ import (
 // While a replica catches up, every entry that a reader could have seen must survive a kill, and no index may turn
 // unwritten entries into a hole. Each trim writes the index.
 func TestVisibleEntriesSurviveKill(t *testing.T) {
+	skipOnEngine(t, "block files")
 	cfg := testConfig(t, "eu-west")
 	l := openReplica(t, openBroker(t, cfg), 1)
 	a, err := l.Appender(deadline(t), storage.AppenderConfig{})

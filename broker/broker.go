@@ -117,6 +117,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.openLogins()
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
+		Queued: b.queued,
 	})
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))
@@ -279,6 +280,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.applyTeamLimits()
 	if b.store != nil {
+		b.store.AwaitProducers(ctx)
 		return nil
 	}
 	if b.hasNode() {
@@ -364,6 +366,9 @@ func (b *Broker) Restart(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
+	if b.store != nil {
+		b.store.AwaitProducers(ctx)
+	}
 	return nil
 }
 

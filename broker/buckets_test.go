@@ -222,6 +222,7 @@ func TestBucketHistoryLimitSurvivesFence(t *testing.T) {
 		t.Fatal(err)
 	}
 	put()
+	await(t, func() bool { return extentOf(t, log).Entries <= 2 }) // the storage engine compacts in the background
 	if e := extentOf(t, log); e.Entries != 2 || e.Last != 6 {
 		t.Errorf("the log holds %+v", e)
 	}

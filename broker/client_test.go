@@ -199,7 +199,11 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	if err := errors.Join(replica.PutSeal(deadline(t), sealOf(0)), replica.Trim(deadline(t), 3)); err != nil {
 		t.Fatal(err)
 	}
-	for _, stream := range []string{foreign.Stream(), storage.SealStream(foreign)} {
+	visible := []string{foreign.Stream(), storage.SealStream(foreign)}
+	if UsesEngine { // seals are not a stream
+		visible[1] = orders.Stream()
+	}
+	for _, stream := range visible {
 		for subject, body := range map[string]string{
 			"$JS.API.STREAM.INFO." + stream: `{"subjects_filter":">","deleted_details":true}`, "$JS.us-east.API.STREAM.INFO." + stream: "",
 			"$JS.API.STREAM.LIST": "", "$JS.API.STREAM.NAMES": `{"subject":"geomq.>"}`, "$JS.API.INFO": "",

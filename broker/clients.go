@@ -188,7 +188,11 @@ func (b *Broker) Sender(streams []string) (*embedded.Sender, error) {
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
 func (b *Broker) Monitoring() http.Handler {
-	return access.Monitoring(b.server, b.virtual, b.consumers)
+	parts := func() []server.StreamDetail { return nil }
+	if b.store != nil {
+		parts = b.store.Details
+	}
+	return access.Monitoring(b.server, parts, b.virtual, b.consumers)
 }
 
 // Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.

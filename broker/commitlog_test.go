@@ -196,6 +196,7 @@ func TestOpenOriginUpdatesSettings(t *testing.T) {
 
 // The streams are created as other tools might create them.
 func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
+	skipOnEngine(t, "streams for logs")
 	t.Parallel()
 	plain := func() server.StreamConfig {
 		return server.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, Storage: server.FileStorage, Replicas: 1,

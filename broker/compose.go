@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -132,4 +133,14 @@ func (l logStream) Change(ctx context.Context, edit func(*server.StreamInfo) (se
 	}
 	l.broker.unsaved.Delete(l.id)
 	return nil
+}
+
+// Unfence is storage.Fencer.Unfence. It returns a *jsapi.ConflictError if a client's stream captures any of the topics.
+func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
+	if l.broker.store != nil && l.role == streams.Origin { // JetStream checks that for its own streams
+		if err := l.broker.claim(ctx, l.id, topics); err != nil {
+			return fmt.Errorf("unfence %s: %w", l.id, err)
+		}
+	}
+	return l.fenceLog.Unfence(ctx, topics)
 }

@@ -16,6 +16,7 @@ import (
 
 // A kill just after a block became full leaves a compressed file and an empty one, which the server drops at its start.
 func TestStartDecompressesTheNewestBlock(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	cfg.Compressed = func(geo.CommitLog) bool { return true }

@@ -66,6 +66,9 @@ type Config struct {
 	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
 	// Looking up such a log fails while the broker cannot enforce this.
 	Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
+	// Ceiling, if not nil, takes the place of Reserved for the logs with one copy in the storage engine. The function that it returns
+	// reports the last offset that a producer's message may have. That is called for each message, and must not block.
+	Ceiling func(geo.CommitLog) func() geo.Offset
 	// Boot identifies the page cache of Data: it must change when the machine reboots or the file system is mounted again.
 	// If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string

@@ -186,6 +186,7 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 
 // A record that the leader has not written fences it, as that of a successor does.
 func TestFencedLeaderDeliversOnlyAfterLoadingAgain(t *testing.T) {
+	skipOnEngine(t, "a stream for cursors")
 	t.Parallel()
 	r := openGroupRegion(t, true)
 	messages := r.consume()
@@ -276,6 +277,7 @@ func TestCursorTakesWildcardsInStoredSubjectsLiterally(t *testing.T) {
 }
 
 func TestSnapshotsBoundTheStateStream(t *testing.T) {
+	skipOnEngine(t, "a stream for cursors")
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	const writes = 2000
@@ -291,6 +293,7 @@ func TestSnapshotsBoundTheStateStream(t *testing.T) {
 }
 
 func TestCursorWithoutAFilterIgnoresFillers(t *testing.T) {
+	skipOnEngine(t, "fillers")
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	before := r.startCursor("BEFORE", ">")
@@ -308,6 +311,7 @@ func TestCursorWithoutAFilterIgnoresFillers(t *testing.T) {
 }
 
 func TestNewLogDoesNotInheritCursors(t *testing.T) {
+	skipOnEngine(t, "a stream for cursors")
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	cfg := r.brokers[0].cfg
@@ -387,10 +391,14 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name)) // it waits for the earlier changes
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
-	info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
-	must.NoError(r.t, err)
-	if info.State.LastSeq >= changes {
-		t.Errorf("%d changes took %d writes", changes, info.State.LastSeq)
+	var writes uint64
+	if UsesEngine {
+		writes = must.Get(r.brokers[0].store.StateLog(orders).Last(deadline(t)))(t).Sequence
+	} else {
+		writes = must.Get(r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream))(t).State.LastSeq
+	}
+	if writes >= changes {
+		t.Errorf("%d changes took %d writes", changes, writes)
 	}
 }
 

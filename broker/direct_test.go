@@ -11,6 +11,7 @@ import (
 )
 
 func TestSupersededAppenderCannotWrite(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {

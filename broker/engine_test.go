@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -45,6 +47,7 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 
 // After a failed write, JetStream stops responding to producers even if space is freed.
 func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
+	skipOnEngine(t, "to be restarted after a failed write")
 	if parallel.Isolate(t) {
 		return
 	}
@@ -89,6 +92,7 @@ func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
 }
 
 func TestJournalReportsFullDisk(t *testing.T) {
+	skipOnEngine(t, "to be restarted after a failed write")
 	if parallel.Isolate(t) {
 		return
 	}
@@ -232,5 +236,38 @@ func TestFailedRestartCanBeRetried(t *testing.T) {
 	b.Close()
 	if err := b.Restart(deadline(t)); !errors.Is(err, jsapi.ErrClosed) {
 		t.Fatalf("after Close: %v", err)
+	}
+}
+
+// The storage engine opens its files again by itself. It knows that the failed write was not acknowledged, so nothing is unclean.
+func TestLogContinuesAfterFailedWrite(t *testing.T) {
+	if !UsesEngine {
+		t.Skip("JetStream has to be restarted")
+	}
+	if parallel.Isolate(t) {
+		return
+	}
+	cfg := testConfig(t, "us-east")
+	cfg.TailLost = func(id geo.CommitLog) error { return fmt.Errorf("%s is unclean", id) }
+	b := openBroker(t, cfg)
+	l := openOrigin(t, b)
+	js := must.Get(connect(t, b).JetStream(nats.MaxWait(500 * time.Millisecond)))(t)
+	free := fullDisk(t, 4<<20)
+	large, acked := make([]byte, 100<<10), geo.Offset(0)
+	for ; acked < 100; acked++ {
+		rand.Read(large) // the WAL is compressed
+		if _, err := js.Publish("orders.a", large, nats.RetryAttempts(0)); err != nil {
+			break
+		}
+	}
+	free()
+	if acked == 0 || acked == 100 {
+		t.Fatalf("the disk failed after %d messages", acked)
+	}
+	await(t, func() bool { _, err := js.Publish("orders.a", []byte("after")); return err == nil })
+	must.NoError(t, b.engine.Failing())
+	must.NoError(t, b.Restart(deadline(t)))
+	if e := extentOf(t, l); e.Last <= acked || e.First != 1 || e.Entries != uint64(e.Last) {
+		t.Fatalf("%d messages were acknowledged, the log holds %+v", acked+1, e)
 	}
 }

@@ -55,6 +55,7 @@ func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 
 // The test bypasses the Appender's own check, to see what the server accepts from a faulty link.
 func TestServerAcceptsOnlyNextOffset(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	conn, err := l.broker.engine.Dial(deadline(t), "test")
 	if err != nil {
@@ -96,7 +97,7 @@ func TestSecondWriterIsFenced(t *testing.T) {
 			if err := late.Append(deadline(t), makeEntries(1501, 1501)); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, storage.ErrSequence) {
 				t.Fatalf("a fenced appender continued: %v", err)
 			}
-			if w == direct { // it checks the end before its first entry
+			if w == direct || UsesEngine { // it checks the end before its first entry
 				return
 			}
 			if err := connection().Ping(deadline(t)); err != nil {

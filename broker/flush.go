@@ -12,8 +12,8 @@ import (
 // Flush syncs everything that the log's stream has acknowledged to this server's disk, regardless of the sync policy.
 // It does nothing on a server without a copy.
 func (l *CommitLog) Flush(ctx context.Context) error {
-	if l.broker.store != nil { // it acknowledges only what is on disk
-		return nil
+	if store := l.broker.store; store != nil {
+		return store.Flush(ctx, l.id)
 	}
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {

@@ -28,6 +28,7 @@ func (s flushSpy) FlushAllPending() error {
 
 // With SyncAlways, entries are synced in groups, and before they are reported as applied.
 func TestAppenderUsesGroupCommit(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {

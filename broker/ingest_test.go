@@ -93,6 +93,7 @@ func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 // Opening a replica must not take the subject from its Appender. A subject that does not match the secret is still
 // rejected.
 func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
@@ -123,6 +124,7 @@ func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 }
 
 func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1).as(published)
 	info, err := b.info(deadline(t), l.id)
@@ -154,6 +156,7 @@ func TestNothingIsStoredAfterRejectedEntry(t *testing.T) {
 
 // Most links are idle, so the connection and the takeover wait for the first entry.
 func TestIdleAppenderHoldsNoResources(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	await(t, b.virtual.Ready) // it connects in the background

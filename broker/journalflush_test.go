@@ -39,6 +39,7 @@ func (s *syncs) of(name string) int {
 
 // Each Put syncs the block that holds its record before it returns.
 func TestPutSyncsBeforeReturning(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	j := openJournal(t, b, storage.JournalConfig{Flush: true})
@@ -61,6 +62,7 @@ func TestPutSyncsBeforeReturning(t *testing.T) {
 
 // The first writer died between the ack and the sync.
 func TestPutSyncsExistingRecord(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	b := openBroker(t, testConfig(t, "us-east"))
 	put(t, openJournal(t, b, storage.JournalConfig{}), "a", "1")
 	j := openJournal(t, b, storage.JournalConfig{Flush: true})
@@ -71,6 +73,7 @@ func TestPutSyncsExistingRecord(t *testing.T) {
 }
 
 func TestWithoutFlushNothingIsSynced(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
 	put(t, j, "a", "1")
 	if j.(*storage.Journal).Flush != nil {
@@ -79,6 +82,7 @@ func TestWithoutFlushNothingIsSynced(t *testing.T) {
 }
 
 func TestPutAllSyncsOnce(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) {
@@ -92,6 +96,7 @@ func TestPutAllSyncsOnce(t *testing.T) {
 
 // The caller must not act on a record that a power failure could lose, and may put it again.
 func TestPutReportsSyncFailure(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	s.fail = errors.New("input/output error")
@@ -107,6 +112,7 @@ func TestPutReportsSyncFailure(t *testing.T) {
 
 // A full block is synced one last time, and older blocks are not synced again.
 func TestOnlyGrowingBlocksAreSynced(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
 	s := countSyncs(j)
 	large := strings.Repeat("x", 900<<10)

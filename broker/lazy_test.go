@@ -12,6 +12,7 @@ import (
 
 // Another log syncs every message. The policy must survive a configuration update and a restart.
 func TestLazyLogIsNotSynced(t *testing.T) {
+	skipOnEngine(t, "a sync policy for each stream")
 	cfg := testConfig(t, "us-east")
 	cfg.SyncAlways, cfg.Lazy = true, func(id geo.CommitLog) bool { return id == orders }
 	b := openBroker(t, cfg)

@@ -53,6 +53,7 @@ func (f *frontLog) publish(more func(sent int) bool) {
 
 // A log that has lost its oldest file must not look trimmed, whatever its retention and however old its index.
 func TestLostOldestFileIsToldFromRetention(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	five := func(_ *frontLog, sent int) bool { return sent < 5 }
 	untilRemoved := func(f *frontLog, _ int) bool {
@@ -108,6 +109,7 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 
 // A log that loses its only file while its index survives must not look empty at its old end, as if it had been purged.
 func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}}
 	reported := false
@@ -127,6 +129,7 @@ func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
 
 // While the broker is down, the oldest file is lost, and only its first message expires.
 func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	const maxAge = time.Hour
 	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Fenced: true, MaxAge: maxAge}}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
@@ -133,11 +135,10 @@ func TestAcceptedGapsPersist(t *testing.T) {
 	if gaps, err := l.Gaps(deadline(t)); err != nil || len(gaps) > 0 {
 		t.Fatalf("got %v, %v", gaps, err)
 	}
-	info, err := b.api.StreamInfo(deadline(t), orders.Stream())
+	err := l.stream().Change(deadline(t), func(info *server.StreamInfo) (server.StreamConfig, error) {
+		return streams.WithMetadata(info.Config, streams.GapsKey, "x"), nil
+	})
 	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.GapsKey, "x")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Gaps(deadline(t)); !errors.Is(err, streams.ErrMetadata) {

@@ -20,11 +20,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/part"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
+	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/internal/sys/membudget"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -73,7 +76,7 @@ type partOracle struct {
 	random        *rand.Rand
 	broker        *Broker
 	client, plain *nats.Conn
-	stores        []server.StreamStore // the part's, and the plain server's
+	store         server.StreamStore // of the plain server
 	times         []time.Time
 }
 
@@ -104,14 +107,13 @@ func newPartOracle(t *testing.T, replica bool) *partOracle {
 	plain := natstest.Start(t, &server.Options{DontListen: true, JetStream: true})
 	o.plain = natstest.Connect(t, plain)
 	must.Get(must.Get(o.plain.JetStream())(t).AddStream(&nats.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, AllowDirect: true}))(t)
-	o.stores = []server.StreamStore{
-		must.Get(o.broker.api.LocalStore(orders.Stream()))(t), must.Get(private.StoreOf(plain, server.DEFAULT_GLOBAL_ACCOUNT, orders.Stream()))(t),
-	}
-	for _, e := range entries {
-		m := jsapi.StoredMsg(must.Get(o.stores[0].LoadMsg(uint64(e.Offset), nil))(t))
-		must.NoError(t, o.stores[1].StoreRawMsg(m.Subject, m.Header, m.Data, m.Sequence, m.Time.UnixNano(), 0, false))
-		o.times = append(o.times, m.Time)
-	}
+	o.store = must.Get(private.StoreOf(plain, server.DEFAULT_GLOBAL_ACCOUNT, orders.Stream()))(t)
+	stored := must.Get(o.broker.parts.Open(orders))(t)
+	must.NoError(t, stored.Read(stored.Extent().Range, part.Escaped, func(e *entry.Entry) bool {
+		must.NoError(t, o.store.StoreRawMsg(string(e.Subject), e.Header, e.Body, uint64(e.Offset), e.Time, 0, false))
+		o.times = append(o.times, e.When())
+		return true
+	}))
 	return o
 }
 
@@ -122,12 +124,14 @@ func (o *partOracle) remove(trimTo uint64) {
 	for range 40 {
 		sequences = append(sequences, 1+o.random.Uint64N(899))
 	}
-	for _, store := range o.stores {
-		must.Get(store.Compact(trimTo))(o)
-		for _, sequence := range sequences {
-			_, _ = store.RemoveMsg(sequence) // it may be gone already
-		}
+	must.Get(o.store.Compact(trimTo))(o)
+	var offsets []geo.Offset
+	for _, sequence := range sequences {
+		_, _ = o.store.RemoveMsg(sequence) // it may be gone already
+		offsets = append(offsets, geo.Offset(sequence))
 	}
+	l := must.Get(o.broker.Lookup(deadline(o), orders))(o)
+	must.NoError(o, errors.Join(l.Trim(deadline(o), geo.Offset(trimTo)), l.DeleteEntries(deadline(o), offsets)))
 }
 
 // request returns a random request, which may be invalid.
@@ -183,10 +187,34 @@ func (o *partOracle) compareGets(body string) {
 	}
 }
 
+var oracleInfos = []server.JSApiStreamInfoRequest{
+	{}, {DeletedDetails: true}, {SubjectsFilter: ">"}, {SubjectsFilter: "orders.a.*", Offset: 1}, {SubjectsFilter: "*.*", Offset: 9}, {SubjectsFilter: "none"},
+}
+
+// compareStates compares the states in infos with those of the plain server.
+func (o *partOracle) compareStates() {
+	for _, request := range oracleInfos {
+		endpoint, body := "STREAM.INFO."+orders.Stream(), string(must.Get(json.Marshal(request))(o))
+		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, body)
+		want := apiResponse[server.JSApiStreamInfoResponse](o, o.plain, endpoint, body)
+		if want.State.Msgs == 0 { // the engine has no time without an entry
+			want.State.LastTime = time.Time{}
+		}
+		if got.Config.Metadata[jsapi.MetaRole] == "replica" { // it stores no escaped headers
+			want.State.Bytes = got.State.Bytes
+		}
+		if !reflect.DeepEqual(got.State, want.State) || got.ApiPaged != want.ApiPaged {
+			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got.ApiPaged, got.State, want.ApiPaged, want.State)
+		}
+	}
+}
+
 func (o *partOracle) compareInfos() {
-	for _, request := range []server.JSApiStreamInfoRequest{
-		{}, {DeletedDetails: true}, {SubjectsFilter: ">"}, {SubjectsFilter: "orders.a.*", Offset: 1}, {SubjectsFilter: "*.*", Offset: 9}, {SubjectsFilter: "none"},
-	} {
+	if UsesEngine {
+		o.compareStates()
+		return
+	}
+	for _, request := range oracleInfos {
 		endpoint := "STREAM.INFO." + orders.Stream()
 		var want server.JSApiStreamInfoResponse
 		must.NoError(o, o.broker.api.Call(deadline(o), endpoint, request, &want))
@@ -319,6 +347,7 @@ func TestGetsDoNotPassDamage(t *testing.T) {
 }
 
 func TestPartAnswersOmitFillers(t *testing.T) {
+	skipOnEngine(t, "fillers")
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	produce(t, openOrigin(t, b), unkeyed(1, 1))
@@ -348,6 +377,7 @@ func TestPartAnswersOmitFillers(t *testing.T) {
 
 // Earlier releases let JetStream serve direct gets, also at a mirror. An existing replica is looked up, and not opened again.
 func TestBrokerTakesOverDirectGets(t *testing.T) {
+	skipOnEngine(t, "streams for logs")
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)

@@ -45,6 +45,7 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 
 // A message that no Appender wrote fails the Reader after the earlier entries.
 func TestReaderStopsAtInvalidEntry(t *testing.T) {
+	skipOnEngine(t, "subjects for Appenders")
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
 	ingest := strings.TrimSuffix(capturedBy(t, l), ">")

@@ -15,6 +15,7 @@ import (
 
 // The newest block matches the index, so the server would trust the index for the others.
 func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)

@@ -34,8 +34,10 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
 			t.Fatalf("round %d: an old seal is back: %t, %v", round, ok, err)
 		}
-		if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
-			t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
+		if !UsesEngine { // only earlier releases have a journal for each log
+			if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
+				t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
+			}
 		}
 		appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
@@ -44,7 +46,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, err := b.Lookup(deadline(t), orders); !errors.Is(err, ErrNoLog) {
 			t.Fatalf("got %v", err)
 		}
-		if left, err := filepath.Glob(filepath.Join(datadir.Streams(b.cfg.Data), "*")); err != nil || len(left) > 0 {
+		if left, err := filepath.Glob(filepath.Join(datadir.Streams(b.cfg.Data), "*@*")); err != nil || len(left) > 0 {
 			t.Fatalf("round %d: files are left: %v, %v", round, left, err)
 		}
 		first += 777
@@ -62,6 +64,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 
 // It is completed at the next start or before the log is recreated. The marker must never remove a newer log.
 func TestInterruptedRemovalIsCompleted(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 100))

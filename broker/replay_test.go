@@ -28,7 +28,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close() })
-	if _, ok := l.broker.api.LocalCopy(l.id.Stream()); !ok {
+	if !l.reading.Current() {
 		t.Fatal("the server's store is not used")
 	}
 	return r

@@ -169,6 +169,7 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 // An old disk image has metadata that is newer than its entries. New messages at those offsets must not be decoded as
 // escaped.
 func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
+	skipOnEngine(t, "escaped entries in origins")
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	info, err := b.api.StreamInfo(deadline(t), orders.Stream())

@@ -81,6 +81,7 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 }
 
 func TestReaderSkipsFillers(t *testing.T) {
+	skipOnEngine(t, "fillers")
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	leaveFillers(t, l, 0, 500)
@@ -114,6 +115,7 @@ func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 
 // Opening the log removes them, and skipping continues from there.
 func TestLeftoverFillersBecomeHoles(t *testing.T) {
+	skipOnEngine(t, "fillers")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
@@ -278,6 +280,7 @@ func BenchmarkSkip(b *testing.B) {
 
 // Entries in the range are kept.
 func TestRemoveStraysDeletesOnlyFillers(t *testing.T) {
+	skipOnEngine(t, "fillers")
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
 	leaveFillers(t, l, 10, 50)

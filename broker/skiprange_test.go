@@ -49,7 +49,7 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 				if err := b.Close(); err != nil {
 					t.Fatal(err)
 				}
-				if without != "" {
+				if without != "" && !UsesEngine {
 					if err := os.Remove(filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", without)); err != nil {
 						t.Fatal(err)
 					}

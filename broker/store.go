@@ -22,8 +22,19 @@ func newStore(b *Broker) *logstore.Store {
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Log: b.cfg.Log,
 	})
+}
+
+func (b *Broker) isLazy(id geo.CommitLog) bool {
+	return !b.cfg.SyncAlways || (b.cfg.Lazy != nil && b.cfg.Lazy(id))
+}
+
+func (b *Broker) queued() int64 {
+	if b.store == nil {
+		return 0
+	}
+	return b.store.Queued()
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
@@ -70,10 +81,12 @@ func (b *Broker) createSenderStream(ctx context.Context) error {
 // producers implements logstore.Producers.
 type producers struct{ b *Broker }
 
-func (p producers) Policy(id geo.CommitLog) (policy publish.Part) {
+func (p producers) Policy(id geo.CommitLog, replicated bool) (policy publish.Part) {
 	cfg := &p.b.cfg
 	if cfg.Reserved != nil && !cfg.clustered() {
 		policy.Reservation = reservation{id, cfg.Reserved}
+	} else if cfg.Ceiling != nil && !replicated {
+		policy.Reservation = ceiling(cfg.Ceiling(id))
 	}
 	if id.Log.Internal() {
 		return policy
@@ -111,6 +124,11 @@ func (r reservation) Covers(last geo.Offset) bool {
 	reserved, _ := r.reserved(r.id, last)
 	return reserved
 }
+
+// ceiling implements publish.Reservation with a result of Config.Ceiling.
+type ceiling func() geo.Offset
+
+func (c ceiling) Covers(last geo.Offset) bool { return last <= c() }
 
 // confirmer implements publish.Confirmer.
 type confirmer struct{ storage.Confirmer }

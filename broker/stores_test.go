@@ -16,6 +16,7 @@ import (
 )
 
 func TestStoreLookupMatchesAPI(t *testing.T) {
+	skipOnEngine(t, "streams for logs")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	same := func(when string) {
@@ -59,6 +60,7 @@ func TestStoreLookupMatchesAPI(t *testing.T) {
 
 // On a full disk, the server applies a configuration that its store could not write.
 func TestUnpersistedChangeIsVisible(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)
@@ -80,6 +82,7 @@ func TestUnpersistedChangeIsVisible(t *testing.T) {
 
 // The retry must write the change although the server has already applied it.
 func TestUnpersistedChangeIsWrittenOnRetry(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
@@ -113,6 +116,7 @@ func unwritable(t *testing.T, data string) (repair func()) {
 }
 
 func TestSealsAreFoundInTheStore(t *testing.T) {
+	skipOnEngine(t, "streams for logs")
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	stream := storage.SealStream(orders)

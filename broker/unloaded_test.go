@@ -44,6 +44,7 @@ func truncateHalf(file string) func(string) error {
 
 // Otherwise the server would skip the stream, and recreating it would lose its epochs.
 func TestCorruptChecksumIsRepaired(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
 		"half of it": truncateHalf("meta.sum"),
@@ -78,6 +79,7 @@ func TestCorruptChecksumIsRepaired(t *testing.T) {
 
 // The power failed while the server was overwriting it.
 func TestCorruptConfigurationIsRestoredFromCopy(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
 		"half of it": truncateHalf("meta.inf"),
@@ -106,6 +108,7 @@ func TestCorruptConfigurationIsRestoredFromCopy(t *testing.T) {
 
 // The metadata is lost, so the stream is reported and left unchanged.
 func TestCorruptConfigurationWithoutCopyIsReported(t *testing.T) {
+	skipOnEngine(t, "configuration files")
 	cfg := lostPower(t, truncateHalf("meta.inf"))
 	if err := os.RemoveAll(filepath.Join(cfg.Data, "stream-configurations")); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 // This happens after the node was once started as another user. The log is reported and left unchanged, and is intact
 // once the file is accessible again.
 func TestUnopenableFileIsReported(t *testing.T) {
+	skipOnEngine(t, "block files")
 	t.Parallel()
 	for _, file := range []string{"msgs/1.blk", "meta.inf"} {
 		t.Run(file, func(t *testing.T) {

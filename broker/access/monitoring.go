@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -32,8 +33,9 @@ type Cursors interface {
 	CursorInfos(ctx context.Context, stream string) ([]*server.ConsumerInfo, error)
 }
 
-// Monitoring serves the monitoring endpoints of the running server, with secrets redacted.
-func Monitoring(running func() *server.Server, virtual VirtualStreams, cursors Cursors) http.Handler {
+// Monitoring serves the monitoring endpoints of the running server, with secrets redacted. parts describes the broker's copies of
+// the logs that the server does not store.
+func Monitoring(running func() *server.Server, parts func() []server.StreamDetail, virtual VirtualStreams, cursors Cursors) http.Handler {
 	// Not at package level: the linker would keep the whole server in programs that start none.
 	pages := map[string]page{
 		"/varz":    {(*server.Server).HandleVarz, nil},
@@ -55,19 +57,26 @@ func Monitoring(running func() *server.Server, virtual VirtualStreams, cursors C
 			r = r.Clone(r.Context())
 			r.URL.RawQuery = allowed.Encode()
 			w = redactingWriter{w}
-			if path == "/jsz" && (isSet(query, "streams") || isSet(query, "consumers")) {
-				details, err := virtual.Details(r.Context(), isSet(query, "consumers"), isSet(query, "config"))
+			if path != "/jsz" {
+				p.serve(running(), w, r)
+				return
+			}
+			jsz := jszWriter{ResponseWriter: w, request: r, parts: parts(), cursors: cursors}
+			if listsStreams(query) {
+				var err error
+				jsz.streams, err = virtual.Details(r.Context(), isSet(query, "consumers"), isSet(query, "config"))
 				if err != nil { // an autoscaler must not conclude that there is no backlog
 					http.Error(w, "cannot list the logs: "+err.Error()+"; retry", http.StatusServiceUnavailable)
 					return
 				}
-				w = jszWriter{w, r, details, cursors}
 			}
-			p.serve(running(), w, r)
+			p.serve(running(), jsz, r)
 		})
 	}
 	return mux
 }
+
+func listsStreams(query url.Values) bool { return isSet(query, "streams") || isSet(query, "consumers") }
 
 func isSet(query url.Values, name string) bool {
 	set, _ := strconv.ParseBool(query.Get(name)) // the server reports an invalid value
@@ -78,7 +87,8 @@ func isSet(query url.Values, name string) bool {
 type jszWriter struct {
 	http.ResponseWriter
 	request *http.Request
-	streams []server.StreamDetail
+	parts   []server.StreamDetail
+	streams []server.StreamDetail // the virtual ones
 	cursors Cursors
 }
 
@@ -88,8 +98,25 @@ func (w jszWriter) Write(response []byte) (int, error) {
 	if json.Unmarshal(response, &info) != nil {
 		return w.ResponseWriter.Write(response) // an error message
 	}
+	var stored uint64
+	for _, part := range w.parts {
+		info.Messages += part.State.Msgs
+		stored += part.State.Bytes
+	}
+	info.Streams += len(w.parts)
+	info.Bytes += stored
+	info.Store += stored
+	query := w.request.URL.Query()
+	if isSet(query, "stream-leader-only") {
+		w.parts = slices.DeleteFunc(w.parts, func(part server.StreamDetail) bool { return part.Cluster.Leader == "" })
+	}
 	for _, account := range info.AccountDetails {
-		if account.Name == datadir.AppAccount {
+		if account.Name != datadir.AppAccount {
+			continue
+		}
+		account.Store += stored
+		if listsStreams(query) {
+			account.Streams = append(account.Streams, w.parts...)
 			info.Consumers += w.addCursors(account.Streams)
 			account.Streams = append(account.Streams, w.streams...)
 		}

@@ -17,6 +17,7 @@ import (
 func TestNoLogHasAJetStreamConsumer(t *testing.T) {
 	t.Parallel()
 	regions := []geo.Region{"us-east", "eu-west"}
+	skipOnEngine(t, "consumers of its own")
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].View = true }, regions...)
 	ctx := t.Context()
 	js := w.client("eu-west")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -70,7 +69,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 		w.awaitDeletions(region, 1)
 	}
 	w.stop("us-east")
-	stored := filepath.Join(w.cfgs["us-east"].Data, "jetstream")
+	stored := logsDir(w.cfgs["us-east"].Data)
 	if err := os.CopyFS(stored+"-old", os.DirFS(stored)); err != nil {
 		t.Fatal(err)
 	}

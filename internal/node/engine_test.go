@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"crypto/rand"
 	"os/signal"
 	"syscall"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
@@ -57,7 +59,9 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 	free := limitFileSize(t, 4<<20)
 	acked := uint64(0)
 	for acked < 100 {
-		ack, err := js.Publish(t.Context(), "orders.large", make([]byte, 100<<10), jetstream.WithRetryAttempts(0))
+		large := make([]byte, 100<<10)
+		rand.Read(large) // the storage may compress it
+		ack, err := js.Publish(t.Context(), "orders.large", large, jetstream.WithRetryAttempts(0))
 		if err != nil {
 			break
 		}
@@ -68,7 +72,8 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 		t.Fatalf("the disk failed after %d messages", acked)
 	}
 	next := w.awaitAccepted(js)
-	if next <= acked || w.nodes["us-east"].Broker().ServerID() == server {
+	restarted := w.nodes["us-east"].Broker().ServerID() != server
+	if next <= acked || restarted == broker.UsesEngine { // the storage engine opens its files again by itself
 		t.Fatalf("%d messages were acknowledged, the next one is at %d", acked, next)
 	}
 	w.holds("eu-west", "ORDERS@us-east", next)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker"
+	"geomq/broker/log/streams"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/sys"
@@ -28,6 +30,10 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	w.inSync(master, slave)
 	err := w.nodes[slave].WithLinkPaused(t.Context(), orders, func() error {
 		if err := w.nodes[slave].Broker().RemoveOrigin(t.Context(), orders); err != nil {
+			return err
+		}
+		if broker.UsesEngine { // a replica is in its place
+			_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), streams.ReplicaConfig{ID: orders})
 			return err
 		}
 		return os.WriteFile(obstacle, nil, 0o600)
@@ -58,8 +64,10 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 		t.Errorf("the problem is %+v", p)
 	}
 	t.Log(p.Text)
-	if err := os.Remove(obstacle); err != nil {
-		t.Fatal(err)
+	if broker.UsesEngine {
+		must.NoError(t, w.nodes[slave].Broker().Remove(t.Context(), orders))
+	} else {
+		must.NoError(t, os.Remove(obstacle))
 	}
 	w.inSync(master, slave)
 	awaitProblems(0)

@@ -3,6 +3,7 @@ package node_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -115,5 +116,16 @@ func revertInPlace(t *testing.T, dir, image string) {
 			return err
 		}
 		return os.WriteFile(path, text, 0o600)
+	}))
+	must.NoError(t, filepath.WalkDir(image, func(path string, d os.DirEntry, err error) error {
+		removed := dir + path[len(image):]
+		if _, missing := os.Stat(removed); err != nil || missing == nil {
+			return err
+		}
+		if d.IsDir() {
+			return os.Mkdir(removed, 0o700)
+		}
+		text, err := os.ReadFile(path)
+		return errors.Join(err, os.WriteFile(removed, text, 0o600))
 	}))
 }

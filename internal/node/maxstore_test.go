@@ -19,11 +19,11 @@ func (w *deployment) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 	w.t.Helper()
 	body := make([]byte, 60<<10)
 	for {
-		info, err := js.AccountInfo(w.t.Context())
+		stored, err := w.nodes["us-east"].Broker().Stored()
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		if info.Store >= bytes {
+		if stored >= bytes {
 			return last
 		}
 		ack, err := js.Publish(w.t.Context(), "orders.x", body)

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -183,9 +184,13 @@ func (w *deployment) sameMessages(region geo.Region, stream jetstream.Stream, at
 			w.t.Errorf("%s has no message %d: %v", region, seq, err)
 			continue
 		}
+		id, stored := got.Header.Get("Gq-Nats-Msg-Id"), got.Header.Get("Geomq-Time")
+		if broker.UsesEngine && region == "us-east" { // an origin escapes nothing
+			id, stored = got.Header.Get("Nats-Msg-Id"), fmt.Sprint(got.Time.UnixNano())
+		}
 		if got.Subject != want.Subject || string(got.Data) != string(want.Data) || got.Header.Get("Zebra") != want.Header.Get("Zebra") ||
-			got.Header.Get("apple") != want.Header.Get("apple") || got.Header.Get("Gq-Nats-Msg-Id") != want.Header.Get("Nats-Msg-Id") ||
-			got.Header.Get("Geomq-Time") != fmt.Sprint(want.Time.UnixNano()) || got.Time.Sub(want.Time).Abs() > time.Second {
+			got.Header.Get("apple") != want.Header.Get("apple") || id != want.Header.Get("Nats-Msg-Id") ||
+			stored != fmt.Sprint(want.Time.UnixNano()) || got.Time.Sub(want.Time).Abs() > time.Second {
 			w.t.Errorf("message %d in %s is %+v, and was %+v", seq, region, got, want)
 		}
 	}

@@ -110,6 +110,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	} else { // a slave opens no log, and would never release them
 		cfg.HeldReads = recovery.OutdatedStreams(n.shared.DataDir, n.shared.Configured)
 	}
+	cfg.Ceiling = n.shared.DataDir.Checkpoints.Limit
 	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
 	cfg.Catalog = n.catalog
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }

@@ -67,6 +67,7 @@ func (s *Store) partConfig(id geo.CommitLog, definition *server.StreamConfig) sh
 		Replica: role == streams.Replica,
 		Fenced:  streams.IsFenced(definition),
 		History: int(max(streams.Unfence(*definition).MaxMsgsPer, 0)),
+		Lazy:    s.cfg.Lazy != nil && s.cfg.Lazy(id),
 		Raw:     s.cfg.Compressed != nil && !s.cfg.Compressed(id),
 	}
 	if role == streams.Origin {
@@ -89,6 +90,9 @@ func (s *Store) placementOf(id geo.CommitLog, definition *server.StreamConfig) e
 // Create creates a log that begins at definition.FirstSeq, unless it exists. The definition is stored last, so a log is complete once
 // it exists.
 func (s *Store) Create(ctx context.Context, id geo.CommitLog, definition server.StreamConfig) error {
+	if err := s.checkOverlap(id, &server.StreamConfig{}, &definition); err != nil {
+		return err
+	}
 	err := s.createPart(ctx, id, s.placementOf(id, &definition), shard.Config{Fenced: true})
 	if err != nil {
 		return err
@@ -156,6 +160,9 @@ func (s *Store) tryChange(ctx context.Context, id geo.CommitLog, edit func(*serv
 		return nil
 	}
 	before, _ := s.definitions.of(&have.Info) // infoOf has decoded it
+	if err := s.checkOverlap(id, before, &next); err != nil {
+		return err
+	}
 	if *r.Config == have.Config && !trusted && receivesSame(before, &next) {
 		r.Config = nil // it would wait for the subscriptions
 	}

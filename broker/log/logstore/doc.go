@@ -19,7 +19,7 @@
 //
 // # Concurrency and failure
 //
-// All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns. A call
+// All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns, apart from the entries and cursors of a lazy log. A call
 // waits for a leader for at most jsapi.Timeout. If jsapi.Temporary accepts its error, it may or may not have had an effect, and can
 // be repeated. If a log does not exist, the error has jsapi.CodeStreamNotFound.
 package logstore

@@ -47,6 +47,14 @@ func (s *Store) Newest(ctx context.Context, id geo.CommitLog, topics geo.Topics)
 	return result.Newest, err
 }
 
+// Flush syncs everything that a log has acknowledged, also if the log is lazy.
+func (s *Store) Flush(ctx context.Context, id geo.CommitLog) error {
+	if state, leads := s.ledState(id); leads && !state.Config.Lazy {
+		return nil
+	}
+	return s.do(ctx, engine.Request{Part: id, Sync: true})
+}
+
 // Trim removes the entries before first.
 func (s *Store) Trim(ctx context.Context, id geo.CommitLog, first geo.Offset) error {
 	if err := s.do(ctx, engine.Request{Part: id, Trim: first}); err != nil {

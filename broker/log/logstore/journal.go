@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +41,9 @@ type Journal struct {
 func (s *Store) OpenJournal(ctx context.Context, name string, maxData int) (*Journal, error) {
 	if err := storage.CheckJournalName(name); err != nil {
 		return nil, fmt.Errorf("open journal %q: %w", name, err)
+	}
+	if strings.HasPrefix(storage.JournalStream(name), jsapi.SealsPrefix) {
+		return nil, fmt.Errorf("open journal %s: %w: it is reserved for seals", name, storage.ErrJournalName)
 	}
 	j := &Journal{store: s, name: name, id: engine.Auxiliary(storage.JournalStream(name)), maxData: maxData}
 	if err := s.createPart(ctx, j.id, engine.Placement{Copies: engine.Everywhere}, shard.Config{History: 1}); err != nil {

@@ -1,9 +1,15 @@
 package logstore
 
 import (
+	"context"
+	"fmt"
 	"math"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/broker/store/publish"
 	"geomq/broker/store/shard"
 	"geomq/geo"
@@ -12,7 +18,7 @@ import (
 // Producers is the broker's policy for publishes.
 type Producers interface {
 	// Policy returns an origin's Reservation, Checker, Confirmer and Latency.
-	Policy(id geo.CommitLog) publish.Part
+	Policy(id geo.CommitLog, replicated bool) publish.Part
 	// Block is that of engine.Producers.
 	Block(ids []geo.CommitLog) (unblock func(), err error)
 }
@@ -30,7 +36,7 @@ func (p producers) Part(info shard.Info) publish.Part {
 	if len(topics) == 0 || err != nil { // the log cannot be opened with that error
 		return publish.Part{}
 	}
-	part := p.store.cfg.Producers.Policy(info.ID)
+	part := p.store.cfg.Producers.Policy(info.ID, definition.Replicas > 1)
 	part.Topics = topics
 	part.Spread = spread
 	part.MaxMessageSize = math.MaxInt32
@@ -44,4 +50,35 @@ func (producers) Changed() <-chan struct{} { return nil }
 
 func (p producers) Block(ids []geo.CommitLog) (func(), error) {
 	return p.store.cfg.Producers.Block(ids)
+}
+
+// AwaitProducers is engine.Engine.AwaitProducers.
+func (s *Store) AwaitProducers(ctx context.Context) {
+	if e := s.engine.Load(); e != nil {
+		e.AwaitProducers(ctx)
+	}
+}
+
+// checkOverlap returns a *jsapi.ConflictError if a log would begin to capture subjects of another one, which would store their
+// messages twice. It knows the logs of which this broker has a copy.
+func (s *Store) checkOverlap(id geo.CommitLog, before, next *server.StreamConfig) error {
+	e := s.engine.Load()
+	if e == nil || len(streams.TopicsOf(next)) == 0 || slices.Equal(before.Subjects, next.Subjects) {
+		return nil
+	}
+	var wanted geo.Topics
+	for _, subject := range next.Subjects {
+		wanted = append(wanted, geo.Topic(subject))
+	}
+	for _, info := range e.Copies() {
+		other, err := s.definitions.of(&info)
+		if err != nil || info.ID == id || info.Config.Replica {
+			continue
+		}
+		if slices.ContainsFunc(other.Subjects, func(subject string) bool { return wanted.Overlaps(geo.Topic(subject)) }) {
+			return &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{
+				fmt.Sprintf("%s already captures some of its topics %q", info.ID, streams.TopicsOf(next))}}
+		}
+	}
+	return nil
 }

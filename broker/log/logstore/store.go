@@ -19,6 +19,7 @@ import (
 	"geomq/broker/store/vfs"
 	"geomq/geo"
 	"geomq/internal/sys"
+	"geomq/internal/sys/membudget"
 )
 
 // errStopped is temporary, because a broker restarts its Store with its server.
@@ -38,7 +39,11 @@ type Config struct {
 	App     publish.Broker
 	Publish publish.Config
 
-	Producers  Producers
+	Producers Producers
+	// Memory is the node's budget, or nil.
+	Memory *membudget.Budget
+	// Lazy, if not nil, reports whether a log may acknowledge entries before they are synced.
+	Lazy       func(geo.CommitLog) bool
 	Compressed func(geo.CommitLog) bool
 	TailLost   func(geo.CommitLog) error
 	Log        *slog.Logger
@@ -73,10 +78,10 @@ func (s *Store) Start(ctx context.Context) error {
 	if err := sys.MkdirDurably(dir); err != nil {
 		return err
 	}
-	e, err := engine.Open(ctx, engine.Config{
+	e, err := engine.Open(ctx, withinBudget(s.cfg.Memory, engine.Config{
 		Broker: s.cfg.Name, Region: s.cfg.Brokers, FS: vfs.OS(dir), Copied: s.cfg.Copied,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
-	})
+	}))
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (s *Store) Failing() error {
 		return nil
 	}
 	for _, status := range e.Shards() {
-		if status.Error != "" && !s.clustered() {
+		if status.Stuck && !s.clustered() {
 			return errors.New(status.Error)
 		}
 	}

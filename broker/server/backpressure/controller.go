@@ -42,6 +42,8 @@ type Config struct {
 	Server func() *server.Server // returns the running server
 	// Locate returns the account and the subject at which an inbox of the logs' account is subscribed.
 	Locate func(inbox string) (account, subject string)
+	// Queued returns the size of the publishes that wait outside the server. It may be nil.
+	Queued func() int64
 	// Stalled reports whether the broker's disk blocks. It may be nil.
 	Stalled func() bool
 	Log     *slog.Logger
@@ -217,6 +219,9 @@ func (c *Controller) sample(now time.Time) (pressed bool, err error) {
 		err = c.refresh(s, now)
 	}
 	publishes := c.queues.Publishes()
+	if c.cfg.Queued != nil {
+		publishes += c.cfg.Queued()
+	}
 	var clients []private.Conn
 	var backlogs []backlog
 	closing := map[private.Conn]bool{}

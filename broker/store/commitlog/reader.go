@@ -7,6 +7,7 @@ import (
 	"geomq/broker/store/chunk"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/sys"
 )
 
 // reader implements part.Store. Its entries share the memory of chunks, which is never reused, so a Batch's Buffer stays empty.
@@ -137,6 +138,9 @@ func classify(v *view, hole part.HoleError) part.HoleError {
 
 // viewAt returns a view of the chunk with the first retained offset of rest, or nil.
 func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*view, error) {
+	if sys.IsClosed(r.log.closed) {
+		return nil, part.ErrClosed
+	}
 	if v := r.current; v != nil && v.Contains(rest.First) && r.detail >= detail && v.revision == r.log.revision.Load() {
 		return v, nil
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -104,4 +105,33 @@ func Peek(fsys vfs.FS) (all []shard.Info, _ error) {
 		all = append(all, infos...)
 	}
 	return all, nil
+}
+
+// Queued returns the size of the batches that wait for their commit at this broker.
+func (e *Engine) Queued() (bytes int64) {
+	for _, s := range e.supervisors() {
+		r := s.replica.Load()
+		if r == nil {
+			continue
+		}
+		if w := r.Writer(); w != nil {
+			w.Lock()
+			bytes += int64(w.Queued())
+			w.Unlock()
+		}
+	}
+	return bytes
+}
+
+// AwaitProducers waits briefly until the parts that this broker leads receive their publishes. Call it when the server has started.
+func (e *Engine) AwaitProducers(ctx context.Context) {
+	for _, s := range e.supervisors() {
+		r := s.replica.Load()
+		if r == nil {
+			continue
+		}
+		if t := r.term.Load(); t != nil {
+			t.awaitUpdate(ctx)
+		}
+	}
 }

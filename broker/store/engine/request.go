@@ -51,6 +51,8 @@ type Request struct {
 	// Cursors is added to shard.Info.Cursors. With IsSnapshot, it replaces them.
 	Cursors    []byte `json:",omitzero"`
 	IsSnapshot bool   `json:",omitzero"`
+	// Sync makes everything durable that the part has committed, even with shard.Config.Lazy.
+	Sync bool `json:",omitzero"`
 }
 
 // Do has the leader of a part execute a request, and returns once that is committed. It does not keep r.

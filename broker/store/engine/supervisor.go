@@ -27,6 +27,8 @@ type Status struct {
 	Shard string
 	// Error says why the copy is closed, and what to do.
 	Error string `json:",omitzero"`
+	// Stuck is set if the last attempt to open the copy has failed.
+	Stuck bool `json:",omitzero"`
 	// Status is zero for a shard with one copy, except for its Leader.
 	consensus.Status
 	// Applied is the index of the last entry that the copy has applied.
@@ -39,10 +41,13 @@ type supervisor struct {
 	name   string
 	// copied is consensus.Config.Copied, until the shard has been opened.
 	copied bool
+	// committed is shard.Options.Committed.
+	committed uint64
 	// attempted is closed after the first attempt to open the shard.
 	attempted chan struct{}
 	replica   atomic.Pointer[replica] // nil while the shard is closed
 	failure   atomic.Pointer[string]
+	stuck     atomic.Bool
 	// stopErr is the error of the last checkpoint. It is valid once the engine has stopped.
 	stopErr error
 }
@@ -66,6 +71,7 @@ func (s *supervisor) run(ctx context.Context) {
 	var failedAt time.Time
 	for ok := true; ok; ok = sys.Sleep(ctx, backoff.Next()) {
 		r, err := s.open()
+		s.stuck.Store(err != nil)
 		if err == nil {
 			attempted()
 			disconnected := task.Connected(ctx)
@@ -111,6 +117,7 @@ func (s *supervisor) open() (*replica, error) {
 	}
 	if copiesOf(s.name) == 1 {
 		options.Dir = soloDir
+		options.Committed = s.committed
 		solo, err := shard.OpenSolo(options)
 		if err != nil {
 			return nil, err
@@ -142,6 +149,7 @@ func (s *supervisor) runAndClose(ctx context.Context, r *replica) error {
 	}
 	err := r.driver.Run(ctx)
 	s.replica.Store(nil)
+	s.committed = r.Applied().Index
 	cancel()
 	tasks.Wait()
 	if errors.Is(err, consensus.ErrRemoved) || errors.Is(err, consensus.ErrSuperseded) {
@@ -167,6 +175,7 @@ func (s *supervisor) report() shardReport {
 	r := s.replica.Load()
 	if r == nil {
 		report.Error = "the shard is not open"
+		report.Stuck = s.stuck.Load()
 		if failure := s.failure.Load(); failure != nil {
 			report.Error = *failure
 		}

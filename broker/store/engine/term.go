@@ -179,6 +179,9 @@ func (t *term) write(ctx context.Context, c *call) (reply, error) {
 	if err := c.Request.validateChanges(); err != nil {
 		return reply{}, err
 	}
+	if cfg := c.Request.Config; c.Op == opChange && cfg != nil && cfg.Fenced {
+		t.awaitUpdate(ctx) // the publishes that are on their way from the server are still stored
+	}
 	w := t.writer
 	committed := make(chan error, 1)
 	w.Lock()
@@ -234,6 +237,9 @@ func (t *term) decide(c *call) error {
 		return err
 	}
 	r.apply(tail)
+	if r.Sync {
+		t.writer.Sync()
+	}
 	return nil
 }
 

@@ -218,7 +218,7 @@ func (s *Shard) applyAppend(p *partCopy, r *varint.Reader) error {
 
 	var ids idRun
 	if p.Config.DedupeWindow > 0 {
-		ids = idRunOf(entries)
+		ids = idRunOf(entries, p.Config.DedupeWindow)
 	}
 	if len(ids.body) > 0 {
 		p.ids.log.Append([]entry.Entry{ids.entry()})

@@ -16,7 +16,7 @@
 //
 // # Guarantees
 //
-// A function passed to [Writer.After] receives nil only when the records before it are durable, on a quorum if there are peers, and
+// A function passed to [Writer.After] receives nil only when the records before it are durable, on a quorum if there are peers, unless Config.Lazy allows otherwise, and
 // readers of this copy see them. Readers see no other records. Each record is idempotent, so a part's logs may be ahead of the applied
 // entry: after a start, because a checkpoint does not stop the state machine, and after a [CatchUp].
 //

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -35,12 +36,12 @@ type idRun struct {
 var idRunSubject = []byte("ids")
 
 // idRunOf returns the IDs of some entries. Its body is empty if they have none.
-func idRunOf(entries []entry.Entry) idRun {
+func idRunOf(entries []entry.Entry, window time.Duration) idRun {
 	last := &entries[len(entries)-1]
 	run := idRun{last: last.Offset, time: last.Time}
 	for i := range entries {
 		id := entry.Value(entries[i].Header, entry.MessageID)
-		if len(id) == 0 {
+		if len(id) == 0 || entries[i].Time < last.Time-int64(window) { // restored entries may be much older than their run
 			continue
 		}
 		h := hashOf(id)
@@ -164,7 +165,7 @@ func (s *Shard) loadIDs(p *partCopy) error {
 	for _, r := range damaged {
 		err := scan(p.log, r, func(b *part.Batch) {
 			if len(b.Entries) > 0 {
-				runs = append(runs, idRunOf(b.Entries))
+				runs = append(runs, idRunOf(b.Entries, p.Config.DedupeWindow))
 			}
 		})
 		if err != nil {

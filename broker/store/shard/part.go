@@ -26,6 +26,9 @@ type Config struct {
 	Fenced bool `json:",omitzero"`
 	// Raw turns compression off.
 	Raw bool `json:",omitzero"`
+	// Lazy lets a shard with one copy commit the part's entries and cursors before they are synced. A power failure can then lose
+	// those of the last TickInterval.
+	Lazy bool `json:",omitzero"`
 	// History is the number of entries that a compacted part keeps of each subject, or 0. The leader deletes the others once a second.
 	History int `json:",omitzero"`
 	// DedupeWindow is how long message IDs are remembered.

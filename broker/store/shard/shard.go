@@ -26,7 +26,10 @@ type Options struct {
 	CheckpointBytes int64
 	// MinFree is the free disk space below which Writer.Full is true.
 	MinFree int64
-	Log     *slog.Logger
+	// Committed is the index that a shard with one copy had applied when it failed, or 0. A failed sync can lose the entries of lazy
+	// parts without a trace, so the parts become unclean if the WAL ends earlier. Otherwise a torn write is known to be harmless.
+	Committed uint64
+	Log       *slog.Logger
 }
 
 const defaultCheckpointBytes = 32 << 20

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -16,8 +17,12 @@ const (
 	soloBatches = 4
 )
 
-// Solo is a shard with one copy. It leads from its start, and an entry is committed when it is synced.
-type Solo struct{ *Shard }
+// Solo is a shard with one copy. It leads from its start, and an entry is committed when it is synced. If it has only
+// records of lazy parts, it is committed when it is written, and synced at the next tick.
+type Solo struct {
+	*Shard
+	syncDue bool
+}
 
 // OpenSolo opens or creates a shard with one copy, and replays its WAL.
 func OpenSolo(o Options) (*Solo, error) {
@@ -25,7 +30,7 @@ func OpenSolo(o Options) (*Solo, error) {
 	if err != nil {
 		return nil, err
 	}
-	solo := &Solo{s}
+	solo := &Solo{Shard: s}
 	if err := solo.recover(recovered); err != nil {
 		_ = s.Close() // the next start repeats the recovery
 		return nil, fmt.Errorf("recover the shard in %s: %w", o.Dir, err)
@@ -40,14 +45,21 @@ func (s *Solo) recover(r Recovered) error {
 	if r.Loss != nil {
 		return s.salvage(r.Loss)
 	}
-	if err := s.apply(r.Entries); err != nil || !r.Torn {
+	if err := s.apply(r.Entries); err != nil {
 		return err
+	}
+	mayHaveLost := r.Torn
+	if s.opts.Committed > 0 {
+		mayHaveLost = s.applied.Index < s.opts.Committed
+	}
+	if !mayHaveLost {
+		return nil
 	}
 	s.opts.Log.Warn("the WAL ends with an incomplete write; its logs continue in a new epoch", "directory", s.opts.Dir)
 	var unclean encoder
 	unclean.reset()
 	unclean.add(kindUnclean, 0, nil)
-	return s.commit([][]byte{unclean.data})
+	return s.commit([][]byte{unclean.data}, true)
 }
 
 func (s *Solo) apply(entries []*raftpb.Entry) error {
@@ -70,8 +82,20 @@ func (s *Solo) salvage(loss *wal.LossError) error {
 	return err
 }
 
+// Tick implements Driver.
+func (s *Solo) Tick(now time.Time) {
+	s.Shard.Tick(now)
+	s.syncDue = true
+}
+
 // Process commits the batches that are waiting.
 func (s *Solo) Process() error {
+	if s.syncDue {
+		s.syncDue = false
+		if err := s.wal.Sync(); err != nil {
+			return err
+		}
+	}
 	if err := s.Advance(); err != nil {
 		return err
 	}
@@ -83,10 +107,12 @@ func (s *Solo) Process() error {
 		return nil
 	}
 	s.Wake() // for the next batches, and for Advance
-	return s.commit(batches)
+	// A running checkpoint may store these entries in one log and not in another, such as their IDs without the messages. Only
+	// the WAL can complete that.
+	return s.commit(batches, s.running != nil || s.Writer().mustSync())
 }
 
-func (s *Solo) commit(batches [][]byte) error {
+func (s *Solo) commit(batches [][]byte, sync bool) error {
 	var entries []*raftpb.Entry
 	for i, data := range batches {
 		entries = append(entries, &raftpb.Entry{Index: new(s.applied.Index + uint64(i) + 1), Term: new(uint64(soloTerm)), Data: data})
@@ -94,8 +120,10 @@ func (s *Solo) commit(batches [][]byte) error {
 	if err := s.wal.Save(nil, entries); err != nil {
 		return err
 	}
-	if err := s.wal.Sync(); err != nil {
-		return err
+	if sync {
+		if err := s.wal.Sync(); err != nil {
+			return err
+		}
 	}
 	return s.apply(entries)
 }

@@ -133,6 +133,7 @@ func (t *Tail) Append(e *entry.Entry) {
 	if b.running != t {
 		b.beginRun(kindAppend, t.info.Number, t.last)
 		b.running = t
+		b.note(t.info.Config.Lazy)
 		b.appends = append(b.appends, appended{tail: t})
 	}
 	b.addEntry(e)
@@ -218,6 +219,7 @@ func (t *Tail) Restore(entries []entry.Entry) {
 	}
 	b := t.writer.open()
 	b.beginRun(kindRestore, t.info.Number, 0)
+	b.note(false)
 	b.running = nil
 	for i := range entries {
 		if e := &entries[i]; b.offset < e.Offset && e.Offset <= t.last {
@@ -250,7 +252,7 @@ func (t *Tail) SaveCursors(data []byte, isSnapshot bool) {
 	if isSnapshot {
 		k = kindCursorSnapshot
 	}
-	t.writer.add(k, t.info.Number, data)
+	t.writer.addLazy(k, t.info.Number, data, t.info.Config.Lazy)
 }
 
 // Remove removes the part, with its entries and cursors.

@@ -52,6 +52,14 @@ type batch struct {
 	after   []func(error)
 	// counted is the part of data that is included in Writer.queued.
 	counted int
+	// hasLazy is set if it has a record of which Config.Lazy defers the sync, and mustSync if it has another one.
+	hasLazy, mustSync bool
+}
+
+// note records whether a record has to be synced before it is committed.
+func (b *batch) note(lazy bool) {
+	b.hasLazy = b.hasLazy || lazy
+	b.mustSync = b.mustSync || !lazy
 }
 
 type appended struct {
@@ -136,11 +144,26 @@ func (w *Writer) Batch() uint64 {
 // It causes a commit even if nothing has been added, which proves that this broker was still the leader. The calls are in order, on
 // the shard's loop and without the lock. They must not block.
 func (w *Writer) After(done func(error)) {
+	b := w.newest()
+	b.after = append(b.after, done)
+}
+
+// Sync makes the next call of After also wait until all earlier records are on disk, even those of lazy parts.
+func (w *Writer) Sync() { w.newest().note(false) }
+
+// newest returns the last batch, which has not been proposed.
+func (w *Writer) newest() *batch {
 	if len(w.batches) == w.inFlight {
 		w.addBatch()
 	}
-	b := w.batches[len(w.batches)-1]
-	b.after = append(b.after, done)
+	return w.batches[len(w.batches)-1]
+}
+
+// mustSync reports whether the batches in flight have to be synced before they are committed. The caller does not hold the lock.
+func (w *Writer) mustSync() bool {
+	w.shard.mu.Lock()
+	defer w.shard.mu.Unlock()
+	return slices.ContainsFunc(w.batches[:w.inFlight], func(b *batch) bool { return b.mustSync || !b.hasLazy })
 }
 
 // open returns the batch that takes the next record.
@@ -165,10 +188,13 @@ func (w *Writer) addBatch() {
 	w.batches = append(w.batches, b)
 }
 
-func (w *Writer) add(k kind, part uint64, payload []byte) {
+func (w *Writer) add(k kind, part uint64, payload []byte) { w.addLazy(k, part, payload, false) }
+
+func (w *Writer) addLazy(k kind, part uint64, payload []byte, lazy bool) {
 	b := w.open()
 	b.add(k, part, payload)
 	b.running = nil
+	b.note(lazy)
 }
 
 func (w *Writer) addJSON(k kind, part uint64, payload any) {

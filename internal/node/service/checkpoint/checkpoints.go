@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -88,6 +89,14 @@ type slot struct {
 	mu         sync.Mutex
 	checkpoint Checkpoint
 	ok         bool
+	// ceiling is that of the checkpoint, or 0 if there is none. It can be read while the slot is being written.
+	ceiling atomic.Uint64
+}
+
+func (s *slot) set(checkpoint Checkpoint, ok bool) {
+	s.checkpoint = checkpoint
+	s.ok = ok
+	s.ceiling.Store(uint64(checkpoint.Ceiling))
 }
 
 // OpenCheckpoints reads the checkpoints in dir, creating it if necessary. flushed reports whether a log syncs entries
@@ -135,7 +144,7 @@ func (c *Checkpoints) load(name string) error {
 	case err != nil:
 		return err
 	default:
-		c.checkpoints[s.Stream] = &slot{checkpoint: s.Checkpoint, ok: true}
+		c.slot(s.Stream).set(s.Checkpoint, true)
 	}
 	return nil
 }
@@ -148,6 +157,18 @@ func (c *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.checkpoint, s.ok
+}
+
+// Limit returns a function that reports the last offset that a log may acknowledge, because any new epoch would begin after it. That
+// function never blocks. A log without a checkpoint has no limit, because it gets one before producers are admitted.
+func (c *Checkpoints) Limit(log geo.CommitLog) func() geo.Offset {
+	s := c.slot(log.Stream())
+	return func() geo.Offset {
+		if ceiling := s.ceiling.Load(); ceiling > 0 {
+			return geo.Offset(ceiling) + Margin
+		}
+		return maxOffset
+	}
 }
 
 // Streams returns the logs for which a checkpoint was read, written or requested.
@@ -248,7 +269,7 @@ func (c *Checkpoints) write(stream string, s *slot, next Checkpoint) error {
 	if err != nil {
 		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
-	s.checkpoint, s.ok = next, true
+	s.set(next, true)
 	return nil
 }
 
@@ -261,7 +282,7 @@ func (c *Checkpoints) Forget(stream string) error {
 	if err = errors.Join(ignoreNotExist(err), sys.Fsync(c.dir)); err != nil {
 		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
-	s.checkpoint, s.ok = Checkpoint{}, false
+	s.set(Checkpoint{}, false)
 	return nil
 }
 

@@ -1,0 +1,5 @@
+//go:build !engine
+
+package configs
+
+const defaultFlush = FlushAsync
