@@ -43,11 +43,13 @@ type Config struct {
 
 // Log is one copy of a part. Its locks are taken in the order of their declaration.
 type Log struct {
-	options  *Options
-	dir      string
-	closed   chan struct{}
-	appended sys.Notifier
-	config   atomic.Pointer[Config] // stored under countMu
+	options *Options
+	dir     string
+	closed  chan struct{}
+	// unreadable is closed by EndReads.
+	unreadable chan struct{}
+	appended   sys.Notifier
+	config     atomic.Pointer[Config] // stored under countMu
 	// followed is set if a reader has been near the end since the last flush, which then moves its chunks to the cache.
 	followed atomic.Bool
 	// revision is incremented, under mu, whenever an offset changes between entry, hole and damage. Readers then drop their views.
@@ -88,17 +90,18 @@ type stamp struct {
 // Open returns the log that a State describes, without any I/O. The parent of dir must exist durably.
 func Open(o *Options, dir string, cfg Config, s State) *Log {
 	l := &Log{
-		options: o,
-		dir:     dir,
-		closed:  make(chan struct{}),
-		writer:  writer{dirDurable: len(s.segments) > 0},
-		first:   s.trimmed + 1,
-		written: s.last,
-		tail:    chunk.NewBuilder(s.last, o.chunkBytes()),
-		hidden:  slices.Clone(s.hidden),
-		damaged: s.damaged,
-		oldest:  s.oldest,
-		newest:  s.newest,
+		options:    o,
+		dir:        dir,
+		closed:     make(chan struct{}),
+		unreadable: make(chan struct{}),
+		writer:     writer{dirDurable: len(s.segments) > 0},
+		first:      s.trimmed + 1,
+		written:    s.last,
+		tail:       chunk.NewBuilder(s.last, o.chunkBytes()),
+		hidden:     slices.Clone(s.hidden),
+		damaged:    s.damaged,
+		oldest:     s.oldest,
+		newest:     s.newest,
 	}
 	l.config.Store(&cfg)
 	for _, stored := range s.segments {
@@ -166,8 +169,18 @@ func (l *Log) Lose(last geo.Offset) {
 // Last returns the last offset of the extent, or 0 for a new log.
 func (l *Log) Last() geo.Offset { return l.retained().Last }
 
+// EndReads makes the readers of NewReader fail, as Close does. It does not wait, and writes in progress continue.
+func (l *Log) EndReads() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !sys.IsClosed(l.unreadable) {
+		close(l.unreadable)
+	}
+}
+
 // Close makes reads fail, waits for a write in progress, and closes the files. It syncs nothing.
 func (l *Log) Close() error {
+	l.EndReads()
 	l.mu.Lock()
 	if !sys.IsClosed(l.closed) {
 		close(l.closed)

@@ -27,7 +27,7 @@ func (l *Log) NewReader() part.Store { return &reader{log: l, walk: walk{log: l}
 
 func (r *reader) Extent() part.Extent       { return r.log.extent() }
 func (r *reader) Appended() <-chan struct{} { return r.log.appended.Receive() }
-func (r *reader) Closed() <-chan struct{}   { return r.log.closed }
+func (r *reader) Closed() <-chan struct{}   { return r.log.unreadable }
 
 func (r *reader) Read(offsets geo.Range, form part.Form, yield func(*entry.Entry) bool) error {
 	escape := form == part.Escaped && r.log.config.Load().Replica
@@ -138,7 +138,7 @@ func classify(v *view, hole part.HoleError) part.HoleError {
 
 // viewAt returns a view of the chunk with the first retained offset of rest, or nil.
 func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*view, error) {
-	if sys.IsClosed(r.log.closed) {
+	if sys.IsClosed(r.log.unreadable) {
 		return nil, part.ErrClosed
 	}
 	if v := r.current; v != nil && v.Contains(rest.First) && r.detail >= detail && v.revision == r.log.revision.Load() {

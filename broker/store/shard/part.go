@@ -104,12 +104,13 @@ func (s *Shard) reveal(p *partCopy) {
 	s.changed.Notify()
 }
 
-// remove hides a copy. The next checkpoint closes it, and removes its files. The caller holds s.mu.
+// remove hides a copy, and ends its readers. The next checkpoint closes it, and removes its files. The caller holds s.mu.
 func (s *Shard) remove(p *partCopy) {
 	if s.byID[p.ID] == p {
 		delete(s.byID, p.ID)
 	}
 	delete(s.parts, p.Number)
+	p.log.EndReads()
 	s.removed = append(s.removed, p)
 	s.checkpointDue = true
 }
