@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -33,7 +34,8 @@ func Binary(t testing.TB) string {
 		}
 		binary = filepath.Join(dir, "geomq")
 		// Unlike go build, go run caches the linked binary, so all packages share one link step.
-		out, err := exec.Command("go", "run", "-exec", "cp", "geomq/cmd/geomq", binary).CombinedOutput()
+		args := slices.Concat([]string{"run"}, binaryFlags, []string{"-exec", "cp", "geomq/cmd/geomq", binary})
+		out, err := exec.Command("go", args...).CombinedOutput()
 		if err != nil {
 			buildErr = fmt.Errorf("build geomq: %w\n%s", err, out)
 		}

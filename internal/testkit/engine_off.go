@@ -1,0 +1,5 @@
+//go:build !engine
+
+package testkit
+
+var binaryFlags []string
