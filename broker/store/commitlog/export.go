@@ -112,6 +112,15 @@ func Entries(data []byte) (entries []entry.Entry, err error) {
 	return entries, err
 }
 
+// Covered returns the offsets of an export, which are zero if it is empty. If it is invalid, the error is chunk.ErrCorrupt.
+func Covered(data []byte) (geo.Range, error) {
+	chunks, err := decodeExport(data)
+	if len(chunks) == 0 {
+		return geo.Range{}, err
+	}
+	return geo.Range{First: chunks[0].Covers.First, Last: chunks[len(chunks)-1].Covers.Last}, nil
+}
+
 // HasDamage reports whether an export is invalid, or has a marker.
 func HasDamage(data []byte) bool {
 	chunks, err := decodeExport(data)

@@ -26,18 +26,21 @@ const (
 	callTimeout = 10 * time.Second
 )
 
-// operation is the type of a call. The first two concern a broker, and the others the leader of call.Shard.
+// operation is the type of a call. The first three concern a broker, and the others the leader of call.Shard.
 type operation string
 
 const (
 	opReport   operation = "report" // on call.Shard, or on all shards if that is ""
 	opBlock    operation = "block"  // see blockProducers
+	opRuns     operation = "runs"   // fails unless the broker is running a move
 	opHandOver operation = "hand over"
 	opRead     operation = "read"
 	opChange   operation = "change"
 	opCreate   operation = "create"
 	opRemove   operation = "remove"
 	opList     operation = "list"
+	opInspect  operation = "inspect"
+	opMove     operation = "move"
 )
 
 // call is a request to a broker, which may be this one.
@@ -46,9 +49,10 @@ type call struct {
 	Op    operation
 	Shard string
 	// Fence, if not 0, must be the leader's.
-	Fence   uint64  `json:",omitzero"`
-	Request Request `json:",omitzero"`
-	Query   Query   `json:",omitzero"`
+	Fence   uint64    `json:",omitzero"`
+	Request Request   `json:",omitzero"`
+	Query   Query     `json:",omitzero"`
+	Move    *moveCall `json:",omitzero"`
 
 	// Successor is the broker to hand over to, or "" for any. Parts and Subject are the arguments of blockProducers.
 	Successor string          `json:",omitzero"`
@@ -62,7 +66,8 @@ type reply struct {
 	Result  Result        `json:",omitzero"`
 	Reports []shardReport `json:",omitzero"`
 	Closing bool          `json:",omitzero"`
-	// Parts have only their IDs and creation times.
+	Move    *moveReply    `json:",omitzero"`
+	// Parts have only their IDs, creation times and moves.
 	Parts []shard.Info `json:",omitzero"`
 }
 
@@ -100,7 +105,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	case <-ctx.Done():
 	case <-e.tasks.ctx.Done():
 	}
-	if c.Op == opReport || c.Op == opRead {
+	if c.Op == opReport || c.Op == opRead || c.Op == opInspect {
 		return reply{}, fmt.Errorf("%w: broker %s does not respond; see geomq status", ErrUnavailable, broker)
 	}
 	return reply{}, fmt.Errorf("%w: broker %s has not responded", ErrUnknown, broker)
@@ -144,6 +149,11 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 		return result, nil
 	case opBlock:
 		return reply{}, e.blockProducers(ctx, c.Parts, c.Subject)
+	case opRuns:
+		if _, runs := e.moves.Load(c.Move.ID); !runs {
+			return reply{}, errMoveEnded
+		}
+		return reply{}, nil
 	}
 	r, _ := e.replica(c.Shard)
 	if r == nil || r.term.Load() == nil {
@@ -154,6 +164,10 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 		return reply{}, t.requestHandover(ctx, c.Successor)
 	case opRead:
 		return t.read(ctx, &c.Query)
+	case opInspect:
+		return t.inspect(ctx, c.Request.Part, c.Move)
+	case opMove:
+		return reply{}, t.move(ctx, c)
 	case opChange, opCreate, opRemove, opList:
 		return t.write(ctx, c)
 	}

@@ -54,11 +54,13 @@ var directoryID = geo.CommitLog{Log: "directory", Queue: geo.SoleQueue}
 //	shards       the replicated shards in the order of their creation, as JSON: [{"Name": ..., "Brokers": [...]}]
 //	part/NAME    the part's shard
 //	removal/NAME while the part is being removed, the fence of the last attempt
+//	move/NAME    while the part is moving, a moveRecord as JSON
 const (
 	keyStage      = "stage"
 	keyShards     = "shards"
 	partPrefix    = "part/"
 	removalPrefix = "removal/"
+	movePrefix    = "move/"
 
 	stageShards   = "1:shards"
 	stageComplete = "1:complete"
@@ -66,6 +68,10 @@ const (
 
 func partKey(id geo.CommitLog) string    { return partPrefix + id.Stream() }
 func removalKey(id geo.CommitLog) string { return removalPrefix + id.Stream() }
+func moveKey(id geo.CommitLog) string    { return movePrefix + id.Stream() }
+
+// keysOf returns all keys that the directory may have for a part.
+func keysOf(id geo.CommitLog) []string { return []string{partKey(id), removalKey(id), moveKey(id)} }
 
 type shardRecord struct {
 	Name    string
@@ -116,6 +122,11 @@ func (d *directory) isStandalone() bool { return len(d.region) == 0 }
 
 func (d *directory) isLost(broker string) bool { return !slices.Contains(d.region, broker) }
 
+func (d *directory) isLostShard(name string) bool {
+	broker, isSolo := strings.CutPrefix(name, soloPrefix)
+	return isSolo && d.isLost(broker)
+}
+
 // leastLeading returns the first of the brokers that should lead the fewest shards with a number of copies, or "" if all are lost.
 func (d *directory) leastLeading(brokers []string, copies int) string {
 	counts := map[string]int{}
@@ -134,8 +145,7 @@ func (d *directory) leastLeading(brokers []string, copies int) string {
 // shardOf returns a part's shard, or "" if there is none, or if its only copy was on a broker that has left the region.
 func (d *directory) shardOf(id geo.CommitLog) string {
 	name := d.info.Metadata[partKey(id)]
-	broker, isSolo := strings.CutPrefix(name, soloPrefix)
-	if d.isStandalone() || (isSolo && d.isLost(broker)) {
+	if d.isStandalone() || d.isLostShard(name) {
 		return ""
 	}
 	return name

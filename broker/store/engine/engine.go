@@ -27,6 +27,8 @@ type Engine struct {
 	ballast   *ballast
 	// pending has a channel for the reply to each call of another broker, by its ID.
 	pending sync.Map
+	// moves has the IDs of the moves of which this broker is the mover.
+	moves sync.Map
 
 	// closing is set once the broker must take over no leadership and no producers.
 	closing  atomic.Bool
@@ -188,7 +190,7 @@ func (e *Engine) shardOf(d *directory, id geo.CommitLog) string {
 // Open implements part.Stores.
 func (e *Engine) Open(id geo.CommitLog) (part.Store, error) {
 	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
-	if r == nil {
+	if r == nil || !r.has(id) {
 		return nil, part.ErrNoCopy
 	}
 	return r.Read(id)

@@ -117,7 +117,7 @@ func (t *term) handOver(ctx context.Context, s *publish.Server, parts map[geo.Co
 			open = append(open, id)
 		}
 	}
-	if err := t.drain(ctx, s, open, peers); err != nil {
+	if err := t.drain(ctx, open, peers, s.Drain); err != nil {
 		r.engine.cfg.Log.Warn("could not drain a shard before its handover, so some publishes may time out", "shard", r.name, "error", err)
 	}
 	if successor == "" {
@@ -158,19 +158,19 @@ func (t *term) findSuccessor(ctx context.Context, wanted string) (peers []string
 	return peers, successor
 }
 
-// drain ends the subscriptions of s without dropping a publish. A server drops a routed message that has no subscriber any more, so
+// drain has stop end the subscriptions of some parts, without dropping a publish. A server drops a routed message that has no subscriber any more, so
 // the other brokers must stop routing first. They block their producers for as long as a subject has a subscriber:
 //
 //  1. Subscribe to that subject.
 //  2. Each peer blocks its producers, and then sends a request there. That follows their last publishes over the same route.
-//  3. Drain s.
-//  4. Unsubscribe. The peers learn of that after the end of the subscriptions of s, so their producers keep getting "no responders".
-func (t *term) drain(ctx context.Context, s *publish.Server, parts []geo.CommitLog, peers []string) error {
+//  3. Call stop.
+//  4. Unsubscribe. The peers learn of that after the end of those subscriptions, so their producers keep getting "no responders".
+func (t *term) drain(ctx context.Context, parts []geo.CommitLog, peers []string, stop func(context.Context) error) error {
 	e := t.replica.engine
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	if len(parts) == 0 || len(peers) == 0 {
-		return s.Drain(ctx)
+		return stop(ctx)
 	}
 	conn, err := wire.Dial(ctx, e.cfg.App.Wire())
 	if err != nil {
@@ -190,7 +190,7 @@ func (t *term) drain(ctx context.Context, s *publish.Server, parts []geo.CommitL
 		calls.Go(func() { _, errs[i] = e.ask(blocking, peer, &call{Op: opBlock, Parts: parts, Subject: subject}) })
 	}
 	calls.Wait()
-	return errors.Join(append(errs, s.Drain(ctx))...)
+	return errors.Join(append(errs, stop(ctx))...)
 }
 
 // blockProducers is a peer's side of drain. It returns after step 2, and unblocks the producers in the background.

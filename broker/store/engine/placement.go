@@ -32,12 +32,14 @@ const Everywhere = -1
 // electionWait is how long a creation waits for a shard's leader, before it tries the next best shard.
 const electionWait = 2 * time.Second
 
-// Placement says where a new part belongs.
+// Placement says where a part belongs.
 type Placement struct {
 	// Copies is the number of copies, or Everywhere.
 	Copies int
 	// Broker has the copy if there is only one. The default is this broker.
 	Broker string
+	// Brokers have the copies if there are several. By default, the engine chooses them.
+	Brokers []string
 }
 
 // Create creates a part unless it exists. An existing part keeps its brokers and its configuration. The first part with some number
@@ -56,17 +58,19 @@ func (e *Engine) Create(ctx context.Context, id geo.CommitLog, p Placement, cfg 
 
 func (e *Engine) create(ctx context.Context, d *directory, r Request, p Placement) (err error) {
 	id := r.Part
-	keys := []string{partKey(id), removalKey(id)}
+	keys := keysOf(id)
 	name := d.shardOf(id)
 	switch {
 	case d.info.Metadata[removalKey(id)] != "" && !d.isStandalone():
 		return cmp.Or(e.remove(ctx, d, id), errOutdated)
+	case d.moveOf(id).ID != 0 && name == "":
+		return errMoving
+	case d.moveOf(id).ID != 0: // an empty part must not take the place of a copy that was lost
+		return cmp.Or(e.changeDirectory(ctx, d, keys, nil), checkCopies(name, p))
 	case name == "":
 		if name, err = e.chooseShard(ctx, d, p); err != nil {
 			return err
 		}
-	case copiesOf(name) != p.Copies:
-		return cmp.Or(e.changeDirectory(ctx, d, keys, nil), fmt.Errorf("%w, in shard %s", ErrExists, name))
 	}
 	leader, fence, err := e.locate(ctx, name)
 	if err != nil {
@@ -80,7 +84,17 @@ func (e *Engine) create(ctx context.Context, d *directory, r Request, p Placemen
 		return err
 	}
 	_, err = e.ask(ctx, leader, &call{Op: opCreate, Shard: name, Fence: fence, Request: r})
-	return err
+	if err != nil || d.shardOf(id) == "" {
+		return err
+	}
+	return checkCopies(name, p)
+}
+
+func checkCopies(name string, p Placement) error {
+	if copiesOf(name) != p.Copies {
+		return fmt.Errorf("%w, in shard %s", ErrExists, name)
+	}
+	return nil
 }
 
 // Remove removes a part with its entries and cursors, if it exists. After ErrUnknown, call Remove again: the part may still be
@@ -97,8 +111,11 @@ func (e *Engine) Remove(ctx context.Context, id geo.CommitLog) error {
 }
 
 func (e *Engine) remove(ctx context.Context, d *directory, id geo.CommitLog) error {
-	keys := []string{partKey(id), removalKey(id)}
+	keys := keysOf(id)
 	deleted := map[string]string{partKey(id): "", removalKey(id): ""}
+	if d.moveOf(id).ID != 0 && !d.isStandalone() {
+		return e.abortMove(ctx, d, id)
+	}
 	name := e.shardOf(d, id)
 	if name == "" {
 		return e.changeDirectory(ctx, d, keys, deleted)
@@ -149,12 +166,15 @@ func (e *Engine) chooseShard(ctx context.Context, d *directory, p Placement) (st
 		return "", fmt.Errorf("%w: the region has no broker %q", ErrInvalid, broker)
 	case p.Copies == 1:
 		return soloShard(broker), nil
+	case p.Brokers != nil:
+		return e.shardOn(ctx, d, p)
 	}
 
 	names, allUsed := d.shardsByLoad(p.Copies)
 	var err error
 	if allUsed && len(names) < len(d.region) {
-		err = e.addShard(ctx, d, p.Copies)
+		first := slices.Index(d.region, d.leastLeading(d.region, p.Copies))
+		err = e.addShard(ctx, d, slices.Concat(d.region[first:], d.region[:first])[:p.Copies])
 		if err == nil || errors.Is(err, errOutdated) {
 			return "", errOutdated
 		}
@@ -184,13 +204,25 @@ func (d *directory) shardsByLoad(copies int) (names []string, allUsed bool) {
 	return names, len(names) == 0 || parts[names[0]] > 0
 }
 
-// addShard records a new shard on consecutive brokers. It fails while a broker is down, because the shard could not be founded.
-func (e *Engine) addShard(ctx context.Context, d *directory, copies int) error {
+// shardOn returns a shard on exactly the brokers of a placement, and adds one if there is none.
+func (e *Engine) shardOn(ctx context.Context, d *directory, p Placement) (string, error) {
+	if len(distinct(p.Brokers)) != p.Copies || len(p.Brokers) != p.Copies || slices.ContainsFunc(p.Brokers, d.isLost) {
+		return "", fmt.Errorf("%w: choose %d distinct brokers among %q", ErrInvalid, p.Copies, d.region)
+	}
+	for _, s := range d.shards {
+		if d.satisfies(s.Name, p) {
+			return s.Name, nil
+		}
+	}
+	return "", cmp.Or(e.addShard(ctx, d, p.Brokers), errOutdated)
+}
+
+// addShard records a new shard. It fails while a broker is down, because the shard could not be founded.
+func (e *Engine) addShard(ctx context.Context, d *directory, brokers []string) error {
 	if _, err := e.surveyAll(ctx, d.region); err != nil {
 		return err
 	}
-	first := slices.Index(d.region, d.leastLeading(d.region, copies))
-	added := shardRecord{Name: newShardName(copies), Brokers: slices.Concat(d.region[first:], d.region[:first])[:copies]}
+	added := shardRecord{Name: newShardName(len(brokers)), Brokers: brokers}
 	return e.changeDirectory(ctx, d, nil, map[string]string{keyShards: encodeShards(append(slices.Clone(d.shards), added))})
 }
 

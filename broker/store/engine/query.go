@@ -45,7 +45,6 @@ type State struct {
 	// Info has no Edits.
 	shard.Info
 	Extent part.Extent
-	Shard  string
 	// Leadership has begun at Since, and Now is the time of the State, both by the leader's clock.
 	Leadership
 	Since, Now time.Time
@@ -53,6 +52,7 @@ type State struct {
 
 // Leadership identifies the time for which one broker leads a shard. A shard with one copy always has the same.
 type Leadership struct {
+	Shard  string
 	Leader string
 	Term   uint64
 }
@@ -89,16 +89,24 @@ func (e *Engine) LedState(id geo.CommitLog) (State, bool) {
 
 // read answers a query once a quorum has confirmed the leadership.
 func (t *term) read(ctx context.Context, q *Query) (reply, error) {
-	confirmed := make(chan error, 1)
-	t.replica.driver.Confirm(func(err error) { confirmed <- err })
-	if await(ctx, confirmed) != nil {
-		return reply{}, errNoLeader(t.replica.name)
+	if err := t.confirm(ctx); err != nil {
+		return reply{}, err
 	}
 	result, err := t.answer(q)
 	if errors.Is(err, part.ErrClosed) { // the next attempt finds out whether the part is gone
 		err = errNoLeader(t.replica.name)
 	}
 	return reply{Result: result}, err
+}
+
+// confirm returns once this broker has applied everything that was committed before the call.
+func (t *term) confirm(ctx context.Context) error {
+	confirmed := make(chan error, 1)
+	t.replica.driver.Confirm(func(err error) { confirmed <- err })
+	if await(ctx, confirmed) != nil {
+		return errNoLeader(t.replica.name)
+	}
+	return nil
 }
 
 // answer runs a query on this broker's copy.
@@ -109,11 +117,14 @@ func (t *term) answer(q *Query) (result Result, _ error) {
 	if !found || err != nil {
 		return Result{}, ErrNoPart
 	}
+	if info.Move.Closed {
+		return Result{}, errMoving
+	}
 	info.Edits = nil
 	if !q.Cursors {
 		info.Cursors = nil
 	}
-	result.State = State{Info: info, Extent: store.Extent(), Shard: r.name, Leadership: t.leadership, Since: t.since, Now: time.Now()}
+	result.State = State{Info: info, Extent: store.Extent(), Leadership: t.leadership, Since: t.since, Now: time.Now()}
 
 	if q.From > 0 {
 		var batch part.Batch

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/broker/store/shard"
+	"geomq/geo"
 	"geomq/internal/sys"
 )
 
@@ -19,8 +20,8 @@ const rebuildInterval = 100 * time.Millisecond
 // is missing, or may be older than the shards. Each step is a request of this term, so a deposed leader changes nothing.
 //
 //  1. Record the shards that any broker has. The brokers now place them, so that each gets a leader.
-//  2. Ask each leader for its parts. That changes its fence, and so ends the creations and removals that the old directory has allowed.
-//  3. Record those parts.
+//  2. Ask each leader for its parts. That changes its fence, and so ends the creations, removals and moves that the old directory has allowed.
+//  3. Record those parts, and the moves that have to be settled.
 func (t *term) rebuildDirectory(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // it ends the report
@@ -84,7 +85,7 @@ func (d *directory) restoredBrokers(recorded shardRecord, members []shard.Member
 	for _, member := range slices.Backward(members) {
 		current = distinct(current, []string{member.Broker})
 	}
-	if len(current) > 0 && slices.Equal(slices.Sorted(slices.Values(current)), slices.Sorted(slices.Values(recorded.Brokers))) {
+	if len(current) > 0 && isSameSet(current, recorded.Brokers) {
 		return recorded.Brokers
 	}
 	brokers := slices.DeleteFunc(distinct(current, recorded.Brokers, d.region), d.isLost)
@@ -95,7 +96,7 @@ func (d *directory) restoredBrokers(recorded shardRecord, members []shard.Member
 func (e *Engine) findParts(ctx context.Context, d *directory) (changes map[string]string, _ error) {
 	changes = map[string]string{keyStage: stageComplete}
 	for key := range d.info.Metadata {
-		if strings.HasPrefix(key, partPrefix) || strings.HasPrefix(key, removalPrefix) {
+		if strings.HasPrefix(key, partPrefix) || strings.HasPrefix(key, removalPrefix) || strings.HasPrefix(key, movePrefix) {
 			changes[key] = ""
 		}
 	}
@@ -103,23 +104,52 @@ func (e *Engine) findParts(ctx context.Context, d *directory) (changes map[strin
 	for _, broker := range d.region {
 		names = append(names, soloShard(broker))
 	}
-	created := map[string]time.Time{}
+	copies := map[geo.CommitLog][]listedCopy{}
 	for _, name := range names {
 		listed, err := e.forward(ctx, &call{Op: opList, Shard: name})
 		if err != nil {
 			return nil, err
 		}
 		for _, info := range listed.Parts {
-			key := partKey(info.ID)
-			if other := changes[key]; other != "" {
-				e.cfg.Log.Error("a lost removal has left a log in two shards; the newer one is used, and the older one is kept",
-					"log", info.ID, "shards", []string{other, name})
-			}
-			if changes[key] == "" || info.Created.After(created[key]) {
-				changes[key] = name
-				created[key] = info.Created
-			}
+			copies[info.ID] = append(copies[info.ID], listedCopy{Info: info, shard: name})
+		}
+	}
+	for id, all := range copies {
+		chosen, move := e.chooseCopy(all)
+		changes[partKey(id)] = chosen
+		if move.ID != 0 {
+			changes[moveKey(id)] = move.encode()
 		}
 	}
 	return changes, nil
+}
+
+type listedCopy struct {
+	shard.Info
+	shard string
+}
+
+// chooseCopy returns the shard of a part's newest copy that has been open, or "". If a move was in progress, it also returns a record
+// that decides for that copy.
+func (e *Engine) chooseCopy(all []listedCopy) (name string, move moveRecord) {
+	var chosen listedCopy
+	for _, c := range all {
+		isNewer := cmp.Or(c.Created.Compare(chosen.Created), cmp.Compare(c.Move.Count, chosen.Move.Count)) > 0
+		if !c.Move.Incoming && (chosen.shard == "" || isNewer) {
+			chosen = c
+		}
+	}
+	// If the source is closed, the target may have been open before it lost data.
+	move = moveRecord{Shards: []string{chosen.shard}, Unclean: chosen.Move.Closed}
+	for _, c := range all {
+		switch {
+		case c.Move.Closed, c.Move.ID != 0:
+			move.ID = shard.NewID()
+			move.Shards = distinct(move.Shards, []string{c.shard})
+		case c.shard != chosen.shard:
+			e.cfg.Log.Error("a lost removal has left a log in two shards; the newer one is used, and the older one is kept",
+				"log", c.ID, "shards", []string{chosen.shard, c.shard})
+		}
+	}
+	return chosen.shard, move
 }

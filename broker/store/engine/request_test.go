@@ -151,7 +151,7 @@ func FuzzCall(f *testing.F) {
 		}
 		solo := must.Get(shard.OpenSolo(shard.Options{Dir: soloDir, Logs: commitlog.Options{FS: vfstest.New(1)}}))(t)
 		defer solo.Close()
-		term := newTerm(&replica{Shard: solo.Shard}, solo.Writer())
+		term := newTerm(&replica{Shard: solo.Shard, engine: new(Engine)}, solo.Writer())
 		term.writer.Lock()
 		must.NoError(t, term.decide(&call{Op: opCreate, Request: Request{Part: orders, Config: &shard.Config{}}}))
 		must.NoError(t, term.decide(&call{Op: opChange, Request: Request{Part: orders, IfNext: 1, Append: entries(1, 3)}}))

@@ -208,9 +208,10 @@ type replica struct {
 	term atomic.Pointer[term]
 }
 
+// has reports whether the shard has a part that no move has closed.
 func (r *replica) has(id geo.CommitLog) bool {
-	_, found := r.Part(id)
-	return found
+	info, found := r.Part(id)
+	return found && !info.Move.Closed
 }
 
 func (r *replica) leads(now time.Time) bool {
@@ -220,11 +221,11 @@ func (r *replica) leads(now time.Time) bool {
 	return r.Writer() != nil
 }
 
-// parts lists the shard's parts, without those that the directory has in another shard.
+// parts lists the shard's parts, without those that a move has closed, or that the directory has in another shard.
 func (r *replica) parts(d *directory) (infos []shard.Info) {
 	for _, info := range r.Parts() {
 		name := d.shardOf(info.ID)
-		if info.ID != directoryID && (name == "" || name == r.name) {
+		if info.ID != directoryID && !info.Move.Closed && (name == "" || name == r.name) {
 			infos = append(infos, info)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 type term struct {
 	replica *replica
 	writer  *shard.Writer
-	// fence is random, and is replaced under the Writer's lock by each removal and each listing. See placement.go. It need not be
+	// fence is random, and is replaced under the Writer's lock by each removal, listing and settled move. See placement.go. It need not be
 	// stored, because a later term has another one, and has applied every record of this one that is ever committed.
 	fence     atomic.Uint64
 	handovers chan handover
@@ -42,7 +42,7 @@ type term struct {
 
 func newTerm(r *replica, w *shard.Writer) *term {
 	t := &term{replica: r, writer: w, handovers: make(chan handover), updates: make(chan chan struct{}), since: time.Now()}
-	t.leadership = Leadership{Leader: r.engine.cfg.Broker, Term: r.Applied().Term}
+	t.leadership = Leadership{Shard: r.name, Leader: r.engine.cfg.Broker, Term: r.Applied().Term}
 	if r.member == nil {
 		t.leadership.Term = 0
 	}
@@ -53,11 +53,13 @@ func newTerm(r *replica, w *shard.Writer) *term {
 // run returns when the term has ended and its publishes are answered, or when ctx is cancelled.
 func (t *term) run(ctx context.Context) {
 	leading, cancel := context.WithCancel(ctx)
-	var rebuild sync.WaitGroup
-	defer rebuild.Wait()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	defer cancel()
+	tasks.Go(func() { t.recordLostMoves(leading) })
 	if t.replica.name == controlShard {
-		rebuild.Go(func() { t.rebuildDirectory(leading) })
+		tasks.Go(func() { t.rebuildDirectory(leading) })
+		tasks.Go(func() { t.replica.engine.superviseMoves(leading) })
 	}
 	for ctx.Err() == nil && !sys.IsClosed(t.writer.Done()) {
 		t.servePublishes(ctx)
@@ -215,6 +217,8 @@ func (t *term) decide(c *call) error {
 	switch {
 	case c.Fence != 0 && c.Fence != t.fence.Load():
 		return fmt.Errorf("%w: shard %s has removed a log, or has a new leader", ErrConflict, t.replica.name)
+	case c.Op == opMove:
+		return t.decideMove(c, tail)
 	case c.Op == opCreate && r.Config != nil:
 		_ = t.writer.Create(r.Part, *r.Config, time.Now()) // it may exist
 		return nil
@@ -226,10 +230,12 @@ func (t *term) decide(c *call) error {
 		return nil
 	case tail == nil:
 		return ErrNoPart
+	case tail.Move().Closed:
+		return errMoving
 	case r.IfLeader != (Leadership{}) && r.IfLeader != t.leadership:
 		return fmt.Errorf("%w: shard %s has a new leader", ErrConflict, t.replica.name)
 	case addsEntries && t.writer.Full() && !r.Part.Control() && !IsAuxiliary(r.Part): // failovers and deletions must not depend on free space
-		return fmt.Errorf("%w on broker %s; enlarge it, or lower the retention of its logs", ErrFull, t.replica.engine.cfg.Broker)
+		return t.errFull()
 	case addsEntries && t.writer.Queued() >= maxQueuedBytes:
 		return fmt.Errorf("%w: shard %s is overloaded", ErrUnavailable, t.replica.name)
 	}
@@ -243,10 +249,14 @@ func (t *term) decide(c *call) error {
 	return nil
 }
 
+func (t *term) errFull() error {
+	return fmt.Errorf("%w on broker %s; enlarge it, or lower the retention of its logs", ErrFull, t.replica.engine.cfg.Broker)
+}
+
 func (t *term) listParts() []shard.Info {
 	infos := slices.DeleteFunc(t.replica.Parts(), func(info shard.Info) bool { return info.ID == directoryID })
 	for i, info := range infos {
-		infos[i] = shard.Info{ID: info.ID, Created: info.Created}
+		infos[i] = shard.Info{ID: info.ID, Created: info.Created, Move: info.Move}
 	}
 	return infos
 }

@@ -28,6 +28,7 @@ type definition struct {
 	ID      geo.CommitLog
 	Created time.Time
 	Config  Config
+	Move    Move `json:",omitzero"`
 }
 
 // Apply applies the next committed entry, which must be durable in the WAL. data is a batch, or empty. If this broker has
@@ -120,6 +121,8 @@ func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte)
 			p.ids.log.Trim(through + 1)
 			s.update(func() { p.ids.forget(through) })
 		}
+	case kindSetMove, kindImport, kindImportIDs:
+		return s.applyMove(p, k, payload)
 	case kindCursorSnapshot:
 		s.update(func() { p.Cursors = [][]byte{bytes.Clone(payload)} })
 	case kindCursorChanges:
@@ -153,7 +156,7 @@ func (s *Shard) applyCreate(number uint64, payload []byte) error {
 	if err := json.Unmarshal(payload, &def); err != nil {
 		return fmt.Errorf("%w: %w", errBatch, err)
 	}
-	info := Info{ID: def.ID, Number: number, Created: def.Created, Config: def.Config}
+	info := Info{ID: def.ID, Number: number, Created: def.Created, Config: def.Config, Move: def.Move}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.stage(info)

@@ -72,7 +72,7 @@ func (s *Shard) NewCatchUp(data []byte, maxBytes int) (*CatchUp, error) {
 		s.mu.Unlock()
 		step := Request{Part: p.Number, MinApplied: c.snapshot.Applied.Index, MaxBytes: maxBytes}
 		advanceFirst(p.log, theirs.Log.First)
-		for _, edited := range theirs.Edits.after(s.applied.Index) {
+		for _, edited := range theirs.Edits.After(s.applied.Index) {
 			c.add(step, edited.Intersect(extentOf(p.log)), true)
 		}
 		c.add(step, geo.Range{First: p.log.Last() + 1, Last: theirs.Log.Last}, false)

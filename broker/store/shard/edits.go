@@ -32,8 +32,8 @@ func (e Edits) with(index uint64, first, last geo.Offset) Edits {
 	return edits[1:]
 }
 
-// after returns the offsets that may have been edited after an index.
-func (e Edits) after(index uint64) (offsets geo.Ranges) {
+// After returns the offsets that may have been edited after an index.
+func (e Edits) After(index uint64) (offsets geo.Ranges) {
 	for _, edit := range e {
 		if edit.Index > index {
 			offsets = offsets.Add(edit.Offsets)

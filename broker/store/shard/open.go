@@ -319,6 +319,7 @@ func (s *Shard) markUnclean() {
 	defer s.mu.Unlock()
 	for _, p := range s.parts {
 		p.Unclean = true
+		p.Move.ID = 0
 	}
 	s.changed.Notify()
 }

@@ -55,6 +55,7 @@ type Info struct {
 	LastID []byte `json:",omitzero"`
 	// Edits says where entries have been deleted or restored.
 	Edits Edits `json:",omitzero"`
+	Move  Move  `json:",omitzero"`
 }
 
 // partCopy is this broker's copy of a part.

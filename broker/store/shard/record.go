@@ -50,6 +50,9 @@ const (
 	kindCursorChanges                  // opaque bytes
 	kindForgetIDs                      // the last offset whose message ID is forgotten
 	kindUnclean                        // nothing; it applies to all parts
+	kindSetMove                        // a moveState, as JSON
+	kindImport                         // the part's last offset, and an export of a commitlog.Log
+	kindImportIDs                      // a run of the entries that stand for message IDs
 )
 
 // encoder builds the records of a batch.

@@ -40,7 +40,7 @@ func (t *Tail) Number() uint64 { return t.info.Number }
 
 // Open reports whether the part accepts producers.
 func (t *Tail) Open() bool {
-	return !t.info.Config.Replica && !t.info.Config.Fenced && !t.info.Unclean
+	return !t.info.Config.Replica && !t.info.Config.Fenced && !t.info.Unclean && !t.info.Move.Closed
 }
 
 // Next returns the offset after the last one that has been used or skipped.

@@ -191,6 +191,9 @@ func (s *Shard) maintain(now time.Time) {
 		maps.DeleteFunc(w.tails, func(_ geo.CommitLog, t *Tail) bool { return t == nil })
 	}
 	for _, p := range s.visibleParts() {
+		if p.Move.Closed { // an incoming copy has no duplicate window yet
+			continue
+		}
 		// Compaction waits for a repair, because it would outdate a lagging peer, which may have the only intact copy.
 		if p.Config.History > 0 && len(p.log.Damaged()) == 0 {
 			compacted = append(compacted, p)
@@ -218,9 +221,9 @@ func (s *Shard) maintain(now time.Time) {
 	}
 }
 
-// tailOf returns the Tail of a copy, or nil if the Writer has removed that part or takes no records.
+// tailOf returns the Tail of a copy, or nil if the Writer has removed or closed that part, or takes no records.
 func (w *Writer) tailOf(p *partCopy) *Tail {
-	if t := w.Tail(p.ID); w.err == nil && t != nil && t.info.Number == p.Number {
+	if t := w.Tail(p.ID); w.err == nil && t != nil && t.info.Number == p.Number && !t.info.Move.Closed {
 		return t
 	}
 	return nil

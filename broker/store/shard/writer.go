@@ -218,10 +218,14 @@ func (w *Writer) Create(id geo.CommitLog, cfg Config, now time.Time) error {
 	if w.Tail(id) != nil {
 		return ErrExists
 	}
-	w.addJSON(kindCreate, w.nextPart, definition{ID: id, Created: now, Config: cfg})
-	w.tails[id] = &Tail{writer: w, info: Info{ID: id, Number: w.nextPart, Created: now, Config: cfg}}
-	w.nextPart++
+	w.create(definition{ID: id, Created: now, Config: cfg})
 	return nil
+}
+
+func (w *Writer) create(def definition) {
+	w.addJSON(kindCreate, w.nextPart, def)
+	w.tails[def.ID] = &Tail{writer: w, info: Info{ID: def.ID, Number: w.nextPart, Created: def.Created, Config: def.Config, Move: def.Move}}
+	w.nextPart++
 }
 
 // Propose returns the next batch as an entry's data, or nil. The entries must enter the WAL in this order, in the Writer's term. It
